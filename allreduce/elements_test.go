@@ -48,23 +48,23 @@ func testAdd[T number](t *testing.T) {
 				n := 1 + rng.IntN(min(len(rest), 1<<rng.IntN(12)))
 				cut, rest = append(cut, rest[:n]), rest[n:]
 			}
-			added, pieces, copied := make([]T, length), make([]T, length), make([]T, length)
+			added, buffers, copied := make([]T, length), make([]T, length), make([]T, length)
 			for i := range src {
-				added[i], pieces[i] = T(i%100), T(i%100)
+				added[i], buffers[i] = T(i%100), T(i%100)
 			}
 			combineBytes(added, b, addElements)
-			sum, result := combinePayload(pieces, cut, addElements, checksums{true, true})
+			sum, result := combinePayload(buffers, cut, addElements, checksums{true, true})
 			copySum := copyPayload(littleendian.Bytes(copied), cut, checksums{received: true})
 			if want := crc32.Checksum(b, castagnoli); sum != want || copySum != want {
 				t.Fatalf("%T, length %d, offset %d: checksums %08x, %08x, want %08x", src, length, offset, sum, copySum, want)
 			}
-			if want := crc32.Checksum(littleendian.Bytes(pieces), castagnoli); result != want {
+			if want := crc32.Checksum(littleendian.Bytes(buffers), castagnoli); result != want {
 				t.Fatalf("%T, length %d, offset %d: checksum of the sum %08x, want %08x", src, length, offset, result, want)
 			}
 			for i, v := range src {
-				if want := v + T(i%100); added[i] != want || pieces[i] != want || copied[i] != v {
-					t.Fatalf("%T, length %d, offset %d: element %d is %v in one piece, %v in many, want %v; copied %v, want %v",
-						v, length, offset, i, added[i], pieces[i], want, copied[i], v)
+				if want := v + T(i%100); added[i] != want || buffers[i] != want || copied[i] != v {
+					t.Fatalf("%T, length %d, offset %d: element %d is %v in one buffer, %v in many, want %v; copied %v, want %v",
+						v, length, offset, i, added[i], buffers[i], want, copied[i], v)
 				}
 			}
 		}

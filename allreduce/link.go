@@ -84,8 +84,8 @@ func (f *Frame) CopyTo(dst []byte) {
 		f.CRC = f.frameChecksum(copyPayload(dst, f.Payload, checksums{received: true}))
 		return
 	}
-	for _, piece := range f.Payload {
-		dst = dst[copy(dst, piece):]
+	for _, buffer := range f.Payload {
+		dst = dst[copy(dst, buffer):]
 	}
 	f.CRC = f.frameChecksum(f.payloadSum)
 }
@@ -137,22 +137,22 @@ func (f *Frame) verifyChecksum(sum uint32, due Tag) error {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Payload is the content of a frame, in the pieces in which the transport holds it. A piece may end
+// Payload is the content of a frame, in the buffers in which the transport holds it. A buffer may end
 // within an element.
 type Payload [][]byte
 
 // Len returns the number of bytes.
 func (p Payload) Len() (n int) {
-	for _, piece := range p {
-		n += len(piece)
+	for _, buffer := range p {
+		n += len(buffer)
 	}
 	return n
 }
 
 // checksum returns the CRC32C.
 func (p Payload) checksum() (sum uint32) {
-	for _, piece := range p {
-		sum = crc32.Update(sum, castagnoli, piece)
+	for _, buffer := range p {
+		sum = crc32.Update(sum, castagnoli, buffer)
 	}
 	return sum
 }
@@ -164,8 +164,8 @@ const cacheBlockBytes = 16 << 10
 // cacheBlocks iterates over the payload in blocks of at most cacheBlockBytes.
 func (p Payload) cacheBlocks() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for _, piece := range p {
-			for part := range slices.Chunk(piece, cacheBlockBytes) {
+		for _, buffer := range p {
+			for part := range slices.Chunk(buffer, cacheBlockBytes) {
 				if !yield(part) {
 					return
 				}
@@ -215,7 +215,7 @@ type Link interface {
 type DirectLink interface {
 	Link
 	// RecvInto is like Recv. A payload with the length of dst may be received there, and is then in
-	// one piece.
+	// one buffer.
 	RecvInto(ctx context.Context, dst []byte) (*Frame, error)
 	// ProvesFrames reports whether the receiving end proves the frames that this end sends. Send
 	// then needs no checksums.

@@ -115,8 +115,8 @@ func (s *setup) optimizer() *training.Optimizer {
 // serialFor returns a ParallelFor that uses a single lane.
 func serialFor(l device.Lane) device.ParallelFor {
 	return func(n int, do func(l device.Lane, lo, hi int)) {
-		for lo := 0; lo < n; lo += device.PieceElements {
-			do(l, lo, min(lo+device.PieceElements, n))
+		for lo := 0; lo < n; lo += device.ChunkElements {
+			do(l, lo, min(lo+device.ChunkElements, n))
 		}
 		_ = l.Sync() // waits for the operators; the lane keeps an error
 	}

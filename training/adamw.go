@@ -48,13 +48,13 @@ type State struct {
 	Params, Moment1, Moment2 device.F32
 	Beta1Power, Beta2Power   float64 // running products beta^t in float64; 1 at step 0
 
-	// Hashes has device.Hashes.Sums of each device.PieceElements, of the last update only. The
+	// Hashes has device.Hashes.Sums of each device.ChunkElements, of the last update only. The
 	// parameters are the first words of the state.
 	Hashes device.U64
 }
 
 // HashSums returns the number of elements of State.Hashes.
-func (o *Optimizer) HashSums() int { return 2 * device.PieceCount(o.size) }
+func (o *Optimizer) HashSums() int { return 2 * device.ChunkCount(o.size) }
 
 // Update applies one update, from step to step+1 of steps. grad is the gradient of the mean loss:
 // the sum over all shards, divided by the sum of their counts. Update clips it to the global norm
@@ -84,7 +84,7 @@ func (o *Optimizer) Update(parallelFor device.ParallelFor, s *State, grad device
 		Scale: clipScale(norm, set.Clip),
 	}
 	parallelFor(o.size, func(l device.Lane, lo, hi int) {
-		sums := s.Hashes.Slice(2*(lo/device.PieceElements), 2*device.PieceCount(hi))
+		sums := s.Hashes.Slice(2*(lo/device.ChunkElements), 2*device.ChunkCount(hi))
 		device.Zero(l, sums)
 		for _, r := range o.runs {
 			if lo, hi := max(lo, r.lo), min(hi, r.hi); lo < hi {
@@ -99,11 +99,11 @@ func (o *Optimizer) Update(parallelFor device.ParallelFor, s *State, grad device
 	return norm, nil
 }
 
-// euclideanNorm returns the norm of x. A piece of all elements has the sum of all squares, and the
+// euclideanNorm returns the norm of x. A chunk of all elements has the sum of all squares, and the
 // other sums stay 0.
 func euclideanNorm(parallelFor device.ParallelFor, x device.F32) float64 {
-	squares := make([]float64, device.PieceCount(x.N))
-	parallelFor(x.N, func(l device.Lane, lo, hi int) { squares[lo/device.PieceElements] = l.SquaredNorm(x.Slice(lo, hi)) })
+	squares := make([]float64, device.ChunkCount(x.N))
+	parallelFor(x.N, func(l device.Lane, lo, hi int) { squares[lo/device.ChunkElements] = l.SquaredNorm(x.Slice(lo, hi)) })
 	return math.Sqrt(exact.SumPairs(squares))
 }
 

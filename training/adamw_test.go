@@ -99,10 +99,10 @@ func (v *vectors) read(t *testing.T, b device.F32) []float32 {
 	return x
 }
 
-// inPieces is a ParallelFor that uses a single lane.
-func (v *vectors) inPieces(n int, do func(l device.Lane, lo, hi int)) {
-	for lo := 0; lo < n; lo += device.PieceElements {
-		do(v.lane, lo, min(lo+device.PieceElements, n))
+// inChunks is a ParallelFor that uses a single lane.
+func (v *vectors) inChunks(n int, do func(l device.Lane, lo, hi int)) {
+	for lo := 0; lo < n; lo += device.ChunkElements {
+		do(v.lane, lo, min(lo+device.ChunkElements, n))
 	}
 	_ = v.lane.Sync() // waits for the operators; the lane keeps an error
 }
@@ -154,7 +154,7 @@ func checkUpdate(t *testing.T, o job.Optimizer) {
 			g[i] *= []float32{.001, 1}[k%2] // below and above the norm where clipping begins
 			square += float64(g[i]) * float64(g[i])
 		}
-		norm, err := v.update(v.inPieces, &st, g, k, steps)
+		norm, err := v.update(v.inChunks, &st, g, k, steps)
 		if err != nil || math.Abs(norm-math.Sqrt(square)) > 1e-12*norm {
 			t.Fatalf("norm %v, %v; want %v", norm, err, math.Sqrt(square))
 		}
@@ -188,11 +188,11 @@ func TestUpdateRefuses(t *testing.T) {
 	for _, bad := range []float64{math.NaN(), math.Inf(1)} {
 		g := make([]float32, v.size)
 		g[v.size/2] = float32(bad)
-		if _, err := v.update(v.inPieces, &st, g, 0, 10); err == nil {
+		if _, err := v.update(v.inChunks, &st, g, 0, 10); err == nil {
 			t.Errorf("gradient with %v: no error", bad)
 		}
 	}
-	if _, err := v.Update(v.inPieces, &st, device.F32{}, 0, 10); err == nil {
+	if _, err := v.Update(v.inChunks, &st, device.F32{}, 0, 10); err == nil {
 		t.Error("no gradient: no error")
 	}
 	if st != before {
@@ -203,19 +203,19 @@ func TestUpdateRefuses(t *testing.T) {
 	}
 }
 
-// TestUpdateSpread: the bits of an update do not depend on the order and size of its pieces, and
-// norms and hashes of the pieces add up to those of the whole.
+// TestUpdateSpread: the bits of an update do not depend on the order and size of its chunks, and
+// norms and hashes of the chunks add up to those of the whole.
 func TestUpdateSpread(t *testing.T) {
-	v := openVectors(t, job.Optimizer{LR: .1, Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .1, Clip: 1}, 100, 3*device.PieceElements, 100)
+	v := openVectors(t, job.Optimizer{LR: .1, Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .1, Clip: 1}, 100, 3*device.ChunkElements, 100)
 	n, g := v.size, normals(8, v.size)
 	backwards := func(n int, do func(l device.Lane, lo, hi int)) {
-		for lo := (n - 1) / device.PieceElements * device.PieceElements; lo >= 0; lo -= device.PieceElements {
-			do(v.lane, lo, min(lo+device.PieceElements, n))
+		for lo := (n - 1) / device.ChunkElements * device.ChunkElements; lo >= 0; lo -= device.ChunkElements {
+			do(v.lane, lo, min(lo+device.ChunkElements, n))
 		}
 	}
 	whole := func(n int, do func(l device.Lane, lo, hi int)) { do(v.lane, 0, n) }
 	var ends [3][]float32
-	for k, spread := range []device.ParallelFor{v.inPieces, backwards, whole} {
+	for k, spread := range []device.ParallelFor{v.inChunks, backwards, whole} {
 		st := v.begin(t)
 		norm, err := v.update(spread, &st, g, 5, 100)
 		noError(t, err)
@@ -236,6 +236,6 @@ func TestUpdateSpread(t *testing.T) {
 		}
 	}
 	if !slices.Equal(ends[0], ends[1]) || !slices.Equal(ends[0], ends[2]) {
-		t.Error("the parameters depend on the order or size of pieces")
+		t.Error("the parameters depend on the order or size of chunks")
 	}
 }

@@ -131,9 +131,9 @@ func (g *generation) receiveWords(ctx context.Context, l allreduce.Link, due all
 		return err
 	}
 	at := 4 * first
-	for _, piece := range f.Payload {
-		to.Place(at, piece)
-		at += len(piece)
+	for _, buffer := range f.Payload {
+		to.Place(at, buffer)
+		at += len(buffer)
 	}
 	g.agent.heartbeat.Add(1)
 	return nil

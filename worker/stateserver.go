@@ -103,8 +103,8 @@ func decodeMessage[M proto.Message](f *allreduce.Frame, due allreduce.Tag, into 
 		return into, err
 	}
 	var data []byte
-	for _, piece := range f.Payload {
-		data = append(data, piece...)
+	for _, buffer := range f.Payload {
+		data = append(data, buffer...)
 	}
 	return into, proto.Unmarshal(data, into)
 }

@@ -129,11 +129,11 @@ func (r *receivedFrame) parseFrame(data mem.BufferSlice, size int) error {
 	data.Ref()
 	r.data = append(r.data[:0], data...)
 	for i, b := range data {
-		piece := b.ReadOnlyData()
+		buffer := b.ReadOnlyData()
 		if i == 0 {
-			piece = piece[frameHeader:]
+			buffer = buffer[frameHeader:]
 		}
-		r.Payload = append(r.Payload, piece)
+		r.Payload = append(r.Payload, buffer)
 	}
 	return nil
 }

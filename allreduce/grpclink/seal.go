@@ -103,8 +103,8 @@ func (s *sealer) sealFrame(dst, header []byte, payload allreduce.Payload) ([]byt
 	if len(payload) == 1 {
 		return s.aead.Seal(dst, s.currentNonce(), payload[0], header), nil
 	}
-	for _, piece := range payload {
-		dst = append(dst, piece...)
+	for _, buffer := range payload {
+		dst = append(dst, buffer...)
 	}
 	return s.aead.Seal(dst[:at], s.currentNonce(), dst[at:], header), nil
 }

@@ -23,7 +23,7 @@ func TestCiphers(t *testing.T) {
 				}
 			}
 		}
-		header, text := []byte("header"), []byte("a payload in two pieces")
+		header, text := []byte("header"), []byte("a payload in two buffers")
 		for range 3 {
 			sealed, err := out.sealFrame(nil, header, allreduce.Payload{text[:5], text[5:]})
 			if err != nil {

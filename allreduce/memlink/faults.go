@@ -39,7 +39,7 @@ func Corrupt(n int64) Hook {
 		if seen.Add(1)-1 != n {
 			return true
 		}
-		if all := f.Payload[0]; len(all) > 0 { // the copy has a single piece
+		if all := f.Payload[0]; len(all) > 0 { // the copy has a single buffer
 			all[len(all)/2] ^= 0x10
 		} else {
 			f.CRC ^= 1

@@ -60,7 +60,7 @@ func (c *exactCodec[W]) sumVectors(ctx context.Context, g *allreduce.Group, step
 		Buckets: (c.x.N + bucket - 1) / bucket,
 		Ahead:   ahead,
 		Before: func(b int) error {
-			forPieces(b*bucket, min(c.x.N, (b+1)*bucket), func(at, lo, hi int) {
+			forChunks(b*bucket, min(c.x.N, (b+1)*bucket), func(at, lo, hi int) {
 				words := c.words[b%ahead].Slice(at, at+hi-lo)
 				device.Zero(c.lane, words)
 				c.toWords(words, lo, hi)
@@ -87,11 +87,11 @@ func (c *exactCodec[W]) sumVectors(ctx context.Context, g *allreduce.Group, step
 	return c.lane.Sync()
 }
 
-// forPieces calls f for pieces of elements lo..hi-1 that fit into a core's cache, as training does.
-// at is the piece's offset from the first lo.
-func forPieces(lo, hi int, f func(at, lo, hi int)) {
-	for at := 0; lo < hi; at, lo = at+device.PieceElements, lo+device.PieceElements {
-		f(at, lo, min(hi, lo+device.PieceElements))
+// forChunks calls f for chunks of elements lo..hi-1 that fit into a core's cache, as training does.
+// at is the chunk's offset from the first lo.
+func forChunks(lo, hi int, f func(at, lo, hi int)) {
+	for at := 0; lo < hi; at, lo = at+device.ChunkElements, lo+device.ChunkElements {
+		f(at, lo, min(hi, lo+device.ChunkElements))
 	}
 }
 

@@ -44,7 +44,7 @@ type Engine struct {
 	hashSums       device.U64      // of what an update writes: see training.State
 	hashSumsHost   []uint64        // room for a copy of hashSums
 
-	sum         gradientSum                // used by the goroutine that trains
+	sum         *gradientSum               // used by the goroutine that trains
 	bucketSize  int                        // elements that the ring sums at a time
 	keepHashes  bool                       // see Work.KeepHashes
 	shardHashes []int64                    // of the gradients computed in this step, by shard

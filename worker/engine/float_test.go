@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -19,7 +18,8 @@ func TestFloatSumsDependOnMembers(t *testing.T) {
 		for _, m := range gang {
 			m.sum.free()
 			var err error
-			m.sum, err = openSums[float32](m.Engine, floatCodec{})
+			w := &words[float32]{ring: (*allreduce.Group).SumFloat32, total: func([]float32) int64 { return 0 }}
+			m.sum, err = openGradientSum(m.Engine, w, floatCodec{w})
 			noError(t, err)
 		}
 		return trainGang(t, gang, 6)
@@ -30,29 +30,26 @@ func TestFloatSumsDependOnMembers(t *testing.T) {
 }
 
 // floatCodec sums gradients as float32. The sums are rounded, so they have no totals to compare.
-type floatCodec struct{}
+type floatCodec struct{ *words[float32] }
 
-func (floatCodec) addGradient(l *lane, sum, grad device.F32, _ int, _ device.I64) {
-	to := device.Matrix(sum, 1, sum.N)
-	l.ops.Add(to, to, device.Matrix(grad, 1, sum.N))
+func (c floatCodec) addGradient(l *lane, lo, hi int, _ device.I64) {
+	to := device.Matrix(c.lanes[l.index].Slice(lo, hi), 1, hi-lo)
+	l.ops.Add(to, to, device.Matrix(l.grad.Slice(lo, hi), 1, hi-lo))
 }
+
+func (floatCodec) addOutliers(*lane, bucket) (added, total int64) { return 0, 0 }
 
 func (floatCodec) limits() func(int) float32 { return func(int) float32 { return math.MaxFloat32 } }
 
 func (floatCodec) maxLimit() float32 { return math.MaxFloat32 }
 
-func (floatCodec) addWords([]float32) int64 { return 0 }
-
 func (floatCodec) sameTotal(int64, int64) bool { return true }
 
-func (floatCodec) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, words []float32) error {
-	return group.SumFloat32(ctx, step, bucket, words)
-}
-
-func (floatCodec) writeMean(l *lane, grad, _ device.F32, host []float32, _ int, users int64) {
-	inverse := float32(1 / float64(users))
-	for i := range host {
-		host[i] *= inverse
+func (c floatCodec) writeMean(l *lane, grad device.F32, lo, hi int, count int64) {
+	mean := make([]float32, hi-lo)
+	device.Download(l.ops, mean, c.lanes[0].Slice(lo, hi))
+	for i := range mean {
+		mean[i] /= float32(count)
 	}
-	device.Upload(l.ops, grad, host)
+	device.Upload(l.ops, grad.Slice(lo, hi), mean)
 }

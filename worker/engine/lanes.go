@@ -14,20 +14,20 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// spreadPieces shares the elements 0..n-1 among the lanes in pieces of device.PieceElements.
-func (e *Engine) spreadPieces(n int, do func(l *lane, lo, hi int)) {
+// spreadChunks shares the elements 0..n-1 among the lanes in chunks of device.ChunkElements.
+func (e *Engine) spreadChunks(n int, do func(l *lane, lo, hi int)) {
 	spreadOnThreads(len(e.lanes), n, func(thread, lo, hi int) { do(e.lanes[thread], lo, hi) })
 	_ = e.syncLanes() // waits for the operators; the lanes keep an error
 }
 
-// spreadOnThreads shares the elements 0..n-1 among threads in pieces of device.PieceElements. It
+// spreadOnThreads shares the elements 0..n-1 among threads in chunks of device.ChunkElements. It
 // tells do the number of its thread.
 func spreadOnThreads(threads, n int, do func(thread, lo, hi int)) {
 	var next atomic.Int64
 	work := func(thread int) {
 		for {
-			hi := int(next.Add(device.PieceElements))
-			lo := hi - device.PieceElements
+			hi := int(next.Add(device.ChunkElements))
+			lo := hi - device.ChunkElements
 			if lo >= n {
 				return
 			}
@@ -35,7 +35,7 @@ func spreadOnThreads(threads, n int, do func(thread, lo, hi int)) {
 		}
 	}
 	var wg sync.WaitGroup
-	for thread := 1; thread < min(threads, device.PieceCount(n)); thread++ {
+	for thread := 1; thread < min(threads, device.ChunkCount(n)); thread++ {
 		wg.Go(func() { work(thread) })
 	}
 	work(0)
@@ -56,7 +56,7 @@ func (e *Engine) hostThreads() int {
 // it gets all elements at once.
 func (e *Engine) spreadOperators(n int, do func(l *lane, lo, hi int)) {
 	if e.sharesMemory() {
-		e.spreadPieces(n, do)
+		e.spreadChunks(n, do)
 		return
 	}
 	do(e.lanes[0], 0, n)
@@ -65,6 +65,15 @@ func (e *Engine) spreadOperators(n int, do func(l *lane, lo, hi int)) {
 
 // sharesMemory reports whether the host can access the device's memory.
 func (e *Engine) sharesMemory() bool { return device.View(e.dev, e.params) != nil }
+
+// chunkSize returns how many elements of a sum are converted or copied at a time: what fits into a
+// core's cache, or a whole bucket on a device with memory of its own.
+func (e *Engine) chunkSize() int {
+	if e.sharesMemory() {
+		return device.ChunkElements
+	}
+	return e.bucketSize
+}
 
 // hashVector hashes a vector whose first word has the given index in the state.
 func (e *Engine) hashVector(x device.F32, first uint64) uint64 {

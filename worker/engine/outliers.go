@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -32,37 +33,35 @@ func newOutliers(fraction, lanes int) *outliers {
 	return o
 }
 
-// addOutliers adds the outliers of a bucket of the lane's gradient to the lane's sum. It returns
-// their number and the total of their words.
-func (s *sums[T]) addOutliers(l *lane, b bucket) (added, total int64) {
-	x := s.engine.exponents
-	if x == nil || x.outliers == nil {
+func (c *blockFloat[W]) addOutliers(l *lane, b bucket) (added, total int64) {
+	x := c.exponents
+	if x.outliers == nil {
 		return 0, 0
 	}
 	first := b.lo / exact.BlockElements
 	seen, used := make([]int8, exact.Blocks(b.hi-b.lo)), x.forPass(x.wide)
 	device.Download(l.ops, seen, x.seen[l.index].Slice(first, first+len(seen)))
-	grad, words := make([]float32, exact.BlockElements), make([]T, exact.BlockElements)
-	limit := s.limits()
+	grad, words := make([]float32, exact.BlockElements), make([]W, exact.BlockElements)
+	limits := c.limits()
 	for i, e := range seen {
 		if block := first + i; e >= used[block] && x.outliers.fit(e, used[block]) {
 			lo := block * exact.BlockElements
-			n := min(exact.BlockElements, b.hi-lo)
+			n, limit := min(exact.BlockElements, b.hi-lo), limits(lo)
 			device.Download(l.ops, grad[:n], l.grad.Slice(lo, lo+n))
-			device.Download(l.ops, words[:n], s.lanes[l.index].Slice(lo, lo+n))
+			device.Download(l.ops, words[:n], c.lanes[l.index].Slice(lo, lo+n))
 			for k, v := range grad[:n] {
-				if max(v, -v) < limit(lo+k) {
+				if max(v, -v) < limit {
 					continue
 				}
 				carry, word, ok := exact.SplitOutlier(v, used[block], x.outliers.fraction)
 				if !ok {
 					continue
 				}
-				words[k] += T(word)
+				words[k] += W(word)
 				added, total = added+1, total+word
 				x.outliers.addCarry(l.index, block, k, carry)
 			}
-			device.Upload(l.ops, s.lanes[l.index].Slice(lo, lo+n), words[:n])
+			device.Upload(l.ops, c.lanes[l.index].Slice(lo, lo+n), words[:n])
 		}
 	}
 	return added, total
@@ -122,27 +121,25 @@ func (o *outliers) sumCarries(ctx context.Context, group *allreduce.Group, step 
 	return nil
 }
 
-// writeOutliers writes the mean of outgrown blocks to grad, over what writeMean has written.
-func (s *sums[T]) writeOutliers(l *lane, grad device.F32, users int64) {
-	x := s.engine.exponents
-	if x == nil || x.outliers == nil {
+// writeOutliers overwrites the outgrown blocks among the elements lo..hi-1 of grad with their mean.
+func (c *blockFloat[W]) writeOutliers(l *lane, grad device.F32, lo, hi int, count int64) {
+	o, used := c.exponents.outliers, c.exponents.forPass(c.exponents.wide)
+	if o == nil {
 		return
 	}
-	used, mean := x.forPass(x.wide), make([]float32, exact.BlockElements)
-	words := make([]T, exact.BlockElements)
-	for i, b := range x.outliers.blocks {
-		lo := b * exact.BlockElements
-		hi := min(lo+exact.BlockElements, grad.N)
-		if s.staysOnDevice() {
-			device.Download(l.ops, words[:hi-lo], s.lanes[0].Slice(lo, hi))
-		} else {
-			copy(words, s.host[lo:hi])
-		}
-		for k := range hi - lo {
-			carry := x.outliers.sum[i*exact.BlockElements+k]
-			mean[k] = exact.JoinOutlier(carry, int64(words[k]), used[b], x.outliers.fraction, float64(users))
-		}
-		device.Upload(l.ops, grad.Slice(lo, hi), mean[:hi-lo])
+	first, _ := slices.BinarySearch(o.blocks, lo/exact.BlockElements)
+	end, _ := slices.BinarySearch(o.blocks, exact.Blocks(hi))
+	if first == end {
+		return
 	}
-	_ = l.ops.Sync() // waits; the lane keeps an error
+	mean, words := make([]float32, exact.BlockElements), make([]W, exact.BlockElements)
+	for i := first; i < end; i++ {
+		at := o.blocks[i] * exact.BlockElements
+		n := min(exact.BlockElements, hi-at)
+		device.Download(l.ops, words[:n], c.lanes[0].Slice(at, at+n))
+		for k, carry := range o.sum[i*exact.BlockElements:][:n] {
+			mean[k] = exact.JoinOutlier(carry, int64(words[k]), used[o.blocks[i]], o.fraction, float64(count))
+		}
+		device.Upload(l.ops, grad.Slice(at, at+n), mean[:n])
+	}
 }

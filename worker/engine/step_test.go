@@ -173,19 +173,19 @@ func TestInterruptedStep(t *testing.T) {
 
 // tappedCodec tells which buckets are summed over members.
 type tappedCodec struct {
-	codec[int64]
+	codec
 	sent chan uint32
 }
 
-func (c tappedCodec) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, words []int64) error {
-	c.sent <- bucket
-	return c.codec.sumOverMembers(ctx, group, step, bucket, words)
+func (c tappedCodec) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error {
+	c.sent <- uint32(b.number)
+	return c.codec.sumOverMembers(ctx, group, step, b)
 }
 
 // TestSumEarly: finished buckets of a lane's last shard travel while the rest of the shard is
 // computed. None travels before the last shard.
 func TestSumEarly(t *testing.T) {
-	var s *sums[int64]
+	var s *gradientSum
 	var spans int // complete, of both shards
 	sent, order := make(chan uint32, 1000), []uint32(nil)
 	after := func(span int) {
@@ -201,7 +201,7 @@ func TestSumEarly(t *testing.T) {
 		}
 	}
 	e, other := openTestEngine(t, "exact64", 1, exact.BlockElements, after), openTestEngine(t, "exact64", 1, exact.BlockElements, nil)
-	s = e.sum.(*sums[int64])
+	s = e.sum
 	s.codec = tappedCodec{s.codec, sent}
 	var gang errgroup.Group
 	groups := openGroups(t, 2, false)
@@ -268,7 +268,7 @@ func TestSumOnDevice(t *testing.T) {
 	}
 	e := openTestEngineOn(t, separate{openCPU(t, 1)}, "exact64", 4*exact.BlockElements, nil)
 	work.Flags = func() []exact.Flag {
-		sum := e.sum.(*sums[int64]).lanes[0]
+		sum := e.sum.codec.(fixedPoint).lanes[0]
 		device.Upload(e.lanes[0].ops, sum.Slice(1500, 1501), []int64{1 << 62})
 		return nil
 	}

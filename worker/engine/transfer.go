@@ -66,7 +66,7 @@ func (e *Engine) ReadWords(step ringleader.Step, first int, into []float32) erro
 	return e.copier.Sync()
 }
 
-// Transfer is a state that arrives from other engines, in pieces.
+// Transfer is a state that arrives from other engines, in chunks.
 type Transfer struct {
 	engine *Engine
 	// nil: the words go directly to the device. Otherwise the engine holds another state, which it
@@ -83,8 +83,8 @@ func (e *Engine) BeginTransfer() *Transfer {
 	return t
 }
 
-// Place takes over a piece of the words' bytes, from byte at on. Several goroutines may call it,
-// for pieces that do not overlap, in any order.
+// Place takes over a chunk of the words' bytes, from byte at on. Several goroutines may call it,
+// for chunks that do not overlap, in any order.
 func (t *Transfer) Place(at int, data []byte) {
 	if t.words != nil {
 		copy(littleendian.Bytes(t.words)[at:], data)

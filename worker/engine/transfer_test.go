@@ -24,7 +24,7 @@ func readState(t *testing.T, from *Engine) (*rpcpb.StateHeader, []byte) {
 	return header, littleendian.Bytes(words)
 }
 
-// TestTransfer: an engine adopts a state that arrives in pieces of any size and in any order, and
+// TestTransfer: an engine adopts a state that arrives in chunks of any size and in any order, and
 // refuses a state with a wrong bit or of another step. It loses an older state only to a good one.
 func TestTransfer(t *testing.T) {
 	for _, reduction := range []string{"exact64", "exact32", "exact16"} {

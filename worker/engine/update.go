@@ -32,9 +32,8 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	grad, users := e.lanes[0].grad, max(tr.ValidUsers(), 1)
-	e.spreadOperators(grad.N, func(l *lane, lo, hi int) { e.sum.writeMean(l, grad, lo, hi, users) })
-	e.sum.writeOutliers(e.lanes[0], grad, users)
+	grad := e.lanes[0].grad
+	e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
 	st := training.State{Params: e.params, Moment1: e.m1, Moment2: e.m2, Beta1Power: e.scalars.Beta1Power, Beta2Power: e.scalars.Beta2Power, Hashes: e.hashSums}
 	spread := func(n int, do func(l device.Lane, lo, hi int)) {
 		e.spreadOperators(n, func(l *lane, lo, hi int) { do(l.ops, lo, hi) })
