@@ -85,11 +85,25 @@ func (d *Dataset) Windows(b *Batch, window int, users []int32, endMS []int64) er
 			return fmt.Errorf("pack windows: user %d: want 0 to %d", u, d.meta.Users-1)
 		}
 		s := d.userActions(int(u))
-		n := countUntil(s.TimeMS, endMS[k])
-		b.User = append(b.User, u)
-		b.addTokens(&s, max(0, n-window), n)
-		b.PosOffset = append(b.PosOffset, 0)
-		b.OwnOffset = append(b.OwnOffset, 0)
+		b.addWindow(u, &s, window, countUntil(s.TimeMS, endMS[k]))
 	}
 	return nil
+}
+
+// PackHistories replaces the batch by the last window actions of each history, as Dataset.Windows
+// does for users of a data set. The user of histories[k] has the number k.
+func (b *Batch) PackHistories(histories []Sequence, window int) {
+	b.reset()
+	b.Step, b.Shard = 0, 0
+	for k := range histories {
+		b.addWindow(int32(k), &histories[k], window, len(histories[k].Item))
+	}
+}
+
+// addWindow appends a user without positives, with up to window actions before the index end.
+func (b *Batch) addWindow(user int32, s *Sequence, window, end int) {
+	b.User = append(b.User, user)
+	b.addTokens(s, max(0, end-window), end)
+	b.PosOffset = append(b.PosOffset, 0)
+	b.OwnOffset = append(b.OwnOffset, 0)
 }

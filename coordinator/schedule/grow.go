@@ -78,7 +78,7 @@ func (s *scheduler) prepareWorkers(j *logpb.Job, joiners, idle []string) {
 	}
 	first := len(ids) + len(joiners)
 	ids = slices.Concat(ids, joiners, idle)
-	shards := s.leaseShards(j, ids[:min(len(ids), maxMembers(j.Demand))])
+	shards := s.assignShards(j, ids[:min(len(ids), maxMembers(j.Demand))])
 	for i, id := range idle {
 		s.out.Prepares[id] = Preparation{j.Id, shards[(first+i)%len(shards)]}
 	}

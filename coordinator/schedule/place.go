@@ -17,7 +17,7 @@ import (
 func (s *scheduler) newGeneration(j *logpb.Job, survivors, joiners []string, class string) *logpb.Generation {
 	ids := slices.Concat(survivors, joiners)
 	g := &logpb.Generation{Number: state.Current(j).GetNumber() + 1, NumericsClass: class, ResizedMs: state.Current(j).GetResizedMs()}
-	shards := s.leaseShards(j, ids)
+	shards := s.assignShards(j, ids)
 	for r, id := range ids {
 		w := s.v.State.Worker(id)
 		g.Members = append(g.Members, &logpb.Member{WorkerId: id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[r]})

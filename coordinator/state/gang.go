@@ -79,12 +79,12 @@ func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
 
 // checkShards checks that every shard has exactly one owner and that every member has a shard.
 func checkShards(g *logpb.Generation, shards int) error {
-	leased := 0
+	assigned := 0
 	for _, m := range g.Members {
-		leased += len(m.Shards)
+		assigned += len(m.Shards)
 	}
-	if leased != shards { // checked before the allocation: the number may come from a snapshot
-		return fmt.Errorf("%w: %d of %d shards are leased", ErrInvalid, leased, shards)
+	if assigned != shards { // checked before the allocation: the number may come from a snapshot
+		return fmt.Errorf("%w: %d of %d shards are assigned", ErrInvalid, assigned, shards)
 	}
 	owned := make([]bool, shards)
 	for _, m := range g.Members {
@@ -93,7 +93,7 @@ func checkShards(g *logpb.Generation, shards int) error {
 		}
 		for _, s := range m.Shards {
 			if s < 0 || int(s) >= shards || owned[s] {
-				return fmt.Errorf("%w: shard %d of %d is out of range or leased twice", ErrInvalid, s, shards)
+				return fmt.Errorf("%w: shard %d of %d is out of range or assigned twice", ErrInvalid, s, shards)
 			}
 			owned[s] = true
 		}

@@ -13,7 +13,7 @@ func alikeSQL(id string) string {
 
 // describeAlike reports different ids that are alike. These ids stay as they are. Ids of the kind
 // user are in the table users.
-func (e *engine) describeAlike(ctx context.Context, o *Options, kinds ...string) error {
+func (db *database) describeAlike(ctx context.Context, o *Options, kinds ...string) error {
 	var groups string
 	for i, kind := range kinds {
 		if i > 0 {
@@ -24,30 +24,30 @@ func (e *engine) describeAlike(ctx context.Context, o *Options, kinds ...string)
 	var kind, a, b string
 	var n int64
 	query := "SELECT kind, count(*), min(a), min_by(b, a) FROM (" + groups + ") GROUP BY kind ORDER BY kind DESC"
-	return e.queryRows(ctx, query, []any{&kind, &n, &a, &b}, func() error {
-		e.decide(o, "alike", "%ss %q and %q may be the same one (groups of such %[1]ss: %[4]d); an expression such as lower(column) writes them in one way", kind, a, b, n)
+	return db.queryRows(ctx, query, []any{&kind, &n, &a, &b}, func() error {
+		db.decide(o, "alike", "%ss %q and %q may be the same one (groups of such %[1]ss: %[4]d); an expression such as lower(column) writes them in one way", kind, a, b, n)
 		return nil
 	})
 }
 
 // joinAlike gives the ids in a column of another table the spelling of the log, where only one id
 // of each side is alike. kind is user or item, and what names the table.
-func (e *engine) joinAlike(ctx context.Context, o *Options, kind, what, table, column string) error {
+func (db *database) joinAlike(ctx context.Context, o *Options, kind, what, table, column string) error {
 	var missing bool
-	if err := e.queryRow(ctx, fmt.Sprintf("SELECT EXISTS (FROM %ss k ANTI JOIN %s x ON x.%s = k.id)", kind, table, column), &missing); err != nil || !missing {
+	if err := db.queryRow(ctx, fmt.Sprintf("SELECT EXISTS (FROM %ss k ANTI JOIN %s x ON x.%s = k.id)", kind, table, column), &missing); err != nil || !missing {
 		return err
 	}
 	query := fmt.Sprintf(`CREATE OR REPLACE TABLE alike AS SELECT min(theirs) AS theirs, min(ours) AS ours FROM (
 			SELECT %[1]s AS key, NULL AS theirs, id AS ours FROM %[2]ss UNION ALL SELECT %[1]s, id, NULL FROM (SELECT DISTINCT %[4]s AS id FROM %[3]s WHERE %[4]s IS NOT NULL))
 		GROUP BY key HAVING count(theirs) = 1 AND count(ours) = 1 AND min(theirs) <> min(ours)`, alikeSQL("id"), kind, table, column)
-	if err := e.exec(ctx, query); err != nil {
+	if err := db.exec(ctx, query); err != nil {
 		return err
 	}
 	var n int64
 	var theirs, ours string
-	if err := e.queryRow(ctx, "SELECT count(*), coalesce(min(theirs), ''), coalesce(min_by(ours, theirs), '') FROM alike", &n, &theirs, &ours); err != nil || n == 0 {
+	if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(theirs), ''), coalesce(min_by(ours, theirs), '') FROM alike", &n, &theirs, &ours); err != nil || n == 0 {
 		return err
 	}
-	e.decide(o, "alike", "%d %ss have another spelling in the %s, such as %q for %q, and are taken for the same ones", n, kind, what, theirs, ours)
-	return e.exec(ctx, fmt.Sprintf("UPDATE %[1]s SET %[2]s = ours FROM alike WHERE %[1]s.%[2]s = theirs", table, column))
+	db.decide(o, "alike", "%d %ss have another spelling in the %s, such as %q for %q, and are taken for the same ones", n, kind, what, theirs, ours)
+	return db.exec(ctx, fmt.Sprintf("UPDATE %[1]s SET %[2]s = ours FROM alike WHERE %[1]s.%[2]s = theirs", table, column))
 }

@@ -13,9 +13,9 @@ import (
 )
 
 // chooseCut sets the data set's cut.
-func (e *engine) chooseCut(ctx context.Context, o *Options, m *dataset.Meta) (err error) {
+func (db *database) chooseCut(ctx context.Context, o *Options, m *dataset.Meta) (err error) {
 	var first, last int64
-	if err := e.queryRow(ctx, "SELECT min(t), max(t) FROM actions", &first, &last); err != nil {
+	if err := db.queryRow(ctx, "SELECT min(t), max(t) FROM actions", &first, &last); err != nil {
 		return err
 	}
 	if m.EvalDays == 0 {
@@ -32,7 +32,7 @@ func (e *engine) chooseCut(ctx context.Context, o *Options, m *dataset.Meta) (er
 			return fmt.Errorf("cut: %w", err)
 		}
 	}
-	e.decide(o, "cut", "%s (%s), evaluation on %g days after it", formatTime(m.CutMS), from, m.EvalDays)
+	db.decide(o, "cut", "%s (%s), evaluation on %g days after it", formatTime(m.CutMS), from, m.EvalDays)
 	if m.CutMS < first || m.CutMS >= last {
 		return fmt.Errorf("cut %s: want a time from the first action, %s, to before the last action, %s, so that there are actions for training and for evaluation",
 			formatTime(m.CutMS), formatTime(first), formatTime(last))
@@ -48,8 +48,8 @@ func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.R
 
 // choosePositives checks the given positive types against the types in the data, and creates the
 // table positive(a).
-func (e *engine) choosePositives(ctx context.Context, o *Options) ([]string, error) {
-	types, err := e.queryTexts(ctx, "SELECT DISTINCT a FROM actions ORDER BY a")
+func (db *database) choosePositives(ctx context.Context, o *Options) ([]string, error) {
+	types, err := db.queryTexts(ctx, "SELECT DISTINCT a FROM actions ORDER BY a")
 	if err != nil {
 		return nil, err
 	}
@@ -73,26 +73,26 @@ func (e *engine) choosePositives(ctx context.Context, o *Options) ([]string, err
 	for _, p := range positive {
 		values = append(values, "("+quoteText(p)+")")
 	}
-	return positive, e.exec(ctx, "CREATE TABLE positive AS SELECT DISTINCT a FROM (VALUES "+strings.Join(values, ", ")+") AS v(a)")
+	return positive, db.exec(ctx, "CREATE TABLE positive AS SELECT DISTINCT a FROM (VALUES "+strings.Join(values, ", ")+") AS v(a)")
 }
 
 // makeCatalogue creates the table items(idx, id) in the order of the ids' bytes, the table
 // users(idx, id) in the order of dataset.CompareUsers, and the table sorted(u, t, i, a, s, d) with
 // indices in place of ids and without repeated rows.
-func (e *engine) makeCatalogue(ctx context.Context, o *Options, m *dataset.Meta) error {
+func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Meta) error {
 	query := fmt.Sprintf(`CREATE TABLE items AS SELECT CAST(row_number() OVER (ORDER BY i) - 1 AS INTEGER) AS idx, i AS id FROM
 		(SELECT i FROM actions WHERE t <= %d AND a IN (SELECT a FROM positive) GROUP BY i HAVING count(DISTINCT u) >= %d)`, m.CutMS, o.MinItemUsers)
-	if err := e.exec(ctx, query); err != nil {
+	if err := db.exec(ctx, query); err != nil {
 		return fmt.Errorf("make catalogue: %w", err)
 	}
 	var before, all, left, latest int64
-	if err := e.queryRow(ctx, "SELECT count(DISTINCT u), count(*) FROM actions", &before, &all); err != nil {
+	if err := db.queryRow(ctx, "SELECT count(DISTINCT u), count(*) FROM actions", &before, &all); err != nil {
 		return err
 	}
-	if err := e.sortActions(ctx); err != nil {
+	if err := db.sortActions(ctx); err != nil {
 		return err
 	}
-	if err := e.queryRow(ctx, "SELECT count(*), coalesce(max(t), 0), (SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM users) FROM sorted", &m.Actions, &latest, &left); err != nil {
+	if err := db.queryRow(ctx, "SELECT count(*), coalesce(max(t), 0), (SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM users) FROM sorted", &m.Actions, &latest, &left); err != nil {
 		return err
 	}
 	if left == 0 {
@@ -102,30 +102,30 @@ func (e *engine) makeCatalogue(ctx context.Context, o *Options, m *dataset.Meta)
 		return fmt.Errorf("cut %s: all actions after it are on items without positive actions of at least %d users before it: want a later time with the option cut, or fewer eval-days, so that the catalogue has the items of that time",
 			formatTime(m.CutMS), o.MinItemUsers)
 	}
-	e.describeRows(o, left-m.Actions)
-	if err := e.describeUsers(ctx, o, before, all-left); err != nil {
+	db.describeRows(o, left-m.Actions)
+	if err := db.describeUsers(ctx, o, before, all-left); err != nil {
 		return err
 	}
-	if err := e.describeAlike(ctx, o, "user", "item", "type", "surface"); err != nil {
+	if err := db.describeAlike(ctx, o, "user", "item", "type", "surface"); err != nil {
 		return err
 	}
-	return e.describeLists(ctx, o)
+	return db.describeLists(ctx, o)
 }
 
 // describeLists reports items that are probably lists, such as N12 N7 N31.
-func (e *engine) describeLists(ctx context.Context, o *Options) error {
+func (db *database) describeLists(ctx context.Context, o *Options) error {
 	var lists, all int64
 	var example string
 	query := `SELECT count(*) FILTER (is_list), count(*), coalesce(min(id) FILTER (is_list), '') FROM (
 		SELECT id, regexp_full_match(id, '[A-Za-z]{0,4}[0-9]+([ ,;|][A-Za-z]{0,4}[0-9]+)+') AS is_list FROM items)`
-	if err := e.queryRow(ctx, query, &lists, &all, &example); err != nil || 2*lists <= all {
+	if err := db.queryRow(ctx, query, &lists, &all, &example); err != nil || 2*lists <= all {
 		return err
 	}
-	e.decide(o, "lists", "is %q one item? %d of %d items look like lists; a query in the option sql makes a row for each element, with unnest(string_split(column, ' '))", example, lists, all)
+	db.decide(o, "lists", "is %q one item? %d of %d items look like lists; a query in the option sql makes a row for each element, with unnest(string_split(column, ' '))", example, lists, all)
 	return nil
 }
 
-func (e *engine) sortActions(ctx context.Context) error {
+func (db *database) sortActions(ctx context.Context) error {
 	for _, query := range []string{
 		`CREATE TABLE users AS SELECT CAST(row_number() OVER (ORDER BY substr(md5(u), 1, 16), u) - 1 AS INTEGER) AS idx, u AS id, n FROM
 			(SELECT u, count(*) AS n FROM actions SEMI JOIN items ON items.id = actions.i GROUP BY u)`,
@@ -137,7 +137,7 @@ func (e *engine) sortActions(ctx context.Context) error {
 			JOIN users ON users.id = x.u JOIN types ON types.id = x.a JOIN surfaces ON surfaces.id = x.s ORDER BY ALL`,
 		`DROP TABLE actions`,
 	} {
-		if err := e.exec(ctx, query); err != nil {
+		if err := db.exec(ctx, query); err != nil {
 			return fmt.Errorf("sort actions: %w", err)
 		}
 	}
@@ -146,23 +146,23 @@ func (e *engine) sortActions(ctx context.Context) error {
 
 // describeUsers reports users that are left out, and a user who is probably a marker such as
 // "guest".
-func (e *engine) describeUsers(ctx context.Context, o *Options, before, dropped int64) error {
+func (db *database) describeUsers(ctx context.Context, o *Options, before, dropped int64) error {
 	var users, actions, median, most int64
 	var id string
-	if err := e.queryRow(ctx, "SELECT count(*), CAST(sum(n) AS BIGINT), quantile_disc(n, 0.5), max(n), min_by(id, (-n, id)) FROM users", &users, &actions, &median, &most, &id); err != nil {
+	if err := db.queryRow(ctx, "SELECT count(*), CAST(sum(n) AS BIGINT), quantile_disc(n, 0.5), max(n), min_by(id, (-n, id)) FROM users", &users, &actions, &median, &most, &id); err != nil {
 		return err
 	}
 	suspect := ""
 	if 20*most >= actions && most >= 4*median || users == 1 {
 		suspect = fmt.Sprintf("; is %q a user? It has %.0f %% of all actions, and the option where can leave it out", id, 100*float64(most)/float64(actions))
 	}
-	e.decide(o, "users", "%d; left out: %d users who only have actions on items outside the catalogue; all actions on such items: %d%s", users, before-users, dropped, suspect)
+	db.decide(o, "users", "%d; left out: %d users who only have actions on items outside the catalogue; all actions on such items: %d%s", users, before-users, dropped, suspect)
 	return nil
 }
 
 // readVocabularies reads the action types and surfaces.
-func (e *engine) readVocabularies(ctx context.Context, o *Options, m *dataset.Meta, positive []string) (err error) {
-	if m.Types, err = e.queryTexts(ctx, "SELECT id FROM types ORDER BY idx"); err != nil {
+func (db *database) readVocabularies(ctx context.Context, o *Options, m *dataset.Meta, positive []string) (err error) {
+	if m.Types, err = db.queryTexts(ctx, "SELECT id FROM types ORDER BY idx"); err != nil {
 		return err
 	}
 	for _, t := range m.Types {
@@ -170,7 +170,7 @@ func (e *engine) readVocabularies(ctx context.Context, o *Options, m *dataset.Me
 	}
 	m.Durations = o.Duration != ""
 	if o.Surface != "" {
-		if m.Surfaces, err = e.queryTexts(ctx, "SELECT id FROM surfaces ORDER BY idx"); err != nil {
+		if m.Surfaces, err = db.queryTexts(ctx, "SELECT id FROM surfaces ORDER BY idx"); err != nil {
 			return err
 		}
 		if len(m.Surfaces) > 10000 {

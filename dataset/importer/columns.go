@@ -43,8 +43,8 @@ var sqlUser = regexp.MustCompile(`(?i)'[^']*'|"[^"]*"|\b(user|current_user|sessi
 // bindColumn turns the value of an option into an SQL expression: a quoted column name, or an
 // expression as it is. kind is the expression's type. A single word must be a column, because SQL
 // has values such as user and current_date.
-func (e *engine) bindColumn(ctx context.Context, option, text, relation string) (expression, kind string, err error) {
-	have, err := e.describeColumns(ctx, relation)
+func (db *database) bindColumn(ctx context.Context, option, text, relation string) (expression, kind string, err error) {
+	have, err := db.describeColumns(ctx, relation)
 	if err != nil {
 		return "", "", fmt.Errorf("%s: %w", option, err)
 	}
@@ -61,7 +61,7 @@ func (e *engine) bindColumn(ctx context.Context, option, text, relation string) 
 		}
 	}
 	expression = "(" + text + "\n)" // the new line ends a comment
-	is, err := e.describeColumns(ctx, "(SELECT "+expression+" AS v FROM "+relation+")")
+	is, err := db.describeColumns(ctx, "(SELECT "+expression+" AS v FROM "+relation+")")
 	if err != nil {
 		return "", "", fmt.Errorf("%s %q: %w; the columns are: %s", option, text, err, columnNames(have))
 	}
@@ -71,8 +71,8 @@ func (e *engine) bindColumn(ctx context.Context, option, text, relation string) 
 // createTypedView creates a view of a relation for expressions that are no ids. If all values of a
 // text column are numbers, times or true and false, the view has them as such. It only looks at
 // columns that the expressions mention, and returns those with times.
-func (e *engine) createTypedView(ctx context.Context, name, relation string, expressions []string) (times []timeColumn, err error) {
-	have, err := e.describeColumns(ctx, relation)
+func (db *database) createTypedView(ctx context.Context, name, relation string, expressions []string) (times []timeColumn, err error) {
+	have, err := db.describeColumns(ctx, relation)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (e *engine) createTypedView(ctx context.Context, name, relation string, exp
 			continue
 		}
 		column := quoteName(c.name)
-		typed, isTime, err := e.findType(ctx, relation, column)
+		typed, isTime, err := db.findType(ctx, relation, column)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func (e *engine) createTypedView(ctx context.Context, name, relation string, exp
 			added = append(added, presentSQL(column)+" AS "+quoteName(t.textName()))
 		} else if typed == "" {
 			var toMS string
-			if toMS, t.err = e.findTimes(ctx, relation, c.name); toMS == "" {
+			if toMS, t.err = db.findTimes(ctx, relation, c.name); toMS == "" {
 				continue
 			}
 			added = append(added, "make_timestamp_ms("+toMS+") AS "+quoteName(t.timeName()))
@@ -109,7 +109,7 @@ func (e *engine) createTypedView(ctx context.Context, name, relation string, exp
 		list = "* REPLACE (" + strings.Join(replaced, ", ") + ")"
 	}
 	list = strings.Join(append([]string{list}, added...), ", ")
-	return times, e.exec(ctx, "CREATE OR REPLACE VIEW "+name+" AS SELECT "+list+" FROM "+relation)
+	return times, db.exec(ctx, "CREATE OR REPLACE VIEW "+name+" AS SELECT "+list+" FROM "+relation)
 }
 
 // presentSQL returns a text, or null if it stands for a missing value.
@@ -118,7 +118,7 @@ func presentSQL(text string) string {
 }
 
 // findType returns the expression that converts a text column to the type of all its values, or "".
-func (e *engine) findType(ctx context.Context, relation, column string) (typed string, isTime bool, err error) {
+func (db *database) findType(ctx context.Context, relation, column string) (typed string, isTime bool, err error) {
 	value := presentSQL(column)
 	types := []string{
 		"TRY_CAST(" + value + " AS BIGINT)",
@@ -137,7 +137,7 @@ func (e *engine) findType(ctx context.Context, relation, column string) (typed s
 	for i := range found {
 		to = append(to, &found[i])
 	}
-	if err := e.queryRow(ctx, "SELECT count("+value+"), "+strings.Join(counts, ", ")+" FROM "+relation, to...); err != nil {
+	if err := db.queryRow(ctx, "SELECT count("+value+"), "+strings.Join(counts, ", ")+" FROM "+relation, to...); err != nil {
 		return "", false, err
 	}
 	for i, t := range types {
@@ -150,41 +150,41 @@ func (e *engine) findType(ctx context.Context, relation, column string) (typed s
 
 // findTimes returns the expression that converts a text column to milliseconds since 1970, or "" if
 // most values are no dates. problem tells why the column cannot be compared with a time.
-func (e *engine) findTimes(ctx context.Context, relation, name string) (toMS string, problem error) {
+func (db *database) findTimes(ctx context.Context, relation, name string) (toMS string, problem error) {
 	column := quoteName(name)
 	var isDate bool // of the first values
 	sample := "SELECT coalesce(bool_or(" + splitTimeSQL("v") + ".date <> ''), false) FROM (SELECT " + column + " AS v FROM " + relation + " WHERE NOT " + missingSQL("trim("+column+")") + " LIMIT 100)"
-	if err := e.queryRow(ctx, sample, &isDate); err != nil || !isDate {
+	if err := db.queryRow(ctx, sample, &isDate); err != nil || !isDate {
 		return "", err
 	}
-	text, problem := e.replaceZones(ctx, relation, column)
+	text, problem := db.replaceZones(ctx, relation, column)
 	if problem != nil {
 		text = column
 	}
-	readings, _, err := e.findReadings(ctx, relation, text)
+	readings, _, err := db.findReadings(ctx, relation, text)
 	if err != nil || len(readings) == 0 {
 		return "", err
 	}
 	var all, given int64
 	best := readings[0]
 	chosen := "NULL"
-	if strings.HasPrefix(e.timeFormat, "%") {
-		chosen = timeSQL(text, e.timeFormat)
+	if strings.HasPrefix(db.timeFormat, "%") {
+		chosen = timeSQL(text, db.timeFormat)
 	}
-	if err := e.queryRow(ctx, "SELECT count("+presentSQL(column)+"), count("+chosen+") FROM "+relation, &all, &given); err != nil {
+	if err := db.queryRow(ctx, "SELECT count("+presentSQL(column)+"), count("+chosen+") FROM "+relation, &all, &given); err != nil {
 		return "", err
 	}
 	if given > 0 && given >= best.rows {
 		best.rows, best.toMS = given, chosen
 	} else if other := findOtherReading(readings); other != "" {
-		problem = e.refuseAmbiguousTime(ctx, best.format, other)
+		problem = db.refuseAmbiguousTime(ctx, best.format, other)
 	}
 	if 2*best.rows < all {
 		return "", nil
 	}
-	if best.rows < all && !e.skipBad && problem == nil {
+	if best.rows < all && !db.skipBad && problem == nil {
 		var example string
-		if err := e.queryRow(ctx, "SELECT min("+presentSQL(column)+") FROM "+relation+" WHERE "+best.toMS+" IS NULL", &example); err != nil {
+		if err := db.queryRow(ctx, "SELECT min("+presentSQL(column)+") FROM "+relation+" WHERE "+best.toMS+" IS NULL", &example); err != nil {
 			return "", err
 		}
 		problem = fmt.Errorf("%d of %d values of the column %s are no dates of the format %s, such as %q: correct them, or leave them out with the option skip-bad", all-best.rows, all, name, best.format, example)

@@ -15,15 +15,15 @@ import (
 
 // copiesDir has copies of files that DuckDB cannot read. A copy has the path of the original below
 // this directory, because folders such as day=2024-03-01 are columns.
-func (e *engine) copiesDir() string { return filepath.Join(e.dir, "copies") }
+func (db *database) copiesDir() string { return filepath.Join(db.dir, "copies") }
 
 // copyFile unpacks a file for DuckDB. It copies a text in UTF-8 without a byte order mark, and with
 // LF at the ends of all lines. The encoding of the text may be nil for UTF-8.
-func (e *engine) copyFile(ctx context.Context, f *sourceFile, from encoding.Encoding) (path string, err error) {
+func (db *database) copyFile(ctx context.Context, f *sourceFile, from encoding.Encoding) (path string, err error) {
 	if path, err = filepath.Abs(f.path); err != nil {
 		return "", err
 	}
-	path = filepath.Join(e.copiesDir(), path)
+	path = filepath.Join(db.copiesDir(), path)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}

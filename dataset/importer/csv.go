@@ -19,7 +19,7 @@ var separatorLine = regexp.MustCompile(`(?i)^"?sep=(.)"?\r?\n`)
 
 // csvArguments returns the arguments of DuckDB's read_csv for a file. The columns come from the
 // first line, and all of them are text. So a value in one row cannot change how others are read.
-func (e *engine) csvArguments(ctx context.Context, f *sourceFile, user arguments) (arguments, error) {
+func (db *database) csvArguments(ctx context.Context, f *sourceFile, user arguments) (arguments, error) {
 	all := arguments{"hive_types_autocast": "false", "compression": quoteText(f.compression)}
 	if !user.has("ignore_errors") {
 		all["store_rejects"] = "true"
@@ -43,7 +43,7 @@ func (e *engine) csvArguments(ctx context.Context, f *sourceFile, user arguments
 	if !format.has("delim") {
 		format["delim"] = quoteText(findDelimiter(head))
 	}
-	columns, err := e.readHeader(ctx, head, format)
+	columns, err := db.readHeader(ctx, head, format)
 	if err != nil && strings.Contains(err.Error(), "not utf-8 encoded") {
 		return nil, fmt.Errorf("%s line 1: This file is not utf-8 encoded: describe the format with the option csv, such as %s", f.path, adviseEncoding)
 	} else if err != nil {
@@ -60,17 +60,17 @@ var repeatedName = regexp.MustCompile(`^(.+)_[0-9]+$`)
 
 // readHeader lets DuckDB read the names of the columns from the first lines of a file. Most files
 // of a folder have the same lines.
-func (e *engine) readHeader(ctx context.Context, head []byte, format arguments) (string, error) {
+func (db *database) readHeader(ctx context.Context, head []byte, format arguments) (string, error) {
 	key := format.sql() + "\n" + string(head)
-	if known, ok := e.headers[key]; ok {
+	if known, ok := db.headers[key]; ok {
 		return known, nil
 	}
-	path := filepath.Join(e.dir, "head.csv")
+	path := filepath.Join(db.dir, "head.csv")
 	if err := os.WriteFile(path, head, 0o600); err != nil {
 		return "", err
 	}
 	call := readCall{function: "read_csv", files: []sourceFile{{path: path}}, arguments: format.with("all_varchar", "true").with("hive_partitioning", "false")}
-	have, err := e.describeColumns(ctx, call.sql())
+	have, err := db.describeColumns(ctx, call.sql())
 	if err != nil {
 		return "", err
 	}
@@ -79,8 +79,8 @@ func (e *engine) readHeader(ctx context.Context, head []byte, format arguments) 
 	for _, c := range have {
 		columns = append(columns, quoteText(c.name)+": 'VARCHAR'")
 	}
-	e.headers[key] = "{" + strings.Join(columns, ", ") + "}"
-	return e.headers[key], nil
+	db.headers[key] = "{" + strings.Join(columns, ", ") + "}"
+	return db.headers[key], nil
 }
 
 // nameRepeated adds the place to the names of columns that have the same one, so that an option can
@@ -159,13 +159,13 @@ func (r *rejectedLines) Error() string {
 // checkQuotes refuses a CSV file in which quotes take whole rows into a value, because its program
 // writes quotes like other characters. A value with n ends of rows has n times the delimiters of a
 // row. Texts of several lines have other numbers.
-func (e *engine) checkQuotes(ctx context.Context, name string, calls []readCall) error {
+func (db *database) checkQuotes(ctx context.Context, name string, calls []readCall) error {
 	for _, c := range calls {
 		delimiter := c.arguments.textOf("delim")
 		if c.function != "read_csv" || delimiter == "" {
 			continue
 		}
-		columns, err := e.ownColumns(ctx, &c)
+		columns, err := db.ownColumns(ctx, &c)
 		if err != nil {
 			return err
 		}
@@ -175,12 +175,12 @@ func (e *engine) checkQuotes(ctx context.Context, name string, calls []readCall)
 			query := fmt.Sprintf(`SELECT count(*), count(*) FILTER (is_broken), coalesce(min(v) FILTER (is_broken), '') FROM (
 				SELECT v, len(v) - len(replace(v, %[1]s, '')) = %[2]d * (len(v) - len(replace(v, chr(10), ''))) AS is_broken FROM (SELECT %[3]s AS v FROM %[4]s) WHERE contains(v, chr(10)))`,
 				quoteText(delimiter), len(delimiter)*(len(columns)-1), column, name)
-			if err := e.queryRow(ctx, query, &texts, &broken, &example); err != nil {
+			if err := db.queryRow(ctx, query, &texts, &broken, &example); err != nil {
 				return err
 			}
 			if 2*broken > texts {
 				return fmt.Errorf("%s: %d values of the column %s have whole rows in them, such as %.60q%s: use the option csv with quote='' if quotes are a part of the values, or with quote='\"' if the values are right",
-					c.files[0].path, broken, column, example, e.findValue(ctx, calls, strings.Trim(column, `"`), strings.TrimSpace(example)))
+					c.files[0].path, broken, column, example, db.findValue(ctx, calls, strings.Trim(column, `"`), strings.TrimSpace(example)))
 			}
 		}
 	}
@@ -188,8 +188,8 @@ func (e *engine) checkQuotes(ctx context.Context, name string, calls []readCall)
 }
 
 // findRejects returns the rejected lines of the last query, or nil.
-func (e *engine) findRejects(ctx context.Context) (*rejectedLines, error) {
-	if has, err := e.hasRejects(ctx); err != nil || !has {
+func (db *database) findRejects(ctx context.Context) (*rejectedLines, error) {
+	if has, err := db.hasRejects(ctx); err != nil || !has {
 		return nil, err
 	}
 	var r rejectedLines
@@ -198,28 +198,28 @@ func (e *engine) findRejects(ctx context.Context) (*rejectedLines, error) {
 			SELECT file_path, line, min(error_message) AS message, coalesce(min(csv_line), '') AS text, 1 + len(text) - len(replace(text, chr(10), '')) AS lines
 			FROM reject_errors JOIN reject_scans USING (scan_id, file_id) WHERE trim(coalesce(csv_line, '-')) <> '' GROUP BY ALL)
 		ORDER BY file_path, line LIMIT 1`
-	if err := e.queryRows(ctx, query, []any{&r.path, &r.line, &r.message, &r.text, &r.lines}, func() error { return nil }); err != nil || r.lines == 0 {
+	if err := db.queryRows(ctx, query, []any{&r.path, &r.line, &r.message, &r.text, &r.lines}, func() error { return nil }); err != nil || r.lines == 0 {
 		return nil, err
 	}
-	r.path = strings.TrimPrefix(r.path, e.copiesDir())
+	r.path = strings.TrimPrefix(r.path, db.copiesDir())
 	r.text, _, _ = strings.Cut(r.text, "\n")
 	r.text = r.text[:min(len(r.text), 200)]
 	return &r, nil
 }
 
 // hasRejects tells whether DuckDB has its tables of rejected lines.
-func (e *engine) hasRejects(ctx context.Context) (bool, error) {
+func (db *database) hasRejects(ctx context.Context) (bool, error) {
 	var tables int
-	err := e.queryRow(ctx, "SELECT count(*) FROM duckdb_tables() WHERE table_name = 'reject_errors'", &tables)
+	err := db.queryRow(ctx, "SELECT count(*) FROM duckdb_tables() WHERE table_name = 'reject_errors'", &tables)
 	return tables > 0, err
 }
 
 // forgetRejects empties DuckDB's table of rejected lines.
-func (e *engine) forgetRejects(ctx context.Context) error {
-	if has, err := e.hasRejects(ctx); err != nil || !has {
+func (db *database) forgetRejects(ctx context.Context) error {
+	if has, err := db.hasRejects(ctx); err != nil || !has {
 		return err
 	}
-	return e.exec(ctx, "DELETE FROM reject_errors")
+	return db.exec(ctx, "DELETE FROM reject_errors")
 }
 
 // hasMixedLineEnds tells whether some lines of a CSV file end with CR LF, and others with LF.

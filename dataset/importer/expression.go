@@ -101,9 +101,9 @@ func renameColumns(node any, as use, rename func(name string, as use) string) {
 
 // rewriteExpression renames the columns of an expression. It returns the text as it is if no name
 // changes, or if DuckDB cannot parse it.
-func (e *engine) rewriteExpression(ctx context.Context, text string, rename func(name string, as use) string) (string, error) {
+func (db *database) rewriteExpression(ctx context.Context, text string, rename func(name string, as use) string) (string, error) {
 	var tree string
-	if err := e.queryRow(ctx, "SELECT CAST(json_serialize_sql("+quoteText("SELECT ("+text+"\n)")+") AS VARCHAR)", &tree); err != nil {
+	if err := db.queryRow(ctx, "SELECT CAST(json_serialize_sql("+quoteText("SELECT ("+text+"\n)")+") AS VARCHAR)", &tree); err != nil {
 		return text, ctx.Err()
 	}
 	decoder := json.NewDecoder(strings.NewReader(tree))
@@ -125,7 +125,7 @@ func (e *engine) rewriteExpression(ctx context.Context, text string, rename func
 	if err != nil {
 		return text, err
 	}
-	if err := e.queryRow(ctx, "SELECT json_deserialize_sql(CAST("+quoteText(string(edited))+" AS JSON))", &text); err != nil {
+	if err := db.queryRow(ctx, "SELECT json_deserialize_sql(CAST("+quoteText(string(edited))+" AS JSON))", &text); err != nil {
 		return text, err
 	}
 	return strings.TrimPrefix(text, "SELECT "), nil
@@ -133,10 +133,10 @@ func (e *engine) rewriteExpression(ctx context.Context, text string, rename func
 
 // bindExpression turns an expression of the user into one over the typed view. Functions such as
 // year() want times in all formats, so a second attempt reads all time columns as times.
-func (e *engine) bindExpression(ctx context.Context, c *optionColumn, view string, times []timeColumn) (err error) {
+func (db *database) bindExpression(ctx context.Context, c *optionColumn, view string, times []timeColumn) (err error) {
 	for _, all := range []bool{false, true} {
 		var refused error
-		text, rewriteErr := e.rewriteExpression(ctx, c.text, func(name string, as use) string {
+		text, rewriteErr := db.rewriteExpression(ctx, c.text, func(name string, as use) string {
 			i := slices.IndexFunc(times, func(t timeColumn) bool { return strings.EqualFold(t.name, name) })
 			switch {
 			case i < 0:
@@ -156,7 +156,7 @@ func (e *engine) bindExpression(ctx context.Context, c *optionColumn, view strin
 		if rewriteErr != nil {
 			return rewriteErr
 		}
-		expression, kind, bindErr := e.bindColumn(ctx, c.option, text, view)
+		expression, kind, bindErr := db.bindColumn(ctx, c.option, text, view)
 		if bindErr == nil {
 			c.expression, c.kind = expression, kind
 			return nil

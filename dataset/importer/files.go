@@ -171,7 +171,7 @@ func escapePattern(path string) string {
 
 // openSourceFile reads the head of a file, and finds its format and compression. It copies a file
 // that DuckDB cannot read, or all texts with copyAll. named may be nil, see encodingOf.
-func (e *engine) openSourceFile(ctx context.Context, path string, named encoding.Encoding, copyAll bool) (f sourceFile, err error) {
+func (db *database) openSourceFile(ctx context.Context, path string, named encoding.Encoding, copyAll bool) (f sourceFile, err error) {
 	if f, err = readHead(ctx, path); err != nil {
 		return f, err
 	}
@@ -184,7 +184,7 @@ func (e *engine) openSourceFile(ctx context.Context, path string, named encoding
 	}
 	isOldJSON := f.format == formatJSON && (bytes.HasPrefix(f.head, byteOrderMark) || bytes.Contains(f.head, []byte("\r")) && !bytes.Contains(f.head, []byte("\n")))
 	if f.compression == otherPacker || !isText && f.compression != uncompressed || isText && (from != nil || isOldJSON || copyAll) {
-		copied, err := e.copyFile(ctx, &f, from)
+		copied, err := db.copyFile(ctx, &f, from)
 		if err != nil {
 			return f, err
 		}

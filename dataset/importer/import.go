@@ -23,12 +23,12 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 		return meta, fmt.Errorf("import: %w", err)
 	}
 	defer func() { err = errors.Join(err, out.close(err == nil)) }()
-	e, err := openEngine(ctx, out.work.Path, &o)
+	db, err := openDatabase(ctx, out.work.Path, &o)
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
 	}
-	meta, err = e.importAll(ctx, &o, out)
-	if err = errors.Join(err, e.close()); err != nil {
+	meta, err = db.importAll(ctx, &o, out)
+	if err = errors.Join(err, db.close()); err != nil {
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
@@ -38,65 +38,65 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 }
 
 // importAll makes all steps, from the sources to the finished folder.
-func (e *engine) importAll(ctx context.Context, o *Options, out *output) (dataset.Meta, error) {
+func (db *database) importAll(ctx context.Context, o *Options, out *output) (dataset.Meta, error) {
 	m := dataset.Meta{Name: o.Name, Holdout: o.Holdout, EvalDays: o.EvalDays}
 	for _, s := range slices.Concat(o.Sources, []string{o.Items, o.Vectors, o.Requests}) {
 		if s != "" {
 			m.Source = append(m.Source, filepath.Base(s))
 		}
 	}
-	if err := e.loadSources(ctx, o); err != nil {
+	if err := db.loadSources(ctx, o); err != nil {
 		return m, err
 	}
-	kind, err := e.stageRows(ctx, o)
+	kind, err := db.stageRows(ctx, o)
 	if err != nil {
 		return m, err
 	}
-	format, err := e.readTimes(ctx, o, kind, e.reads)
+	format, err := db.readTimes(ctx, o, kind, db.reads)
 	if err != nil {
 		return m, err
 	}
-	e.timeFormat = format
+	db.timeFormat = format
 	hour := "ms // 3600000 % 24"
 	if kind == "VARCHAR" && o.TimeFormat == "" {
 		hour = writtenHourSQL("t")
 	}
-	if err := e.findHalfDays(ctx, "timed", hour); err != nil {
+	if err := db.findHalfDays(ctx, "timed", hour); err != nil {
 		return m, err
 	}
-	if err := e.convertRows(ctx, o, format, kind); err != nil {
+	if err := db.convertRows(ctx, o, format, kind); err != nil {
 		return m, err
 	}
-	if err := e.chooseCut(ctx, o, &m); err != nil {
+	if err := db.chooseCut(ctx, o, &m); err != nil {
 		return m, err
 	}
-	positive, err := e.choosePositives(ctx, o)
+	positive, err := db.choosePositives(ctx, o)
 	if err != nil {
 		return m, err
 	}
-	if err := e.makeCatalogue(ctx, o, &m); err != nil {
+	if err := db.makeCatalogue(ctx, o, &m); err != nil {
 		return m, err
 	}
-	if err := e.readVocabularies(ctx, o, &m, positive); err != nil {
+	if err := db.readVocabularies(ctx, o, &m, positive); err != nil {
 		return m, err
 	}
-	items, err := e.readItems(ctx, o)
+	items, err := db.readItems(ctx, o)
 	if err != nil {
 		return m, err
 	}
-	if m.Ranking, err = e.loadRequests(ctx, o, &m); err != nil {
+	if m.Ranking, err = db.loadRequests(ctx, o, &m); err != nil {
 		return m, err
 	}
-	return e.writeFolder(ctx, o, m, items, out)
+	return db.writeFolder(ctx, o, m, items, out)
 }
 
 // writeFolder writes the files of the data set, and publishes them when they are complete.
-func (e *engine) writeFolder(ctx context.Context, o *Options, m dataset.Meta, items []item, out *output) (dataset.Meta, error) {
+func (db *database) writeFolder(ctx context.Context, o *Options, m dataset.Meta, items []item, out *output) (dataset.Meta, error) {
 	w, err := dataset.NewWriter(out.dataDir(), m)
 	if err != nil {
 		return m, err
 	}
-	if err := e.writeData(ctx, o, w, out.dataDir(), &m, items); err != nil {
+	if err := db.writeData(ctx, o, w, out.dataDir(), &m, items); err != nil {
 		return m, errors.Join(err, w.Abort())
 	}
 	if m, err = w.Close(ctx); err != nil {
@@ -108,7 +108,7 @@ func (e *engine) writeFolder(ctx context.Context, o *Options, m dataset.Meta, it
 	return m, nil
 }
 
-func (e *engine) writeData(ctx context.Context, o *Options, w *dataset.Writer, dir string, m *dataset.Meta, items []item) error {
+func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer, dir string, m *dataset.Meta, items []item) error {
 	history := standin.NewHistory(len(items), m)
 	var counters *dataset.CounterFit
 	if m.Ranking != nil {
@@ -121,7 +121,7 @@ func (e *engine) writeData(ctx context.Context, o *Options, w *dataset.Writer, d
 		}
 		history.Text = append(history.Text, x.text)
 	}
-	err := e.eachUser(ctx, m, func(s dataset.Sequence) error {
+	err := db.eachUser(ctx, m, func(s dataset.Sequence) error {
 		if o.Vectors == "" {
 			history.Add(s)
 		}
@@ -140,7 +140,7 @@ func (e *engine) writeData(ctx context.Context, o *Options, w *dataset.Writer, d
 	if err != nil {
 		return err
 	}
-	v, origin, err := e.makeVectors(ctx, o, history, len(items))
+	v, origin, err := db.makeVectors(ctx, o, history, len(items))
 	if err != nil {
 		return err
 	}
@@ -150,17 +150,17 @@ func (e *engine) writeData(ctx context.Context, o *Options, w *dataset.Writer, d
 			texts++
 		}
 	}
-	e.decide(o, "items", "%d with %d or more users up to the cut; with texts: %d; vectors of %d: %s", len(items), o.MinItemUsers, texts, v.Cols, origin)
-	e.decide(o, "evaluation", "%d of %d held-out users have %d actions up to the cut and a positive one in the %g days after it%s",
+	db.decide(o, "items", "%d with %d or more users up to the cut; with texts: %d; vectors of %d: %s", len(items), o.MinItemUsers, texts, v.Cols, origin)
+	db.decide(o, "evaluation", "%d of %d held-out users have %d actions up to the cut and a positive one in the %g days after it%s",
 		evaluable, heldout, dataset.MinHistory, m.EvalDays, adviseEvaluation(evaluable))
 	if m.Ranking != nil {
-		r, err := e.writeRequests(ctx, dir, m, items, heldout, v, counters)
+		r, err := db.writeRequests(ctx, dir, m, items, heldout, v, counters)
 		if err != nil {
 			return fmt.Errorf("write requests: %w", err)
 		}
 		w.SetRanking(r)
 	}
-	w.SetImport(e.decisions)
+	w.SetImport(db.decisions)
 	return w.Vectors(v, origin)
 }
 
@@ -172,9 +172,9 @@ func adviseEvaluation(users int) string {
 }
 
 // makeVectors returns the user's vectors, or computes vectors from texts and co-occurrence.
-func (e *engine) makeVectors(ctx context.Context, o *Options, history *standin.History, items int) (dataset.Vectors, string, error) {
+func (db *database) makeVectors(ctx context.Context, o *Options, history *standin.History, items int) (dataset.Vectors, string, error) {
 	if o.Vectors != "" {
-		return e.ownVectors(ctx, o, items)
+		return db.ownVectors(ctx, o, items)
 	}
 	v, origin, err := history.Vectors(ctx)
 	if err != nil {

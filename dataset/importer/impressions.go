@@ -17,11 +17,11 @@ type impressions struct {
 }
 
 // fitCounters determines how the counters of impressions are scaled.
-func (e *engine) fitCounters(ctx context.Context, m *dataset.Meta, counters *dataset.CounterFit) error {
+func (db *database) fitCounters(ctx context.Context, m *dataset.Meta, counters *dataset.CounterFit) error {
 	var item, labels, n int32
 	var t int64
 	query := fmt.Sprintf("SELECT i, min(t), l, CAST(count(*) AS INTEGER) FROM requests GROUP BY i, l, t // %d, t < %d", dayMS, m.Ranking.CutMS)
-	err := e.queryRows(ctx, query, []any{&item, &t, &labels, &n}, func() error {
+	err := db.queryRows(ctx, query, []any{&item, &t, &labels, &n}, func() error {
 		counters.CountImpressions(item, t, labels, n)
 		return nil
 	})
@@ -29,7 +29,7 @@ func (e *engine) fitCounters(ctx context.Context, m *dataset.Meta, counters *dat
 		return fmt.Errorf("count impressions: %w", err)
 	}
 	counters.FinishCounts()
-	err = e.eachShownUser(ctx, m, func(_ int, s *dataset.Sequence, x *impressions) error {
+	err = db.eachShownUser(ctx, m, func(_ int, s *dataset.Sequence, x *impressions) error {
 		counters.Measure(s, &x.UserImpressions)
 		return nil
 	})
@@ -38,18 +38,18 @@ func (e *engine) fitCounters(ctx context.Context, m *dataset.Meta, counters *dat
 }
 
 // eachShownUser calls f for all users with impressions, in order.
-func (e *engine) eachShownUser(ctx context.Context, m *dataset.Meta, f func(user int, s *dataset.Sequence, x *impressions) error) error {
-	chunks, err := e.divideUsers(ctx)
+func (db *database) eachShownUser(ctx context.Context, m *dataset.Meta, f func(user int, s *dataset.Sequence, x *impressions) error) error {
+	chunks, err := db.divideUsers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, c := range chunks {
-		all, err := e.readImpressions(ctx, c)
+		all, err := db.readImpressions(ctx, c)
 		if err != nil {
 			return err
 		}
 		user, next := c.first, 0
-		err = e.eachUserOf(ctx, m, c, func(s dataset.Sequence) error {
+		err = db.eachUserOf(ctx, m, c, func(s dataset.Sequence) error {
 			first := next
 			for next < len(all.user) && int(all.user[next]) == user {
 				next++
@@ -68,12 +68,12 @@ func (e *engine) eachShownUser(ctx context.Context, m *dataset.Meta, f func(user
 }
 
 // readImpressions reads the impressions of some users.
-func (e *engine) readImpressions(ctx context.Context, c chunk) (*impressions, error) {
+func (db *database) readImpressions(ctx context.Context, c chunk) (*impressions, error) {
 	x := &impressions{}
 	var user, item, surface, labels int32
 	var t, request, chunk int64
 	query := fmt.Sprintf("SELECT u, t, request, chunk, i, s, l FROM requests WHERE u BETWEEN %d AND %d", c.first, c.last)
-	err := e.queryRows(ctx, query, []any{&user, &t, &request, &chunk, &item, &surface, &labels}, func() error {
+	err := db.queryRows(ctx, query, []any{&user, &t, &request, &chunk, &item, &surface, &labels}, func() error {
 		x.Item, x.Labels, x.TimeMS = append(x.Item, item), append(x.Labels, labels), append(x.TimeMS, t)
 		x.user, x.surface, x.request, x.chunk = append(x.user, user), append(x.surface, surface), append(x.request, request), append(x.chunk, chunk)
 		return nil

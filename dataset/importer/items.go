@@ -12,25 +12,25 @@ type item struct{ id, text, interest string }
 
 // readItems reads the items' texts. If an item has several rows, it takes the most frequent text,
 // and the first one by its bytes if several are equally frequent. An empty text comes last.
-func (e *engine) readItems(ctx context.Context, o *Options) ([]item, error) {
+func (db *database) readItems(ctx context.Context, o *Options) ([]item, error) {
 	if o.Items != "" || len(o.ItemText) > 0 || o.Interest != "" {
-		if err := e.describeItems(ctx, o); err != nil {
+		if err := db.describeItems(ctx, o); err != nil {
 			return nil, err
 		}
-	} else if err := e.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)"); err != nil {
+	} else if err := db.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)"); err != nil {
 		return nil, err
 	}
 	var out []item
 	var x item
-	err := e.queryRows(ctx, "SELECT items.id, coalesce(text, ''), coalesce(interest, '') FROM items LEFT JOIN described USING (id) ORDER BY idx",
+	err := db.queryRows(ctx, "SELECT items.id, coalesce(text, ''), coalesce(interest, '') FROM items LEFT JOIN described USING (id) ORDER BY idx",
 		[]any{&x.id, &x.text, &x.interest}, func() error { out = append(out, x); return nil })
 	return out, err
 }
 
 // describeItems creates the table described(id, text, interest, texts) with a row for each item of
 // the user's table. texts is the number of different texts and interests.
-func (e *engine) describeItems(ctx context.Context, o *Options) error {
-	source, reads, err := e.itemSource(ctx, o)
+func (db *database) describeItems(ctx context.Context, o *Options) error {
+	source, reads, err := db.itemSource(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (e *engine) describeItems(ctx context.Context, o *Options) error {
 	for _, text := range o.ItemText {
 		columns = append(columns, &optionColumn{option: "item-text", text: text})
 	}
-	if err := e.bindColumns(ctx, "typed_items", columns, source); err != nil {
+	if err := db.bindColumns(ctx, "typed_items", columns, source); err != nil {
 		return err
 	}
 	parts := []string{"NULL"} // concat_ws passes over missing values
@@ -49,27 +49,27 @@ func (e *engine) describeItems(ctx context.Context, o *Options) error {
 		SELECT id, text, interest, count(*) FILTER (text <> '') OVER (PARTITION BY id) AS texts, row_number() OVER (PARTITION BY id ORDER BY text = '', n DESC, text, interest) AS place FROM (
 			SELECT id, text, interest, count(*) AS n FROM (SELECT %s AS id, concat_ws(' ', %s) AS text, coalesce(%s, '') AS interest FROM typed_items) GROUP BY ALL))
 		WHERE place = 1`, textSQL(columns[0].expression, columns[0].kind), strings.Join(parts, ", "), valueSQL(columns[1].expression, columns[1].kind))
-	if err := e.exec(ctx, query); err != nil {
-		return fmt.Errorf("items: %w", e.nameDamagedFile(ctx, err, reads...))
+	if err := db.exec(ctx, query); err != nil {
+		return fmt.Errorf("items: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
-	if err := e.joinAlike(ctx, o, "item", "table of items", "described", "id"); err != nil {
+	if err := db.joinAlike(ctx, o, "item", "table of items", "described", "id"); err != nil {
 		return err
 	}
-	if err := e.compareItems(ctx, o); err != nil || o.Interest == "" {
+	if err := db.compareItems(ctx, o); err != nil || o.Interest == "" {
 		return err
 	}
-	if err := e.exec(ctx, "CREATE TABLE interests AS SELECT DISTINCT interest AS id FROM described"); err != nil {
+	if err := db.exec(ctx, "CREATE TABLE interests AS SELECT DISTINCT interest AS id FROM described"); err != nil {
 		return err
 	}
-	return e.describeAlike(ctx, o, "interest")
+	return db.describeAlike(ctx, o, "interest")
 }
 
 // compareItems tells which items of the log have no row in the table of items, and which have
 // several texts there.
-func (e *engine) compareItems(ctx context.Context, o *Options) error {
+func (db *database) compareItems(ctx context.Context, o *Options) error {
 	var all, found, several int64
 	var missing, unused, example string
-	err := e.queryRow(ctx, `SELECT count(*), count(d.id), count(*) FILTER (texts > 1), coalesce(min(i.id) FILTER (d.id IS NULL), ''), coalesce(min(i.id) FILTER (texts > 1), ''),
+	err := db.queryRow(ctx, `SELECT count(*), count(d.id), count(*) FILTER (texts > 1), coalesce(min(i.id) FILTER (d.id IS NULL), ''), coalesce(min(i.id) FILTER (texts > 1), ''),
 		(SELECT coalesce(min(d.id), '') FROM described d ANTI JOIN items i ON d.id = i.id) FROM items i LEFT JOIN described d ON d.id = i.id`, &all, &found, &several, &missing, &example, &unused)
 	switch {
 	case err != nil:
@@ -81,10 +81,10 @@ func (e *engine) compareItems(ctx context.Context, o *Options) error {
 		if unused != "" {
 			others = fmt.Sprintf("; the table has other ids, such as %q", unused)
 		}
-		e.decide(o, "unknown", "%d of %d items have no row in the table of items, such as %q%s", all-found, all, missing, others)
+		db.decide(o, "unknown", "%d of %d items have no row in the table of items, such as %q%s", all-found, all, missing, others)
 	}
 	if several > 0 {
-		e.decide(o, "texts", "%d of %d items have several rows with different texts, such as %q; each has the most frequent one, or the first in alphabetical order; an expression chooses rows, such as --item-text \"CASE WHEN language = 'en' THEN title END\"", several, all, example)
+		db.decide(o, "texts", "%d of %d items have several rows with different texts, such as %q; each has the most frequent one, or the first in alphabetical order; an expression chooses rows, such as --item-text \"CASE WHEN language = 'en' THEN title END\"", several, all, example)
 	}
 	return nil
 }
@@ -95,10 +95,10 @@ func valueSQL(expression, kind string) string {
 }
 
 // itemSource returns the relation with the items' texts: the file of items, or the sources.
-func (e *engine) itemSource(ctx context.Context, o *Options) (string, []readCall, error) {
+func (db *database) itemSource(ctx context.Context, o *Options) (string, []readCall, error) {
 	switch {
 	case o.Items != "":
-		reads, err := e.loadItemFile(ctx, "item_rows", o.Items, o)
+		reads, err := db.loadItemFile(ctx, "item_rows", o.Items, o)
 		if err != nil {
 			return "", nil, fmt.Errorf("items: %w", err)
 		}
@@ -111,14 +111,14 @@ func (e *engine) itemSource(ctx context.Context, o *Options) (string, []readCall
 
 // loadItemFile loads a file about items. The log's delimiter is used only if it is in this file's
 // first line, because the files may come from different programs.
-func (e *engine) loadItemFile(ctx context.Context, name, source string, o *Options) ([]readCall, error) {
+func (db *database) loadItemFile(ctx context.Context, name, source string, o *Options) ([]readCall, error) {
 	csv := o.ItemsCSV
 	if csv == "" {
 		files, err := findFiles(source)
 		if err != nil {
 			return nil, err
 		}
-		f, err := e.openSourceFile(ctx, files[0], nil, false)
+		f, err := db.openSourceFile(ctx, files[0], nil, false)
 		if err != nil {
 			return nil, err
 		}
@@ -130,5 +130,5 @@ func (e *engine) loadItemFile(ctx context.Context, name, source string, o *Optio
 			csv = o.CSV
 		}
 	}
-	return e.loadFiles(ctx, name, []string{source}, csv, o)
+	return db.loadFiles(ctx, name, []string{source}, csv, o)
 }

@@ -25,15 +25,15 @@ func jsonFormat(head []byte) string {
 
 // addJSONColumns adds the columns to the arguments of a call. All values are text, also those in
 // nested objects.
-func (e *engine) addJSONColumns(ctx context.Context, c *readCall, skipBad bool) error {
+func (db *database) addJSONColumns(ctx context.Context, c *readCall, skipBad bool) error {
 	files := c.files
 	if skipBad && c.arguments.textOf("format") == "newline_delimited" {
 		c.arguments["ignore_errors"] = "true" // a broken line is a row without values
 	}
 	var text string
 	call := readCall{function: "read_json_objects", arguments: c.arguments, files: files}
-	if err := e.queryRow(ctx, "SELECT coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}') FROM "+call.sql(), &text); err != nil {
-		return e.nameBadLine(ctx, files, err)
+	if err := db.queryRow(ctx, "SELECT coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}') FROM "+call.sql(), &text); err != nil {
+		return db.nameBadLine(ctx, files, err)
 	}
 	var structure map[string]any
 	if err := json.Unmarshal([]byte(text), &structure); err != nil || len(structure) == 0 {
@@ -73,7 +73,7 @@ func textType(structure any) string {
 
 // nameBadLine adds the first line that is not JSON to an error of DuckDB, which counts lines
 // differently.
-func (e *engine) nameBadLine(ctx context.Context, files []sourceFile, err error) error {
+func (db *database) nameBadLine(ctx context.Context, files []sourceFile, err error) error {
 	for _, f := range files {
 		lines := readCall{function: "read_csv", files: []sourceFile{f}, arguments: arguments{
 			"auto_detect": "false", "header": "false", "delim": "chr(1)", "quote": "''", "escape": "''", "columns": "{'line': 'VARCHAR'}", "hive_partitioning": "false", "compression": quoteText(f.compression),
@@ -81,8 +81,8 @@ func (e *engine) nameBadLine(ctx context.Context, files []sourceFile, err error)
 		var n int64
 		var text string
 		query := "SELECT n, line FROM (SELECT row_number() OVER () AS n, line FROM " + lines.sql() + ") WHERE NOT json_valid(line) ORDER BY n LIMIT 1"
-		if e.inFileOrder(ctx, func() error {
-			return e.queryRows(ctx, query, []any{&n, &text}, func() error { return nil })
+		if db.inFileOrder(ctx, func() error {
+			return db.queryRows(ctx, query, []any{&n, &text}, func() error { return nil })
 		}) == nil && n > 0 {
 			return fmt.Errorf("%s line %d is not JSON: %q: correct it, or leave such lines out with the option skip-bad", f.path, n, text[:min(len(text), 200)])
 		}

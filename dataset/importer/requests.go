@@ -21,7 +21,7 @@ import (
 // loadRequests reads the impressions into the table requests(u, t, request, chunk, i, s, l): user,
 // time, request, chunk, item, surface and the bits of the labels. The rows are sorted, and each
 // user numbers the requests and chunks from 1. It returns nil if the import has no impressions.
-func (e *engine) loadRequests(ctx context.Context, o *Options, m *dataset.Meta) (*dataset.Ranking, error) {
+func (db *database) loadRequests(ctx context.Context, o *Options, m *dataset.Meta) (*dataset.Ranking, error) {
 	if o.Requests == "" {
 		return nil, nil
 	}
@@ -29,50 +29,50 @@ func (e *engine) loadRequests(ctx context.Context, o *Options, m *dataset.Meta) 
 	if err := chooseRankingTimes(o, m, r); err != nil {
 		return nil, err
 	}
-	all, skipped, err := e.selectImpressions(ctx, o)
+	all, skipped, err := db.selectImpressions(ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("requests: %w", err)
 	}
 	for _, c := range [][2]string{{"user", "u"}, {"item", "i"}} {
-		if err := e.joinAlike(ctx, o, c[0], "impressions", "impressions", c[1]); err != nil {
+		if err := db.joinAlike(ctx, o, c[0], "impressions", "impressions", c[1]); err != nil {
 			return nil, fmt.Errorf("requests: %w", err)
 		}
 	}
-	if err := e.joinImpressions(ctx, m.CutMS, r.UntilMS); err != nil {
+	if err := db.joinImpressions(ctx, m.CutMS, r.UntilMS); err != nil {
 		return nil, fmt.Errorf("requests: %w", err)
 	}
 	var used, train int64
-	if err := e.queryRow(ctx, fmt.Sprintf("SELECT count(*), count(*) FILTER (t < %d) FROM requests", r.CutMS), &used, &train); err != nil {
+	if err := db.queryRow(ctx, fmt.Sprintf("SELECT count(*), count(*) FILTER (t < %d) FROM requests", r.CutMS), &used, &train); err != nil {
 		return nil, err
 	}
 	unknown := ""
 	if 2*used < all {
-		if unknown, err = e.describeUnknown(ctx); err != nil {
+		if unknown, err = db.describeUnknown(ctx); err != nil {
 			return nil, err
 		}
 	}
-	e.decide(o, "requests", "%d of %d impressions are of known users and items, and between the cut and %s; %d of them train, those from %s on are for evaluation; left out: %s%s",
+	db.decide(o, "requests", "%d of %d impressions are of known users and items, and between the cut and %s; %d of them train, those from %s on are for evaluation; left out: %s%s",
 		used, all, formatTime(r.UntilMS), train, formatTime(r.CutMS), cmp.Or(strings.Join(skipped, ", "), "none"), unknown)
 	if train == 0 || train == used {
 		return nil, fmt.Errorf("requests: %d impressions for training, from %s to %s, and %d for evaluation, to %s: want some of both%s",
 			train, formatTime(m.CutMS), formatTime(r.CutMS), used-train, formatTime(r.UntilMS), unknown)
 	}
-	r.Surfaces, err = e.queryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx")
+	r.Surfaces, err = db.queryTexts(ctx, "SELECT id FROM shown_surfaces ORDER BY idx")
 	return r, err
 }
 
 // joinImpressions creates the table requests from the table impressions.
-func (e *engine) joinImpressions(ctx context.Context, fromMS, untilMS int64) error {
+func (db *database) joinImpressions(ctx context.Context, fromMS, untilMS int64) error {
 	// The time of a request is that of its first impression. An item counts once in a request.
 	query := fmt.Sprintf(`CREATE TABLE shown AS SELECT u, min(min(t)) OVER request AS t, max(max(t)) OVER request AS last, r, min(c) AS c, i, min(s) AS s, bit_or(l) AS l
 		FROM (SELECT users.idx AS u, x.t, x.r, x.c, items.idx AS i, x.s, x.l FROM impressions x JOIN users ON users.id = x.u JOIN items ON items.id = x.i
 			WHERE x.t >= %d AND x.t < %d) GROUP BY u, r, i WINDOW request AS (PARTITION BY u, r)`, fromMS, untilMS)
-	if err := e.exec(ctx, query); err != nil {
+	if err := db.exec(ctx, query); err != nil {
 		return err
 	}
 	var long int64
 	var example string
-	if err := e.queryRow(ctx, fmt.Sprintf("SELECT count(*), coalesce(min(r), '') FROM shown WHERE last - t > %d", dayMS), &long, &example); err != nil {
+	if err := db.queryRow(ctx, fmt.Sprintf("SELECT count(*), coalesce(min(r), '') FROM shown WHERE last - t > %d", dayMS), &long, &example); err != nil {
 		return err
 	}
 	if long > 0 {
@@ -85,7 +85,7 @@ func (e *engine) joinImpressions(ctx context.Context, fromMS, untilMS int64) err
 		"DROP TABLE shown",
 		"CREATE OR REPLACE TABLE users AS SELECT idx, id, users.n + coalesce(x.n, 0) AS n FROM users LEFT JOIN (SELECT u, count(*) AS n FROM requests GROUP BY u) x ON x.u = idx",
 	} {
-		if err := e.exec(ctx, q); err != nil {
+		if err := db.exec(ctx, q); err != nil {
 			return err
 		}
 	}
@@ -94,12 +94,12 @@ func (e *engine) joinImpressions(ctx context.Context, fromMS, untilMS int64) err
 
 // describeUnknown counts the impressions of users and items that are not in the data set, because
 // the tables may write the same ids differently.
-func (e *engine) describeUnknown(ctx context.Context) (text string, err error) {
+func (db *database) describeUnknown(ctx context.Context) (text string, err error) {
 	for _, c := range [][2]string{{"user", "u"}, {"item", "i"}} {
 		var n int64
 		var example string
 		query := fmt.Sprintf("SELECT count(*), coalesce(min(x.%[2]s), '') FROM impressions x ANTI JOIN %[1]ss k ON k.id = x.%[2]s", c[0], c[1])
-		if err := e.queryRow(ctx, query, &n, &example); err != nil {
+		if err := db.queryRow(ctx, query, &n, &example); err != nil {
 			return "", err
 		}
 		if n > 0 {
@@ -132,22 +132,22 @@ func chooseRankingTimes(o *Options, m *dataset.Meta, r *dataset.Ranking) (err er
 // selectImpressions creates the table impressions(u, t, r, c, i, s, l) with all valid rows of the
 // option requests. It reads ids and times like those of the log. It returns the number of rows, and
 // what the option skip-bad has left out.
-func (e *engine) selectImpressions(ctx context.Context, o *Options) (rows int64, skipped []string, err error) {
-	reads, err := e.loadImpressions(ctx, o)
+func (db *database) selectImpressions(ctx context.Context, o *Options) (rows int64, skipped []string, err error) {
+	reads, err := db.loadImpressions(ctx, o)
 	if err != nil {
 		return 0, nil, err
 	}
-	kind, err := e.stageImpressions(ctx, o)
+	kind, err := db.stageImpressions(ctx, o)
 	if err != nil {
 		return 0, nil, err
 	}
 	table := *o
 	table.Time, table.TimeFormat = "time", ""
-	format, err := e.readTimes(ctx, &table, kind, reads)
+	format, err := db.readTimes(ctx, &table, kind, reads)
 	if err != nil {
 		return 0, nil, err
 	}
-	e.decide(o, "requests", "times read as %s; UTC, unless a value or the option time names a time zone", describeFormat(format))
+	db.decide(o, "requests", "times read as %s; UTC, unless a value or the option time names a time zone", describeFormat(format))
 	want := "leave such rows out with the option skip-bad, or select rows with a query in a .sql file"
 	faults := slices.Concat(idFaults("user", "u", "user", want), idFaults("item", "i", "item", want), timeFaults("time", format, kind, want))
 	var bits []string
@@ -158,7 +158,7 @@ func (e *engine) selectImpressions(ctx context.Context, o *Options) (rows int64,
 	}
 	const request = "coalesce(r, CAST(ms AS VARCHAR))"
 	columns := "u, ms AS t, " + request + " AS r, coalesce(c, " + request + ") AS c, i, coalesce(s, '') AS s, " + strings.Join(bits, " + ") + " AS l"
-	return e.selectRows(ctx, o, "impressions", columns, faults, reads)
+	return db.selectRows(ctx, o, "impressions", columns, faults, reads)
 }
 
 // labelSQL tells whether a text sets a label, or returns null if the text is neither a number nor
@@ -169,20 +169,20 @@ func labelSQL(text string) string {
 
 // loadImpressions creates the relation shown_rows with the rows of the option requests: a file, or
 // the query in a file with the extension .sql.
-func (e *engine) loadImpressions(ctx context.Context, o *Options) ([]readCall, error) {
+func (db *database) loadImpressions(ctx context.Context, o *Options) ([]readCall, error) {
 	if filepath.Ext(o.Requests) != ".sql" {
-		return e.loadFiles(ctx, "shown_rows", []string{o.Requests}, "", o)
+		return db.loadFiles(ctx, "shown_rows", []string{o.Requests}, "", o)
 	}
 	text, err := os.ReadFile(o.Requests)
 	if err != nil {
 		return nil, err
 	}
-	return nil, e.exec(ctx, "CREATE TABLE shown_rows AS "+strings.TrimRight(string(text), "; \t\r\n"))
+	return nil, db.exec(ctx, "CREATE TABLE shown_rows AS "+strings.TrimRight(string(text), "; \t\r\n"))
 }
 
 // stageImpressions creates the relation staged(u, t, i, r, c, s, l0, l1, ...) from shown_rows.
-func (e *engine) stageImpressions(ctx context.Context, o *Options) (timeKind string, err error) {
-	have, err := e.describeColumns(ctx, "shown_rows")
+func (db *database) stageImpressions(ctx context.Context, o *Options) (timeKind string, err error) {
+	have, err := db.describeColumns(ctx, "shown_rows")
 	if err != nil {
 		return "", err
 	}
@@ -200,24 +200,24 @@ func (e *engine) stageImpressions(ctx context.Context, o *Options) (timeKind str
 			return "", fmt.Errorf("column %q is missing; there are %s: want user, time, item, the labels, and optionally request, surface and chunk", c.option, columnNames(have))
 		}
 		if c.option == "time" && filepath.Ext(o.Requests) != ".sql" {
-			if c.text, err = e.requestTime(ctx, "shown_rows", found.name); err != nil {
+			if c.text, err = db.requestTime(ctx, "shown_rows", found.name); err != nil {
 				return "", err
 			}
 		}
 	}
-	return e.stageColumns(ctx, "shown_rows", &optionColumn{otherwise: "true"}, columns)
+	return db.stageColumns(ctx, "shown_rows", &optionColumn{otherwise: "true"}, columns)
 }
 
 // writeRequests writes the requests with their counters and the users' PinnerSage vectors. counters
 // have the actions of all users.
-func (e *engine) writeRequests(ctx context.Context, dir string, m *dataset.Meta, items []item, heldout int, vectors dataset.Vectors, counters *dataset.CounterFit) (_ *dataset.Ranking, err error) {
+func (db *database) writeRequests(ctx context.Context, dir string, m *dataset.Meta, items []item, heldout int, vectors dataset.Vectors, counters *dataset.CounterFit) (_ *dataset.Ranking, err error) {
 	interests := map[string]bool{}
 	for _, x := range items {
 		interests[x.interest] = true
 	}
 	r := m.Ranking
 	r.Interests, r.Users = len(interests), []dataset.UserVector{{Name: dataset.PinnerSage, Dim: vectors.Cols}}
-	if err := e.fitCounters(ctx, m, counters); err != nil {
+	if err := db.fitCounters(ctx, m, counters); err != nil {
 		return nil, err
 	}
 	w, err := dataset.NewRequestWriter(dir, *r, heldout)
@@ -225,7 +225,7 @@ func (e *engine) writeRequests(ctx context.Context, dir string, m *dataset.Meta,
 		return nil, err
 	}
 	chunks := int64(0) // of the users before
-	err = e.eachShownUser(ctx, m, func(user int, s *dataset.Sequence, x *impressions) error {
+	err = db.eachShownUser(ctx, m, func(user int, s *dataset.Sequence, x *impressions) error {
 		x.counters = counters.Scale(s, &x.UserImpressions)
 		for i := range x.chunk {
 			x.chunk[i] += chunks

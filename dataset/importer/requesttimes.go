@@ -19,8 +19,8 @@ const (
 	numberForm timeForm = "numbers"
 )
 
-func (e *engine) findTimeForm(ctx context.Context, relation, name string) (timeForm, error) {
-	have, err := e.describeColumns(ctx, relation)
+func (db *database) findTimeForm(ctx context.Context, relation, name string) (timeForm, error) {
+	have, err := db.describeColumns(ctx, relation)
 	if err != nil {
 		return "", err
 	}
@@ -30,7 +30,7 @@ func (e *engine) findTimeForm(ctx context.Context, relation, name string) (timeF
 		var isNumber, isZoned bool
 		x := splitTimeSQL("v")
 		query := "SELECT TRY_CAST(v AS DOUBLE) IS NOT NULL, " + x + ".zone || " + x + ".region || " + zoneLettersSQL("v") + " NOT IN ('', 'AM', 'PM') FROM (SELECT coalesce(min(" + presentSQL(column) + "), '') AS v FROM " + relation + ")"
-		if err := e.queryRow(ctx, query, &isNumber, &isZoned); err != nil {
+		if err := db.queryRow(ctx, query, &isNumber, &isZoned); err != nil {
 			return "", err
 		}
 		if isNumber {
@@ -49,12 +49,12 @@ func (e *engine) findTimeForm(ctx context.Context, relation, name string) (timeF
 
 // requestTime returns the column or expression for the times of impressions: the expression of the
 // log, if both tables have times without a time zone. Other times say themselves what they mean.
-func (e *engine) requestTime(ctx context.Context, relation, column string) (string, error) {
-	if e.timeExpression == "" {
+func (db *database) requestTime(ctx context.Context, relation, column string) (string, error) {
+	if db.timeExpression == "" {
 		return column, nil
 	}
 	var used []string
-	expression, err := e.rewriteExpression(ctx, e.timeExpression, func(name string, _ use) string {
+	expression, err := db.rewriteExpression(ctx, db.timeExpression, func(name string, _ use) string {
 		if !slices.Contains(used, name) {
 			used = append(used, name)
 		}
@@ -63,12 +63,12 @@ func (e *engine) requestTime(ctx context.Context, relation, column string) (stri
 	if err != nil {
 		return "", err
 	}
-	form, err := e.findTimeForm(ctx, relation, column)
+	form, err := db.findTimeForm(ctx, relation, column)
 	if err != nil || form != localForm {
 		return column, err
 	}
 	if len(used) == 1 {
-		ofLog, err := e.findTimeForm(ctx, "src", used[0])
+		ofLog, err := db.findTimeForm(ctx, "src", used[0])
 		if err != nil {
 			return "", err
 		}
@@ -76,16 +76,16 @@ func (e *engine) requestTime(ctx context.Context, relation, column string) (stri
 			return column, nil
 		}
 		c := &optionColumn{option: "time", text: expression}
-		if err = e.bindColumns(ctx, "typed", []*optionColumn{c}, relation); err == nil {
+		if err = db.bindColumns(ctx, "typed", []*optionColumn{c}, relation); err == nil {
 			var n int64
-			err = e.queryRow(ctx, "SELECT count("+c.expression+") FROM typed", &n)
+			err = db.queryRow(ctx, "SELECT count("+c.expression+") FROM typed", &n)
 		}
 		if err == nil {
 			return expression, nil
 		}
 	}
-	if e.zonedLog {
-		return "", fmt.Errorf("time: the option time converts the log with %q, which cannot be used for the column %s: want times with their offset from UTC, or a query in a .sql file", e.timeExpression, column)
+	if db.zonedLog {
+		return "", fmt.Errorf("time: the option time converts the log with %q, which cannot be used for the column %s: want times with their offset from UTC, or a query in a .sql file", db.timeExpression, column)
 	}
 	return column, nil
 }

@@ -73,18 +73,18 @@ func timeFaults(source, format, kind, wantTime string) []fault {
 
 // selectRows creates a table with columns of timed, without the rows that have a fault, and
 // removes staged. It refuses such rows, unless the user skips them. Then it returns their counts.
-func (e *engine) selectRows(ctx context.Context, o *Options, table, columns string, faults []fault, reads []readCall) (read int64, skipped []string, err error) {
+func (db *database) selectRows(ctx context.Context, o *Options, table, columns string, faults []fault, reads []readCall) (read int64, skipped []string, err error) {
 	which := "CASE"
 	for i, f := range faults {
 		which += fmt.Sprintf(" WHEN %s THEN %d", f.condition, i+1)
 	}
-	if err := e.exec(ctx, "CREATE TABLE "+table+" AS SELECT "+columns+", "+which+" ELSE 0 END AS fault FROM timed"); err != nil {
-		return 0, nil, fmt.Errorf("read sources: %w", e.nameDamagedFile(ctx, err))
+	if err := db.exec(ctx, "CREATE TABLE "+table+" AS SELECT "+columns+", "+which+" ELSE 0 END AS fault FROM timed"); err != nil {
+		return 0, nil, fmt.Errorf("read sources: %w", db.nameDamagedFile(ctx, err))
 	}
 	found := make([]int64, len(faults)+1)
 	var n int64
 	var i int
-	err = e.queryRows(ctx, "SELECT fault, count(*) FROM "+table+" GROUP BY fault", []any{&i, &n}, func() error {
+	err = db.queryRows(ctx, "SELECT fault, count(*) FROM "+table+" GROUP BY fault", []any{&i, &n}, func() error {
 		found[i] = n
 		read += n
 		return nil
@@ -101,73 +101,73 @@ func (e *engine) selectRows(ctx context.Context, o *Options, table, columns stri
 			continue
 		}
 		if !o.SkipBad || n == read {
-			return 0, nil, e.refuseRows(ctx, &f, n, read, reads)
+			return 0, nil, db.refuseRows(ctx, &f, n, read, reads)
 		}
 		skipped = append(skipped, fmt.Sprintf("%d with %s", n, f.what))
 	}
 	if len(skipped) > 0 {
-		if err := e.exec(ctx, "DELETE FROM "+table+" WHERE fault <> 0"); err != nil {
+		if err := db.exec(ctx, "DELETE FROM "+table+" WHERE fault <> 0"); err != nil {
 			return 0, nil, err
 		}
 	}
-	return read, skipped, e.exec(ctx, "DROP "+e.staged+" staged")
+	return read, skipped, db.exec(ctx, "DROP "+db.staged+" staged")
 }
 
 // convertRows creates the table actions(u, t, i, a, d, s), with t in milliseconds. Repeated rows
 // stay.
-func (e *engine) convertRows(ctx context.Context, o *Options, format, kind string) error {
+func (db *database) convertRows(ctx context.Context, o *Options, format, kind string) error {
 	duration := "0::FLOAT"
 	if o.Duration != "" {
 		duration = durationSQL
 	}
 	columns := "u, ms AS t, i, a, " + duration + " AS d, coalesce(s, '(none)') AS s"
-	read, skipped, err := e.selectRows(ctx, o, "actions", columns, faultsOf(o, format, kind), e.reads)
+	read, skipped, err := db.selectRows(ctx, o, "actions", columns, faultsOf(o, format, kind), db.reads)
 	if err != nil {
 		return err
 	}
-	e.read, e.skipped = read, append(e.skipped, skipped...)
-	if err := e.checkTimeRange(ctx, o); err != nil {
+	db.read, db.skipped = read, append(db.skipped, skipped...)
+	if err := db.checkTimeRange(ctx, o); err != nil {
 		return err
 	}
-	if err := e.describeTimes(ctx, o, format); err != nil || o.Duration == "" {
+	if err := db.describeTimes(ctx, o, format); err != nil || o.Duration == "" {
 		return err
 	}
-	return e.describeDurations(ctx, o)
+	return db.describeDurations(ctx, o)
 }
 
 // refuseRows names a value that cannot be imported, and its place.
-func (e *engine) refuseRows(ctx context.Context, f *fault, n, total int64, reads []readCall) error {
+func (db *database) refuseRows(ctx context.Context, f *fault, n, total int64, reads []readCall) error {
 	var example string
-	if err := e.queryRow(ctx, "SELECT coalesce(min(CAST("+f.column+" AS VARCHAR)), '') FROM timed WHERE "+f.condition, &example); err != nil {
+	if err := db.queryRow(ctx, "SELECT coalesce(min(CAST("+f.column+" AS VARCHAR)), '') FROM timed WHERE "+f.condition, &example); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s: %d of %d rows have %s, such as %q%s: %s", f.option, n, total, f.what, example, e.findValue(ctx, reads, f.source, example), f.want)
+	return fmt.Errorf("%s: %d of %d rows have %s, such as %q%s: %s", f.option, n, total, f.what, example, db.findValue(ctx, reads, f.source, example), f.want)
 }
 
 var millisecondsName = regexp.MustCompile(`^\w*(_ms|Ms|[Mm]illi\w*)$`)
 
 // describeDurations tells how long the actions are, because durations may be milliseconds.
-func (e *engine) describeDurations(ctx context.Context, o *Options) error {
+func (db *database) describeDurations(ctx context.Context, o *Options) error {
 	var all, long int64
 	var longest float64
-	if err := e.queryRow(ctx, "SELECT count(*) FILTER (d > 0), count(*) FILTER (d > 3600), CAST(max(d) AS DOUBLE) FROM actions", &all, &long, &longest); err != nil {
+	if err := db.queryRow(ctx, "SELECT count(*) FILTER (d > 0), count(*) FILTER (d > 3600), CAST(max(d) AS DOUBLE) FROM actions", &all, &long, &longest); err != nil {
 		return err
 	}
 	suspect := ""
 	if 2*long > all || millisecondsName.MatchString(o.Duration) {
 		suspect = "; are these milliseconds? An expression such as \"" + o.Duration + " / 1000\" makes them seconds"
 	}
-	e.decide(o, "durations", "read as seconds; the longest is %g s, and %d of %d are longer than an hour%s", longest, long, all, suspect)
+	db.decide(o, "durations", "read as seconds; the longest is %g s, and %d of %d are longer than an hour%s", longest, long, all, suspect)
 	return nil
 }
 
 // describeRows tells which rows are imported.
-func (e *engine) describeRows(o *Options, duplicates int64) {
+func (db *database) describeRows(o *Options, duplicates int64) {
 	files := 0
-	for _, r := range e.reads {
+	for _, r := range db.reads {
 		files += len(r.files)
 	}
-	e.decide(o, "rows", "%d read (files: %d); duplicates removed: %d; left out: %s", e.read, files, duplicates, cmp.Or(strings.Join(e.skipped, ", "), "none"))
+	db.decide(o, "rows", "%d read (files: %d); duplicates removed: %d; left out: %s", db.read, files, duplicates, cmp.Or(strings.Join(db.skipped, ", "), "none"))
 }
 
 func describeFormat(format string) string {
@@ -184,8 +184,8 @@ func describeFormat(format string) string {
 }
 
 // decide tells the user what the import has found or chosen. The data set keeps these lines.
-func (e *engine) decide(o *Options, what, format string, args ...any) {
+func (db *database) decide(o *Options, what, format string, args ...any) {
 	line := what + ": " + printable.Escape(fmt.Sprintf(format, args...))
-	e.decisions = append(e.decisions, line)
+	db.decisions = append(db.decisions, line)
 	o.Log(line)
 }

@@ -27,12 +27,12 @@ func (c *readCall) sql() string {
 
 // selectFilledRows returns a query for the rows of a call. Like an empty line, a line of a CSV file
 // that only has delimiters is no row.
-func (e *engine) selectFilledRows(ctx context.Context, c *readCall) (string, error) {
+func (db *database) selectFilledRows(ctx context.Context, c *readCall) (string, error) {
 	query := "SELECT * FROM " + c.sql()
 	if c.function != "read_csv" {
 		return query, nil
 	}
-	columns, err := e.ownColumns(ctx, c)
+	columns, err := db.ownColumns(ctx, c)
 	if len(columns) > 0 {
 		query += " WHERE coalesce(" + strings.Join(columns, ", ") + ") IS NOT NULL"
 	}
@@ -41,8 +41,8 @@ func (e *engine) selectFilledRows(ctx context.Context, c *readCall) (string, err
 
 // ownColumns returns the quoted names of the columns in the files, without those in the names of
 // folders.
-func (e *engine) ownColumns(ctx context.Context, c *readCall) (columns []string, err error) {
-	have, err := e.describeColumns(ctx, c.sql())
+func (db *database) ownColumns(ctx context.Context, c *readCall) (columns []string, err error) {
+	have, err := db.describeColumns(ctx, c.sql())
 	fromFolders := partitionKeys(c.files[0].path)
 	for _, column := range have {
 		if !slices.Contains(fromFolders, column.name) {
@@ -54,7 +54,7 @@ func (e *engine) ownColumns(ctx context.Context, c *readCall) (columns []string,
 
 // planReads finds the files of sources, and groups those that DuckDB can read with one call. With
 // copyAll, DuckDB reads copies of the texts, see copyFile.
-func (e *engine) planReads(ctx context.Context, sources []string, csv arguments, skipBad, copyAll bool) ([]readCall, error) {
+func (db *database) planReads(ctx context.Context, sources []string, csv arguments, skipBad, copyAll bool) ([]readCall, error) {
 	paths, err := findFiles(sources...)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (e *engine) planReads(ctx context.Context, sources []string, csv arguments,
 	delete(csv, "encoding")
 	var calls []readCall
 	for _, path := range paths {
-		f, err := e.openSourceFile(ctx, path, named, copyAll)
+		f, err := db.openSourceFile(ctx, path, named, copyAll)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +78,7 @@ func (e *engine) planReads(ctx context.Context, sources []string, csv arguments,
 		switch f.format {
 		case formatCSV:
 			call.function = "read_csv"
-			if call.arguments, err = e.csvArguments(ctx, &f, csv); err != nil {
+			if call.arguments, err = db.csvArguments(ctx, &f, csv); err != nil {
 				return nil, err
 			}
 		case formatJSON:
@@ -98,11 +98,11 @@ func (e *engine) planReads(ctx context.Context, sources []string, csv arguments,
 	}
 	for i := range calls {
 		if calls[i].function == "read_json" {
-			if err = e.addJSONColumns(ctx, &calls[i], skipBad); err != nil {
+			if err = db.addJSONColumns(ctx, &calls[i], skipBad); err != nil {
 				return nil, err
 			}
 		}
-		if err := e.keepOwnColumns(ctx, &calls[i]); err != nil {
+		if err := db.keepOwnColumns(ctx, &calls[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -124,13 +124,13 @@ func partitionKeys(path string) (keys []string) {
 
 // keepOwnColumns reads no columns from the names of folders if the files have a column of the same
 // name, which may say more: the folder ts=2024-03-01 has only the day of a time.
-func (e *engine) keepOwnColumns(ctx context.Context, c *readCall) error {
+func (db *database) keepOwnColumns(ctx context.Context, c *readCall) error {
 	keys := partitionKeys(c.files[0].path)
 	if len(keys) == 0 || c.arguments.has("hive_partitioning") {
 		return nil
 	}
 	own := readCall{function: c.function, arguments: c.arguments.with("hive_partitioning", "false"), files: c.files[:1]}
-	have, err := e.describeColumns(ctx, own.sql())
+	have, err := db.describeColumns(ctx, own.sql())
 	for _, key := range keys {
 		if _, ok := findColumn(have, key); ok {
 			c.arguments = own.arguments
@@ -141,7 +141,7 @@ func (e *engine) keepOwnColumns(ctx context.Context, c *readCall) error {
 
 // loadFiles gives the rows of sources a name in the database. DuckDB cannot read a CSV file in
 // which only some lines end with CR LF, so such files are copied after it has failed.
-func (e *engine) loadFiles(ctx context.Context, name string, sources []string, csv string, o *Options) ([]readCall, error) {
+func (db *database) loadFiles(ctx context.Context, name string, sources []string, csv string, o *Options) ([]readCall, error) {
 	format, err := parseArguments(csv)
 	if err != nil {
 		return nil, err
@@ -149,16 +149,16 @@ func (e *engine) loadFiles(ctx context.Context, name string, sources []string, c
 	if log, err := parseArguments(o.CSV); err == nil && log.has("encoding") && !format.has("encoding") {
 		format["encoding"] = log["encoding"]
 	}
-	calls, err := e.planReads(ctx, sources, format, o.SkipBad, false)
+	calls, err := db.planReads(ctx, sources, format, o.SkipBad, false)
 	if err != nil {
 		return nil, err
 	}
-	rejected, err := e.createRows(ctx, name, calls)
+	rejected, err := db.createRows(ctx, name, calls)
 	if (err != nil || rejected != nil) && hasMixedLineEnds(ctx, calls) {
-		if calls, err = e.planReads(ctx, sources, format, o.SkipBad, true); err != nil {
+		if calls, err = db.planReads(ctx, sources, format, o.SkipBad, true); err != nil {
 			return nil, err
 		}
-		rejected, err = e.createRows(ctx, name, calls)
+		rejected, err = db.createRows(ctx, name, calls)
 	}
 	if err != nil && len(sources) == 1 {
 		return nil, fmt.Errorf("%s: %w", sources[0], err)
@@ -169,69 +169,69 @@ func (e *engine) loadFiles(ctx context.Context, name string, sources []string, c
 		if !o.SkipBad {
 			return nil, rejected
 		}
-		e.skipped = append(e.skipped, fmt.Sprintf("%d broken lines", rejected.lines))
+		db.skipped = append(db.skipped, fmt.Sprintf("%d broken lines", rejected.lines))
 	}
 	if format.has("quote") {
 		return calls, nil
 	}
-	return calls, e.checkQuotes(ctx, name, calls)
+	return calls, db.checkQuotes(ctx, name, calls)
 }
 
 // createRows creates the relation with the rows of files. CSV and JSON files are copied to a table,
 // because DuckDB would otherwise read the files again for each query. rejected are the lines that
 // DuckDB cannot split into columns.
-func (e *engine) createRows(ctx context.Context, name string, calls []readCall) (rejected *rejectedLines, err error) {
+func (db *database) createRows(ctx context.Context, name string, calls []readCall) (rejected *rejectedLines, err error) {
 	kind := "VIEW"
 	var parts []string
 	for _, c := range calls {
 		if c.function != "read_parquet" {
 			kind = "TABLE"
 		}
-		part, err := e.selectFilledRows(ctx, &c)
+		part, err := db.selectFilledRows(ctx, &c)
 		if err != nil {
 			return nil, err
 		}
 		parts = append(parts, part)
 	}
-	if err := e.forgetRejects(ctx); err != nil {
+	if err := db.forgetRejects(ctx); err != nil {
 		return nil, err
 	}
-	if err := e.exec(ctx, "CREATE OR REPLACE "+kind+" "+name+" AS "+strings.Join(parts, " UNION ALL BY NAME ")); err != nil {
+	if err := db.exec(ctx, "CREATE OR REPLACE "+kind+" "+name+" AS "+strings.Join(parts, " UNION ALL BY NAME ")); err != nil {
 		return nil, err
 	}
-	return e.findRejects(ctx)
+	return db.findRejects(ctx)
 }
 
 // loadSources creates the relation src with the rows of all sources. For a query of the user, it
 // creates src1, src2, … instead.
-func (e *engine) loadSources(ctx context.Context, o *Options) (err error) {
+func (db *database) loadSources(ctx context.Context, o *Options) (err error) {
 	if o.SQL == "" {
-		e.reads, err = e.loadFiles(ctx, "src", o.Sources, o.CSV, o)
+		db.reads, err = db.loadFiles(ctx, "src", o.Sources, o.CSV, o)
 		return err
 	}
 	for i, source := range o.Sources {
-		calls, err := e.loadFiles(ctx, fmt.Sprintf("src%d", i+1), []string{source}, o.CSV, o)
+		calls, err := db.loadFiles(ctx, fmt.Sprintf("src%d", i+1), []string{source}, o.CSV, o)
 		if err != nil {
 			return err
 		}
-		e.reads = append(e.reads, calls...)
+		db.reads = append(db.reads, calls...)
 	}
 	return nil
 }
 
 // inFileOrder runs queries that number the rows of a file.
-func (e *engine) inFileOrder(ctx context.Context, f func() error) error {
-	if err := e.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
+func (db *database) inFileOrder(ctx context.Context, f func() error) error {
+	if err := db.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
 		return err
 	}
-	defer e.exec(ctx, "SET preserve_insertion_order = false")
+	defer db.exec(ctx, "SET preserve_insertion_order = false")
 	return f()
 }
 
 // findValue returns the first place of a value in a column of files, such as " in log.csv line
 // 302". A missing value may come from a file without the column. It returns "" if the column is an
 // expression.
-func (e *engine) findValue(ctx context.Context, reads []readCall, column, value string) (place string) {
+func (db *database) findValue(ctx context.Context, reads []readCall, column, value string) (place string) {
 	isColumn, without := false, ""
 	for _, c := range reads {
 		for _, f := range c.files {
@@ -240,7 +240,7 @@ func (e *engine) findValue(ctx context.Context, reads []readCall, column, value 
 				delete(one.arguments, "store_rejects")
 				one.arguments["ignore_errors"] = "true"
 			}
-			have, err := e.describeColumns(ctx, one.sql())
+			have, err := db.describeColumns(ctx, one.sql())
 			found, ok := findColumn(have, column)
 			if err != nil {
 				continue
@@ -267,7 +267,7 @@ func (e *engine) findValue(ctx context.Context, reads []readCall, column, value 
 			var n int64
 			query := fmt.Sprintf(`SELECT CAST(n AS BIGINT) FROM (SELECT %s AS v, %d + sum(1 + %s) OVER (ROWS UNBOUNDED PRECEDING) - 1 - (%s) AS n FROM %s)
 				WHERE coalesce(trim(CAST(v AS VARCHAR)), '') = %s ORDER BY n LIMIT 1`, quoteName(found.name), first, lines, lines, one.sql(), quoteText(value))
-			err = e.inFileOrder(ctx, func() error { return e.queryRows(ctx, query, []any{&n}, func() error { return nil }) })
+			err = db.inFileOrder(ctx, func() error { return db.queryRows(ctx, query, []any{&n}, func() error { return nil }) })
 			if err == nil && n > 0 {
 				return fmt.Sprintf(" in %s %s %d", f.path, unit, n)
 			}

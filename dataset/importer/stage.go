@@ -19,15 +19,15 @@ type optionColumn struct {
 }
 
 // stageRows creates the relation staged(u, t, i, a, d, s) from the sources.
-func (e *engine) stageRows(ctx context.Context, o *Options) (timeKind string, err error) {
+func (db *database) stageRows(ctx context.Context, o *Options) (timeKind string, err error) {
 	relation := "src"
 	if o.SQL != "" {
 		relation = "(" + strings.TrimRight(o.SQL, "; \t\r\n") + "\n)"
-		if err := e.takeQueryColumns(ctx, o, relation); err != nil {
+		if err := db.takeQueryColumns(ctx, o, relation); err != nil {
 			return "", err
 		}
 	}
-	return e.stageColumns(ctx, relation, &optionColumn{option: "where", text: o.Where, otherwise: "true"}, []*optionColumn{
+	return db.stageColumns(ctx, relation, &optionColumn{option: "where", text: o.Where, otherwise: "true"}, []*optionColumn{
 		{as: "u", option: "user", text: o.User, isID: true}, {as: "t", option: "time", text: o.Time}, {as: "i", option: "item", text: o.Item, isID: true},
 		{as: "a", option: "action", text: o.Action, otherwise: "'action'"}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
 		{as: "s", option: "surface", text: o.Surface, otherwise: "''"},
@@ -37,31 +37,31 @@ func (e *engine) stageRows(ctx context.Context, o *Options) (timeKind string, er
 // stageColumns creates the relation staged with some columns of a relation. Times are text, dates
 // or timestamps, and the other columns are text. It is a table if times are text: the import reads
 // them several times to find their format.
-func (e *engine) stageColumns(ctx context.Context, relation string, where *optionColumn, columns []*optionColumn) (timeKind string, err error) {
-	if err := e.bindColumns(ctx, "typed", append(columns, where), relation); err != nil {
+func (db *database) stageColumns(ctx context.Context, relation string, where *optionColumn, columns []*optionColumn) (timeKind string, err error) {
+	if err := db.bindColumns(ctx, "typed", append(columns, where), relation); err != nil {
 		return "", err
 	}
-	e.staged, timeKind = "TABLE", "VARCHAR"
+	db.staged, timeKind = "TABLE", "VARCHAR"
 	var list []string
 	for _, c := range columns {
 		value := textSQL(c.expression, c.kind)
 		if c.option == "time" && (c.kind == "DATE" || strings.HasPrefix(c.kind, "TIMESTAMP")) {
 			value = c.expression
-			e.staged, timeKind = "VIEW", c.kind
+			db.staged, timeKind = "VIEW", c.kind
 		}
 		list = append(list, value+" AS "+c.as)
 	}
-	query := "CREATE " + e.staged + " staged AS SELECT " + strings.Join(list, ", ") + " FROM typed WHERE " + where.expression
-	if err := e.exec(ctx, query); err != nil {
-		return "", fmt.Errorf("read sources: %w", e.nameDamagedFile(ctx, err))
+	query := "CREATE " + db.staged + " staged AS SELECT " + strings.Join(list, ", ") + " FROM typed WHERE " + where.expression
+	if err := db.exec(ctx, query); err != nil {
+		return "", fmt.Errorf("read sources: %w", db.nameDamagedFile(ctx, err))
 	}
 	return timeKind, nil
 }
 
 // bindColumns creates a view, and sets the expressions over this view. Columns and expressions for
 // ids see all values of text files as text. Other expressions see numbers and times.
-func (e *engine) bindColumns(ctx context.Context, view string, columns []*optionColumn, relation string) error {
-	have, err := e.describeColumns(ctx, relation)
+func (db *database) bindColumns(ctx context.Context, view string, columns []*optionColumn, relation string) error {
+	have, err := db.describeColumns(ctx, relation)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (e *engine) bindColumns(ctx context.Context, view string, columns []*option
 		case c.text == "":
 			c.expression, c.kind = c.otherwise, "VARCHAR"
 		case isColumn || c.isID || identifier.MatchString(c.text):
-			expression, kind, err := e.bindColumn(ctx, c.option, c.text, relation)
+			expression, kind, err := db.bindColumn(ctx, c.option, c.text, relation)
 			if err != nil {
 				return err
 			}
@@ -84,20 +84,20 @@ func (e *engine) bindColumns(ctx context.Context, view string, columns []*option
 			later, expressions = append(later, c), append(expressions, c.text)
 		}
 	}
-	times, err := e.createTypedView(ctx, view, "(SELECT "+strings.Join(asText, ", ")+" FROM "+relation+")", expressions)
+	times, err := db.createTypedView(ctx, view, "(SELECT "+strings.Join(asText, ", ")+" FROM "+relation+")", expressions)
 	if err != nil {
 		return err
 	}
 	for _, c := range later {
-		if err := e.bindExpression(ctx, c, view, times); err != nil {
+		if err := db.bindExpression(ctx, c, view, times); err != nil {
 			return err
 		}
 		if c.option == "time" {
-			e.timeExpression, e.zonedLog = c.text, c.kind == "TIMESTAMP WITH TIME ZONE"
+			db.timeExpression, db.zonedLog = c.text, c.kind == "TIMESTAMP WITH TIME ZONE"
 		}
 		for _, t := range times {
 			if column := quoteName(t.name); c.option == "time" && strings.Contains(strings.ToLower(c.text), strings.ToLower(t.name)) {
-				if err := e.findHalfDays(ctx, relation, writtenHourSQL(column)); err != nil {
+				if err := db.findHalfDays(ctx, relation, writtenHourSQL(column)); err != nil {
 					return err
 				}
 			}
@@ -107,8 +107,8 @@ func (e *engine) bindColumns(ctx context.Context, view string, columns []*option
 }
 
 // takeQueryColumns sets the options for columns to the columns of the user's query.
-func (e *engine) takeQueryColumns(ctx context.Context, o *Options, relation string) error {
-	have, err := e.describeColumns(ctx, relation)
+func (db *database) takeQueryColumns(ctx context.Context, o *Options, relation string) error {
+	have, err := db.describeColumns(ctx, relation)
 	if err != nil {
 		return fmt.Errorf("sql: %w", err)
 	}

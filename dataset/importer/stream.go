@@ -13,10 +13,10 @@ const chunkActions = 1 << 21
 // chunk is a range of users, from first to last.
 type chunk struct{ first, last int }
 
-func (e *engine) divideUsers(ctx context.Context) (out []chunk, err error) {
+func (db *database) divideUsers(ctx context.Context) (out []chunk, err error) {
 	var user int
 	var n, sum int64
-	err = e.queryRows(ctx, "SELECT idx, n FROM users ORDER BY idx", []any{&user, &n}, func() error {
+	err = db.queryRows(ctx, "SELECT idx, n FROM users ORDER BY idx", []any{&user, &n}, func() error {
 		if len(out) == 0 || sum+n > chunkActions {
 			out, sum = append(out, chunk{first: user}), 0
 		}
@@ -28,22 +28,22 @@ func (e *engine) divideUsers(ctx context.Context) (out []chunk, err error) {
 }
 
 // eachUser calls f for all users, in order. The slices are reused.
-func (e *engine) eachUser(ctx context.Context, m *dataset.Meta, f func(dataset.Sequence) error) error {
-	chunks, err := e.divideUsers(ctx)
+func (db *database) eachUser(ctx context.Context, m *dataset.Meta, f func(dataset.Sequence) error) error {
+	chunks, err := db.divideUsers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, c := range chunks {
-		if err := e.eachUserOf(ctx, m, c, f); err != nil {
+		if err := db.eachUserOf(ctx, m, c, f); err != nil {
 			return fmt.Errorf("users %d to %d: %w", c.first, c.last, err)
 		}
 	}
 	return nil
 }
 
-func (e *engine) eachUserOf(ctx context.Context, m *dataset.Meta, c chunk, f func(dataset.Sequence) error) error {
+func (db *database) eachUserOf(ctx context.Context, m *dataset.Meta, c chunk, f func(dataset.Sequence) error) error {
 	between := fmt.Sprintf("BETWEEN %d AND %d", c.first, c.last)
-	ids, err := e.queryTexts(ctx, "SELECT id FROM users WHERE idx "+between+" ORDER BY idx")
+	ids, err := db.queryTexts(ctx, "SELECT id FROM users WHERE idx "+between+" ORDER BY idx")
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (e *engine) eachUserOf(ctx context.Context, m *dataset.Meta, c chunk, f fun
 	if m.Durations {
 		columns, to = columns+", d", append(to, &duration)
 	}
-	err = e.queryRows(ctx, "SELECT "+columns+" FROM sorted WHERE u "+between, to, func() error {
+	err = db.queryRows(ctx, "SELECT "+columns+" FROM sorted WHERE u "+between, to, func() error {
 		if user != current {
 			if err := emit(); err != nil {
 				return err

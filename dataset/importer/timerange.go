@@ -12,9 +12,9 @@ const farYears = 20
 
 // checkTimeRange refuses rows in the future and rows decades away from most others, because most of
 // them come from a wrong unit, column or default.
-func (e *engine) checkTimeRange(ctx context.Context, o *Options) error {
+func (db *database) checkTimeRange(ctx context.Context, o *Options) error {
 	var middle, total int64 // middle is the day of the median
-	err := e.queryRow(ctx, `SELECT CAST(min(day) AS BIGINT), CAST(min(total) AS BIGINT) FROM (SELECT day, sum(n) OVER (ORDER BY day) AS until, sum(n) OVER () AS total
+	err := db.queryRow(ctx, `SELECT CAST(min(day) AS BIGINT), CAST(min(total) AS BIGINT) FROM (SELECT day, sum(n) OVER (ORDER BY day) AS until, sum(n) OVER () AS total
 		FROM (SELECT t // 86400000 AS day, count(*) AS n FROM actions GROUP BY day)) WHERE 2 * until >= total`, &middle, &total)
 	if err != nil {
 		return err
@@ -32,22 +32,22 @@ func (e *engine) checkTimeRange(ctx context.Context, o *Options) error {
 			"select rows with where, leave them out with skip-bad, or confirm the format with time-format", o.TimeFormat != ""},
 	} {
 		var n, least, most int64
-		if err := e.queryRow(ctx, "SELECT count(*), coalesce(min(t), 0), coalesce(max(t), 0) FROM actions WHERE "+c.condition, &n, &least, &most); err != nil {
+		if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(t), 0), coalesce(max(t), 0) FROM actions WHERE "+c.condition, &n, &least, &most); err != nil {
 			return err
 		}
 		switch {
 		case n == 0:
 			continue
 		case c.accepted:
-			e.oddTimes += fmt.Sprintf("; %d rows are %s", n, c.what)
+			db.oddTimes += fmt.Sprintf("; %d rows are %s", n, c.what)
 			continue
 		case !o.SkipBad || 2*n > total:
 			return fmt.Errorf("time: %d rows are %s, from %s up to %s: %s", n, c.what, formatTime(least), formatTime(most), c.advice)
 		}
-		if err := e.exec(ctx, "DELETE FROM actions WHERE "+c.condition); err != nil {
+		if err := db.exec(ctx, "DELETE FROM actions WHERE "+c.condition); err != nil {
 			return err
 		}
-		e.skipped = append(e.skipped, fmt.Sprintf("%d %s", n, c.what))
+		db.skipped = append(db.skipped, fmt.Sprintf("%d %s", n, c.what))
 	}
 	return nil
 }
@@ -65,17 +65,17 @@ func formatDay(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.Da
 
 // findHalfDays looks for times of day that lack AM and PM. hour is an expression for the hour in
 // the file, or null if a time has none or has AM or PM.
-func (e *engine) findHalfDays(ctx context.Context, relation, hour string) error {
+func (db *database) findHalfDays(ctx context.Context, relation, hour string) error {
 	var others bool // Most logs have such an hour in their first rows, so the search ends early.
-	if err := e.queryRow(ctx, "SELECT EXISTS (SELECT 1 FROM "+relation+" WHERE coalesce("+hour+", 0) NOT BETWEEN 1 AND 12)", &others); err != nil || others {
+	if err := db.queryRow(ctx, "SELECT EXISTS (SELECT 1 FROM "+relation+" WHERE coalesce("+hour+", 0) NOT BETWEEN 1 AND 12)", &others); err != nil || others {
 		return err
 	}
 	var rows, night int64
-	if err := e.queryRow(ctx, "SELECT count(*), count(*) FILTER ("+hour+" < 6) FROM "+relation, &rows, &night); err != nil {
+	if err := db.queryRow(ctx, "SELECT count(*), count(*) FILTER ("+hour+" < 6) FROM "+relation, &rows, &night); err != nil {
 		return err
 	}
 	if rows >= 100 && night > 0 {
-		e.oddTimes += fmt.Sprintf("; no hour of %d rows is after 12: if AM and PM are missing, export the log again with hours from 0 to 23", rows)
+		db.oddTimes += fmt.Sprintf("; no hour of %d rows is after 12: if AM and PM are missing, export the log again with hours from 0 to 23", rows)
 	}
 	return nil
 }
@@ -87,14 +87,14 @@ func writtenHourSQL(text string) string {
 }
 
 // describeTimes tells how the times are read.
-func (e *engine) describeTimes(ctx context.Context, o *Options, format string) error {
+func (db *database) describeTimes(ctx context.Context, o *Options, format string) error {
 	var first, last int64
-	if err := e.queryRow(ctx, "SELECT min(t), max(t) FROM actions", &first, &last); err != nil {
+	if err := db.queryRow(ctx, "SELECT min(t), max(t) FROM actions", &first, &last); err != nil {
 		return err
 	}
 	if last < webYearMS && (format == "s" || format == "ms") {
-		e.oddTimes += "; are these numbers since 2001, as Apple's programs write them? An expression such as \"" + o.Time + " + 978307200\" reads those in seconds"
+		db.oddTimes += "; are these numbers since 2001, as Apple's programs write them? An expression such as \"" + o.Time + " + 978307200\" reads those in seconds"
 	}
-	e.decide(o, "time", "read as %s; UTC, unless a value names its own offset or region; from %s to %s%s", describeFormat(format), formatTime(first), formatTime(last), e.oddTimes)
+	db.decide(o, "time", "read as %s; UTC, unless a value names its own offset or region; from %s to %s%s", describeFormat(format), formatTime(first), formatTime(last), db.oddTimes)
 	return nil
 }

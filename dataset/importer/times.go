@@ -118,18 +118,18 @@ type reading struct {
 
 // readTimes creates the view timed: staged with the column ms, which has the times in milliseconds,
 // or null for values of another format.
-func (e *engine) readTimes(ctx context.Context, o *Options, kind string, reads []readCall) (format string, err error) {
-	toMS, format, err := e.chooseTimeExpression(ctx, o, kind, reads)
+func (db *database) readTimes(ctx context.Context, o *Options, kind string, reads []readCall) (format string, err error) {
+	toMS, format, err := db.chooseTimeExpression(ctx, o, kind, reads)
 	if err != nil {
 		return "", err
 	}
-	return format, e.exec(ctx, "CREATE OR REPLACE VIEW timed AS SELECT *, "+toMS+" AS ms FROM staged")
+	return format, db.exec(ctx, "CREATE OR REPLACE VIEW timed AS SELECT *, "+toMS+" AS ms FROM staged")
 }
 
 // chooseTimeExpression returns the expression that converts staged.t to milliseconds, or to null if
 // the value has another format. All rows have the same format. The impressions have the format of
 // the log if it fits.
-func (e *engine) chooseTimeExpression(ctx context.Context, o *Options, kind string, reads []readCall) (toMS, format string, err error) {
+func (db *database) chooseTimeExpression(ctx context.Context, o *Options, kind string, reads []readCall) (toMS, format string, err error) {
 	switch kind {
 	case "VARCHAR":
 	case "TIMESTAMP WITH TIME ZONE":
@@ -139,29 +139,29 @@ func (e *engine) chooseTimeExpression(ctx context.Context, o *Options, kind stri
 	}
 	text := "t"
 	if o.TimeFormat == "" || strings.Contains(o.TimeFormat, "%Z") {
-		if text, err = e.replaceZones(ctx, "staged", "t"); err != nil {
+		if text, err = db.replaceZones(ctx, "staged", "t"); err != nil {
 			return "", "", err
 		}
 	}
 	if o.TimeFormat != "" {
 		toMS = timeSQL(text, o.TimeFormat)
-		if _, err := e.describeColumns(ctx, "(SELECT "+toMS+" FROM staged)"); err != nil {
+		if _, err := db.describeColumns(ctx, "(SELECT "+toMS+" FROM staged)"); err != nil {
 			return "", "", fmt.Errorf("time-format %q: %w: want s, ms, us, ns or a strptime format such as %%d.%%m.%%Y %%H:%%M", o.TimeFormat, err)
 		}
 		return toMS, o.TimeFormat, nil
 	}
-	readings, readable, err := e.findReadings(ctx, "staged", text)
+	readings, readable, err := db.findReadings(ctx, "staged", text)
 	if err != nil {
 		return "", "", err
 	}
-	if strings.HasPrefix(e.timeFormat, "%") {
+	if strings.HasPrefix(db.timeFormat, "%") {
 		var rows int64
-		toMS = timeSQL(text, e.timeFormat)
-		if err := e.queryRow(ctx, "SELECT count("+toMS+") FROM staged", &rows); err != nil {
+		toMS = timeSQL(text, db.timeFormat)
+		if err := db.queryRow(ctx, "SELECT count("+toMS+") FROM staged", &rows); err != nil {
 			return "", "", err
 		}
 		if rows > 0 && (len(readings) == 0 || rows >= readings[0].rows) {
-			return toMS, e.timeFormat, nil
+			return toMS, db.timeFormat, nil
 		}
 	}
 	if len(readings) == 0 {
@@ -170,14 +170,14 @@ func (e *engine) chooseTimeExpression(ctx context.Context, o *Options, kind stri
 	best := readings[0]
 	if best.rows*100 < readable*95 {
 		var example string
-		if err := e.queryRow(ctx, "SELECT min(t) FROM staged WHERE "+best.toMS+" IS NULL AND NOT "+missingSQL("t"), &example); err != nil {
+		if err := db.queryRow(ctx, "SELECT min(t) FROM staged WHERE "+best.toMS+" IS NULL AND NOT "+missingSQL("t"), &example); err != nil {
 			return "", "", err
 		}
 		return "", "", fmt.Errorf("time: the rows have several formats: %s fits %d of %d rows, but not %q%s: want one format in all files, or an expression that converts the others",
-			best.format, best.rows, readable, example, e.findValue(ctx, reads, o.Time, example))
+			best.format, best.rows, readable, example, db.findValue(ctx, reads, o.Time, example))
 	}
 	if other := findOtherReading(readings); other != "" {
-		return "", "", e.refuseAmbiguousTime(ctx, best.format, other)
+		return "", "", db.refuseAmbiguousTime(ctx, best.format, other)
 	}
 	return best.toMS, best.format, nil
 }
@@ -195,10 +195,10 @@ func findOtherReading(readings []reading) string {
 }
 
 // refuseAmbiguousTime names a date that two formats read differently.
-func (e *engine) refuseAmbiguousTime(ctx context.Context, a, b string) error {
+func (db *database) refuseAmbiguousTime(ctx context.Context, a, b string) error {
 	var example, first, second string
 	query := fmt.Sprintf(`SELECT example, strftime(%[1]s, '%%-d %%B %%Y'), strftime(%[2]s, '%%-d %%B %%Y') FROM days WHERE %[1]s <> %[2]s ORDER BY day LIMIT 1`, daySQL("day", a), daySQL("day", b))
-	if err := e.queryRow(ctx, query, &example, &first, &second); err != nil {
+	if err := db.queryRow(ctx, query, &example, &first, &second); err != nil {
 		return err
 	}
 	return fmt.Errorf("time: %q is %s with the format %s, and %s with the format %s, and both fit all rows: choose with the option time-format, for example --time-format '%s'",
@@ -207,7 +207,7 @@ func (e *engine) refuseAmbiguousTime(ctx context.Context, a, b string) error {
 
 // findReadings returns the formats that can read texts of a relation, those with the most rows
 // first. readable is the number of rows that at least one format can read.
-func (e *engine) findReadings(ctx context.Context, relation, text string) (out []reading, readable int64, err error) {
+func (db *database) findReadings(ctx context.Context, relation, text string) (out []reading, readable int64, err error) {
 	var r reading
 	class := "CASE"
 	for i, f := range numberFormats {
@@ -215,7 +215,7 @@ func (e *engine) findReadings(ctx context.Context, relation, text string) (out [
 	}
 	class += " ELSE -1 END"
 	var i int
-	err = e.queryRows(ctx, "SELECT "+class+" AS class, count(*) FROM "+relation+" GROUP BY class HAVING class >= 0", []any{&i, &r.rows}, func() error {
+	err = db.queryRows(ctx, "SELECT "+class+" AS class, count(*) FROM "+relation+" GROUP BY class HAVING class >= 0", []any{&i, &r.rows}, func() error {
 		f := numberFormats[i]
 		r.format, r.result = f.name, f.name
 		r.toMS = fmt.Sprintf("CASE WHEN TRY_CAST(%s AS DOUBLE) BETWEEN %s AND %s THEN %s END", text, f.least, f.most, fmt.Sprintf(f.toMS, text))
@@ -227,7 +227,7 @@ func (e *engine) findReadings(ctx context.Context, relation, text string) (out [
 		return nil, 0, err
 	}
 	// A log has few different days, so that all formats can be tried on all of them.
-	if err := e.exec(ctx, "CREATE OR REPLACE TABLE days AS SELECT "+splitTimeSQL(text)+".date AS day, count(*) AS n, min("+text+") AS example FROM "+relation+" GROUP BY day HAVING day <> ''"); err != nil {
+	if err := db.exec(ctx, "CREATE OR REPLACE TABLE days AS SELECT "+splitTimeSQL(text)+".date AS day, count(*) AS n, min("+text+") AS example FROM "+relation+" GROUP BY day HAVING day <> ''"); err != nil {
 		return nil, 0, err
 	}
 	formats := dateFormats()
@@ -235,7 +235,7 @@ func (e *engine) findReadings(ctx context.Context, relation, text string) (out [
 	for _, f := range formats {
 		dates = append(dates, daySQL("day", f))
 	}
-	err = e.queryRows(ctx, "SELECT i, CAST(sum(n) AS BIGINT), CAST(bit_xor(hash(day, date)) AS VARCHAR), date_diff('year', min(date), max(date)) FROM (SELECT day, n, generate_subscripts(dates, 1) - 1 AS i, unnest(dates) AS date FROM (SELECT day, n, ["+
+	err = db.queryRows(ctx, "SELECT i, CAST(sum(n) AS BIGINT), CAST(bit_xor(hash(day, date)) AS VARCHAR), date_diff('year', min(date), max(date)) FROM (SELECT day, n, generate_subscripts(dates, 1) - 1 AS i, unnest(dates) AS date FROM (SELECT day, n, ["+
 		strings.Join(dates, ", ")+"] AS dates FROM days)) WHERE date IS NOT NULL GROUP BY i ORDER BY i", []any{&i, &r.rows, &r.result, &r.years}, func() error {
 		r.format, r.toMS = formats[i], dateSQL(text, formats[i])
 		out = append(out, r)
@@ -245,7 +245,7 @@ func (e *engine) findReadings(ctx context.Context, relation, text string) (out [
 		return nil, 0, err
 	}
 	var dated int64
-	err = e.queryRow(ctx, "SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM days WHERE coalesce("+strings.Join(dates, ", ")+") IS NOT NULL", &dated)
+	err = db.queryRow(ctx, "SELECT coalesce(CAST(sum(n) AS BIGINT), 0) FROM days WHERE coalesce("+strings.Join(dates, ", ")+") IS NOT NULL", &dated)
 	slices.SortStableFunc(out, func(a, b reading) int {
 		return cmp.Or(cmp.Compare(b.rows, a.rows), cmp.Compare(a.years, b.years))
 	})

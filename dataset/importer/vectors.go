@@ -9,12 +9,12 @@ import (
 )
 
 // ownVectors reads the user's vectors of the catalogue's items.
-func (e *engine) ownVectors(ctx context.Context, o *Options, items int) (v dataset.Vectors, origin string, err error) {
-	reads, err := e.loadItemFile(ctx, "vector_rows", o.Vectors, o)
+func (db *database) ownVectors(ctx context.Context, o *Options, items int) (v dataset.Vectors, origin string, err error) {
+	reads, err := db.loadItemFile(ctx, "vector_rows", o.Vectors, o)
 	if err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
-	have, err := e.describeColumns(ctx, "vector_rows")
+	have, err := db.describeColumns(ctx, "vector_rows")
 	if err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
@@ -27,20 +27,20 @@ func (e *engine) ownVectors(ctx context.Context, o *Options, items int) (v datas
 	var example string
 	numbers := "TRY_CAST(" + quoteName(vector.name) + " AS FLOAT[])"
 	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(quoteName(id.name), id.kind), numbers, quoteName(vector.name))
-	if err := e.queryRow(ctx, query, &bad, &example); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", e.nameDamagedFile(ctx, err, reads...))
+	if err := db.queryRow(ctx, query, &bad, &example); err != nil {
+		return v, "", fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if bad > 0 {
 		return v, "", fmt.Errorf("vectors: %d rows have a %s that is no list of numbers, such as that of %q: want a list such as [0.5, -1]", bad, vector.name, example)
 	}
 	query = fmt.Sprintf("CREATE TABLE vectors AS SELECT %s AS id, %s AS v FROM vector_rows", textSQL(quoteName(id.name), id.kind), numbers)
-	if err := e.exec(ctx, query); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", e.nameDamagedFile(ctx, err, reads...))
+	if err := db.exec(ctx, query); err != nil {
+		return v, "", fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
-	if err := e.joinAlike(ctx, o, "item", "vectors", "vectors", "id"); err != nil {
+	if err := db.joinAlike(ctx, o, "item", "vectors", "vectors", "id"); err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
-	if v, err = e.fillVectors(ctx, items); err != nil {
+	if v, err = db.fillVectors(ctx, items); err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
 	return v, "from a file", nil
@@ -57,7 +57,7 @@ func firstOf(have []column, names ...string) (column, bool) {
 
 // checkVectors checks that each item of the catalogue has exactly one vector, and that no vector is
 // 0. The untrained model maps 0 to 0, which cannot be scaled to length 1.
-func (e *engine) checkVectors(ctx context.Context) error {
+func (db *database) checkVectors(ctx context.Context) error {
 	for _, c := range []struct{ ids, problem string }{
 		{"items WHERE id NOT IN (SELECT id FROM vectors WHERE v IS NOT NULL AND id IS NOT NULL)", "no vector"},
 		{"(SELECT id FROM vectors JOIN items USING (id) GROUP BY id HAVING count(*) > 1)", "several vectors"},
@@ -65,7 +65,7 @@ func (e *engine) checkVectors(ctx context.Context) error {
 	} {
 		var count int64
 		var example string
-		if err := e.queryRow(ctx, "SELECT count(*), coalesce(min(id), '') FROM "+c.ids, &count, &example); err != nil {
+		if err := db.queryRow(ctx, "SELECT count(*), coalesce(min(id), '') FROM "+c.ids, &count, &example); err != nil {
 			return err
 		}
 		if count > 0 {
@@ -75,15 +75,15 @@ func (e *engine) checkVectors(ctx context.Context) error {
 	return nil
 }
 
-func (e *engine) fillVectors(ctx context.Context, items int) (v dataset.Vectors, err error) {
-	if err := e.checkVectors(ctx); err != nil {
+func (db *database) fillVectors(ctx context.Context, items int) (v dataset.Vectors, err error) {
+	if err := db.checkVectors(ctx); err != nil {
 		return v, err
 	}
 	// One number a row: a list would arrive as a slice of boxed numbers.
 	var row, dim int
 	var x float32
 	v.Rows = items
-	err = e.queryRows(ctx, "SELECT idx, len(v), coalesce(v[k], 'nan'::FLOAT) FROM (SELECT idx, v, unnest(range(1, len(v) + 1)) AS k FROM vectors JOIN items USING (id)) ORDER BY idx, k",
+	err = db.queryRows(ctx, "SELECT idx, len(v), coalesce(v[k], 'nan'::FLOAT) FROM (SELECT idx, v, unnest(range(1, len(v) + 1)) AS k FROM vectors JOIN items USING (id)) ORDER BY idx, k",
 		[]any{&row, &dim, &x}, func() error {
 			switch {
 			case v.Cols == 0:

@@ -32,14 +32,14 @@ func zoneLettersSQL(text string) string {
 
 // replaceZones returns an expression for the texts with offsets or regions in place of the letters
 // of time zones. It refuses letters with several meanings.
-func (e *engine) replaceZones(ctx context.Context, relation, text string) (string, error) {
+func (db *database) replaceZones(ctx context.Context, relation, text string) (string, error) {
 	letters := zoneLettersSQL(text)
-	found, err := e.queryTexts(ctx, "SELECT DISTINCT "+letters+" AS letters FROM "+relation+" WHERE letters NOT IN ('', 'AM', 'PM', 'UTC', 'GMT') ORDER BY letters LIMIT 100")
+	found, err := db.queryTexts(ctx, "SELECT DISTINCT "+letters+" AS letters FROM "+relation+" WHERE letters NOT IN ('', 'AM', 'PM', 'UTC', 'GMT') ORDER BY letters LIMIT 100")
 	if err != nil || len(found) == 0 {
 		return text, err
 	}
 	var gmt bool
-	if err := e.queryRow(ctx, "SELECT EXISTS (FROM "+relation+" WHERE "+letters+" = 'GMT')", &gmt); err != nil {
+	if err := db.queryRow(ctx, "SELECT EXISTS (FROM "+relation+" WHERE "+letters+" = 'GMT')", &gmt); err != nil {
 		return "", err
 	}
 	known := maps.Clone(zones)

@@ -109,11 +109,6 @@ func pick[T any](list []T, order []int) []T {
 	return out
 }
 
-// newestActions returns the last n actions of a user, or all if there are fewer.
-func newestActions(s dataset.Sequence, n int) dataset.Sequence {
-	return sliceActions(s, max(0, len(s.Item)-n), len(s.Item))
-}
-
 // sliceActions returns the actions from lo to hi of a user. Appending to them copies them.
 func sliceActions(s dataset.Sequence, lo, hi int) dataset.Sequence {
 	s.Item, s.TimeMS, s.Action = s.Item[lo:hi:hi], s.TimeMS[lo:hi:hi], s.Action[lo:hi:hi]

@@ -40,10 +40,10 @@ func newMetrics(s *server) *metrics {
 		gauge("ringleader_queue_length", "Requests that wait for a worker.", func() float64 { return float64(len(s.queue)) }),
 		gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() float64 { return float64(cap(s.queue)) }))
 	if s.Model != nil {
-		m.registry.MustRegister(gauge("ringleader_model_step", "Training step of the model.", func() float64 { return float64(s.engine.Load().retrieverModel().Step) }))
+		m.registry.MustRegister(gauge("ringleader_model_step", "Training step of the model.", func() float64 { return float64(s.pool.Load().retrieverModel().Step) }))
 	}
 	if s.Ranker != nil {
-		m.registry.MustRegister(gauge("ringleader_ranker_step", "Training step of the ranker.", func() float64 { return float64(s.engine.Load().rankerModel().Step) }))
+		m.registry.MustRegister(gauge("ringleader_ranker_step", "Training step of the ranker.", func() float64 { return float64(s.pool.Load().rankerModel().Step) }))
 	}
 	return m
 }

@@ -131,7 +131,7 @@ func (w *worker) findNearest(q *query, item int32) []Reason {
 	if r == nil {
 		return nil
 	}
-	newest := newestActions(q.history, r.Job.Model.Window).Item
+	newest := q.history.Item[max(0, len(q.history.Item)-r.Job.Model.Window):]
 	times := map[int32]int{}
 	var reasons []Reason
 	for _, i := range newest {

@@ -45,7 +45,7 @@ func TestRankerScores(t *testing.T) {
 	noError(t, err)
 	requests, err := s.Data.LoadRequests(t.Context(), 0, s.Data.Meta().Users)
 	noError(t, err)
-	stage := s.engine.Load().ranker
+	stage := s.pool.Load().ranker
 	alone, err := stage.network.NewScorer(s.Device, s.Ranker.Params, stage.items)
 	noError(t, err)
 	defer func() { noError(t, alone.Close()) }()
@@ -143,8 +143,8 @@ func TestRankerTogether(t *testing.T) {
 		noError(t, err)
 		tasks = append(tasks, &task{query: q, done: make(chan result, 1)})
 	}
-	stopEngine(s)
-	noError(t, s.engine.Load().workers[0].answerTogether(tasks))
+	stopPool(s)
+	noError(t, s.pool.Load().workers[0].answerTogether(tasks))
 	for k, one := range tasks {
 		got := (<-one.done).response
 		if !slices.EqualFunc(got.Items, want[k].Items, func(a, b Recommendation) bool { return a.Item == b.Item && math.Abs(a.Score-b.Score) < 1e-6 }) {

@@ -162,14 +162,7 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 
 // embedUsers computes the embeddings of users with these histories. b is memory for the batch.
 func (w *worker) embedUsers(b *dataset.Batch, histories []dataset.Sequence, users []float32) error {
-	b.User, b.Offset = b.User[:0], append(b.Offset[:0], 0)
-	b.Item, b.TimeMS, b.Action, b.Surface, b.Duration = b.Item[:0], b.TimeMS[:0], b.Action[:0], b.Surface[:0], b.Duration[:0]
-	for k := range histories {
-		h := newestActions(histories[k], w.retriever.window)
-		b.Item, b.TimeMS, b.Action = append(b.Item, h.Item...), append(b.TimeMS, h.TimeMS...), append(b.Action, h.Action...)
-		b.Surface, b.Duration = append(b.Surface, h.Surface...), append(b.Duration, h.Duration...)
-		b.User, b.Offset = append(b.User, int32(k)), append(b.Offset, int32(len(b.Item)))
-	}
+	b.PackHistories(histories, w.retriever.window)
 	return w.retrieval.embedder.Users(b, users)
 }
 

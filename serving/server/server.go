@@ -17,8 +17,8 @@
 //
 // # New models
 //
-// The queue belongs to the server, and the goroutines to an engine, which has one model. For a new
-// model, the server starts a second engine, and then stops the first one after its current tasks.
+// The queue belongs to the server, and the goroutines to a pool, which has one model. For a new
+// model, the server starts a second pool, and then stops the first one after its current tasks.
 // So no request is lost, and each answer comes from one model.
 package server
 
@@ -122,7 +122,7 @@ type server struct {
 	counters  *dataset.Counters // for the ranker
 	queue     chan *task
 	metrics   *metrics
-	engine    atomic.Pointer[engine]
+	pool      atomic.Pointer[pool]
 	// newer models for which the device had too little memory, or nil
 	waitingModel, waitingRanker *Model
 }
@@ -135,7 +135,7 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 	if err != nil {
 		return errors.Join(fmt.Errorf("serve: %w", err), l.Close())
 	}
-	defer func() { err = errors.Join(err, s.engine.Load().close()) }()
+	defer func() { err = errors.Join(err, s.pool.Load().close()) }()
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -175,11 +175,11 @@ func newServer(ctx context.Context, o *Options) (*server, error) {
 	}
 	s := &server{Options: o, stopping: ctx, catalogue: newCatalogue(o.Data, o.AsOfMS), queue: make(chan *task, o.Queue)}
 	s.catalogue.retrieves, s.catalogue.ranks = o.Model != nil, o.Ranker != nil
-	e, err := s.startEngine(ctx, o.Model, o.Ranker)
+	e, err := s.startPool(ctx, o.Model, o.Ranker)
 	if err != nil {
 		return nil, err
 	}
-	s.engine.Store(e)
+	s.pool.Store(e)
 	s.metrics = newMetrics(s)
 	if !s.catalogue.retrieves {
 		s.catalogue.pageItems = s.catalogue.listShown(s.counters)
@@ -210,13 +210,13 @@ func (s *server) watchModels(ctx context.Context) {
 // loadNextModels switches to a newer model that finds items, and then to a newer ranker.
 func (s *server) loadNextModels(ctx context.Context) error {
 	return errors.Join(
-		s.loadNextModel(ctx, s.NextModel, &s.waitingModel, func(next *Model) (*engine, error) { return s.startEngine(ctx, next, s.engine.Load().rankerModel()) }),
-		s.loadNextModel(ctx, s.NextRanker, &s.waitingRanker, func(next *Model) (*engine, error) { return s.startEngine(ctx, s.engine.Load().retrieverModel(), next) }))
+		s.loadNextModel(ctx, s.NextModel, &s.waitingModel, func(next *Model) (*pool, error) { return s.startPool(ctx, next, s.pool.Load().rankerModel()) }),
+		s.loadNextModel(ctx, s.NextRanker, &s.waitingRanker, func(next *Model) (*pool, error) { return s.startPool(ctx, s.pool.Load().retrieverModel(), next) }))
 }
 
 // loadNextModel switches to the model that find returns. If the device has too little memory, the
 // model waits for the next call, because another process may release memory.
-func (s *server) loadNextModel(ctx context.Context, find func(context.Context) (*Model, error), waiting **Model, start func(*Model) (*engine, error)) error {
+func (s *server) loadNextModel(ctx context.Context, find func(context.Context) (*Model, error), waiting **Model, start func(*Model) (*pool, error)) error {
 	if find == nil {
 		return nil
 	}
@@ -240,5 +240,5 @@ func (s *server) loadNextModel(ctx context.Context, find func(context.Context) (
 	}
 	s.metrics.reloads.Inc()
 	s.Log.Info("switched to a newer model", "step", m.Step, "state", m.State)
-	return s.engine.Swap(next).close()
+	return s.pool.Swap(next).close()
 }

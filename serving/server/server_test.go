@@ -51,7 +51,7 @@ func newTestServer(t *testing.T, change func(*Options)) *server {
 	}
 	s, err := newServer(t.Context(), &o)
 	noError(t, err)
-	t.Cleanup(func() { noError(t, s.engine.Load().close()) })
+	t.Cleanup(func() { noError(t, s.pool.Load().close()) })
 	return s
 }
 
@@ -99,22 +99,22 @@ func mustRecommend(t *testing.T, s *server, r Request) (answer Response) {
 	return answer
 }
 
-// stopEngine stops the workers of a server, so that requests stay in the queue.
-func stopEngine(s *server) {
-	running := s.engine.Load()
+// stopPool stops the workers of a server, so that requests stay in the queue.
+func stopPool(s *server) {
+	running := s.pool.Load()
 	close(running.stop)
 	running.running.Wait()
 	running.stop = make(chan struct{})
 }
 
-// TestOverload fills the queue of a server whose engine has stopped. The next request is refused at
+// TestOverload fills the queue of a server whose pool has stopped. The next request is refused at
 // once, and the waiting one is refused at its deadline.
 func TestOverload(t *testing.T) {
 	s := newTestServer(t, func(o *Options) { o.Queue, o.Deadline = 1, 50*time.Millisecond })
-	stopEngine(s)
+	stopPool(s)
 	const body = `{"user": "user000001"}`
 	if w := send(s, "POST", "/v1/recommend", body, nil); w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "no answer within the deadline of 50ms") {
-		t.Errorf("without an engine: status %d, %s", w.Code, w.Body)
+		t.Errorf("without a pool: status %d, %s", w.Code, w.Body)
 	}
 	if w := send(s, "POST", "/v1/recommend", body, nil); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "1" {
 		t.Errorf("with a full queue: status %d, %v, %s", w.Code, w.Header(), w.Body)

@@ -10,11 +10,11 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
-// engine is a connection to a database in memory. DuckDB writes tables that do not fit into memory
+// database is a connection to a DuckDB in memory. DuckDB writes tables that do not fit into memory
 // to a temporary folder. A database in a file would compress all tables, which takes most of the
 // time.
-type engine struct {
-	db   *sql.DB
+type database struct {
+	pool *sql.DB
 	conn *sql.Conn
 	dir  string
 
@@ -32,16 +32,16 @@ type engine struct {
 	decisions      []string // for the user, see dataset.Meta.Import
 }
 
-func openEngine(ctx context.Context, dir string, o *Options) (*engine, error) {
-	db, err := openDuckDB("")
+func openDatabase(ctx context.Context, dir string, o *Options) (*database, error) {
+	pool, err := openDuckDB("")
 	if err != nil {
 		return nil, fmt.Errorf("start DuckDB: %w", err)
 	}
-	conn, err := db.Conn(ctx)
+	conn, err := pool.Conn(ctx)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start DuckDB: %w", err), db.Close())
+		return nil, errors.Join(fmt.Errorf("start DuckDB: %w", err), pool.Close())
 	}
-	e := &engine{db: db, conn: conn, dir: dir, headers: map[string]string{}, timeFormat: o.TimeFormat, skipBad: o.SkipBad}
+	db := &database{pool: pool, conn: conn, dir: dir, headers: map[string]string{}, timeFormat: o.TimeFormat, skipBad: o.SkipBad}
 	settings := []string{
 		"SET autoinstall_known_extensions = false", // an import must not fetch code
 		"SET autoload_known_extensions = false",
@@ -56,55 +56,55 @@ func openEngine(ctx context.Context, dir string, o *Options) (*engine, error) {
 		settings = append(settings, fmt.Sprintf("SET threads = %d", o.Threads))
 	}
 	for _, s := range settings {
-		if err := e.exec(ctx, s); err != nil {
-			return nil, errors.Join(err, e.close())
+		if err := db.exec(ctx, s); err != nil {
+			return nil, errors.Join(err, db.close())
 		}
 	}
-	return e, nil
+	return db, nil
 }
 
-func (e *engine) close() error { return errors.Join(e.conn.Close(), e.db.Close()) }
+func (db *database) close() error { return errors.Join(db.conn.Close(), db.pool.Close()) }
 
-func (e *engine) exec(ctx context.Context, query string, args ...any) error {
-	if _, err := e.conn.ExecContext(ctx, query, args...); err != nil {
-		return e.cleanError(err)
+func (db *database) exec(ctx context.Context, query string, args ...any) error {
+	if _, err := db.conn.ExecContext(ctx, query, args...); err != nil {
+		return db.cleanError(err)
 	}
 	return nil
 }
 
 // queryRow reads the only row of a query.
-func (e *engine) queryRow(ctx context.Context, query string, to ...any) error {
-	if err := e.conn.QueryRowContext(ctx, query).Scan(to...); err != nil {
-		return e.cleanError(err)
+func (db *database) queryRow(ctx context.Context, query string, to ...any) error {
+	if err := db.conn.QueryRowContext(ctx, query).Scan(to...); err != nil {
+		return db.cleanError(err)
 	}
 	return nil
 }
 
 // queryRows reads each row of a query into to, and then calls f.
-func (e *engine) queryRows(ctx context.Context, query string, to []any, f func() error) (err error) {
-	rows, err := e.conn.QueryContext(ctx, query)
+func (db *database) queryRows(ctx context.Context, query string, to []any, f func() error) (err error) {
+	rows, err := db.conn.QueryContext(ctx, query)
 	if err != nil {
-		return e.cleanError(err)
+		return db.cleanError(err)
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
 		if err := rows.Scan(to...); err != nil {
-			return e.cleanError(err)
+			return db.cleanError(err)
 		}
 		if err := f(); err != nil {
 			return err
 		}
 	}
 	if err := rows.Err(); err != nil {
-		return e.cleanError(err)
+		return db.cleanError(err)
 	}
 	return nil
 }
 
 // queryTexts reads a query with one column.
-func (e *engine) queryTexts(ctx context.Context, query string) (out []string, err error) {
+func (db *database) queryTexts(ctx context.Context, query string) (out []string, err error) {
 	var s string
-	err = e.queryRows(ctx, query, []any{&s}, func() error { out = append(out, s); return nil })
+	err = db.queryRows(ctx, query, []any{&s}, func() error { out = append(out, s); return nil })
 	return out, err
 }
 
@@ -112,16 +112,16 @@ func (e *engine) queryTexts(ctx context.Context, query string) (out []string, er
 type column struct{ name, kind string }
 
 // describeColumns lists the columns of a relation, which is a view or a query in parentheses.
-func (e *engine) describeColumns(ctx context.Context, relation string) (out []column, err error) {
+func (db *database) describeColumns(ctx context.Context, relation string) (out []column, err error) {
 	var c column
 	query := "SELECT column_name, column_type FROM (DESCRIBE SELECT * FROM " + relation + ")"
-	err = e.queryRows(ctx, query, []any{&c.name, &c.kind}, func() error { out = append(out, c); return nil })
+	err = db.queryRows(ctx, query, []any{&c.name, &c.kind}, func() error { out = append(out, c); return nil })
 	return out, err
 }
 
 // cleanError removes the parts of DuckDB's message that show the importer's query and its advice
 // for programs, and names the user's files instead of their copies.
-func (e *engine) cleanError(err error) error {
+func (db *database) cleanError(err error) error {
 	msg, ok := duckDBMessage(err)
 	if !ok {
 		return err
@@ -135,7 +135,7 @@ func (e *engine) cleanError(err error) error {
 	case strings.HasPrefix(msg, "Out of Memory"):
 		msg += ": want a higher limit with the option memory"
 	}
-	lines := strings.Split(strings.TrimSpace(strings.NewReplacer(e.copiesDir(), "", e.dir+"/", "").Replace(msg)), "\n")
+	lines := strings.Split(strings.TrimSpace(strings.NewReplacer(db.copiesDir(), "", db.dir+"/", "").Replace(msg)), "\n")
 	for i, line := range lines {
 		lines[i] = printable.Escape(line)
 	}

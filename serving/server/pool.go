@@ -18,9 +18,9 @@ const tasksAtATime = 16
 
 // task is a request that waits for a worker.
 type task struct {
-	ctx   context.Context // ends at the deadline, or when the client has gone
+	ctx   context.Context
 	query *query
-	done  chan result // has room for the result, so that no worker waits
+	done  chan result
 }
 
 type result struct {
@@ -28,13 +28,13 @@ type result struct {
 	err      error
 }
 
-// engine answers tasks with a retriever, a ranker, or both.
-type engine struct {
+// pool answers tasks with a retriever, a ranker, or both.
+type pool struct {
 	*catalogue
 	queue     <-chan *task
 	dev       device.Device
-	retriever *retriever // nil: the requests name their candidates
-	ranker    *ranker    // nil: the retriever alone sorts the items
+	retriever *retriever
+	ranker    *ranker
 	workers   []*worker
 	stop      chan struct{}
 	running   sync.WaitGroup
@@ -42,49 +42,49 @@ type engine struct {
 
 // worker answers tasks on one lane of the device.
 type worker struct {
-	*engine
-	retrieval *retrieverLane // nil without a retriever
-	ranking   *rankerLane    // nil without a ranker
+	*pool
+	retrieval *retrieverLane
+	ranking   *rankerLane
 }
 
-// startEngine loads the models onto the device, and starts a worker for each lane. One of the
+// startPool loads the models onto the device, and starts a worker for each lane. One of the
 // models may be nil.
-func (s *server) startEngine(ctx context.Context, m, ranker *Model) (_ *engine, err error) {
-	e := &engine{catalogue: s.catalogue, queue: s.queue, dev: s.Device, stop: make(chan struct{})}
+func (s *server) startPool(ctx context.Context, m, ranker *Model) (_ *pool, err error) {
+	p := &pool{catalogue: s.catalogue, queue: s.queue, dev: s.Device, stop: make(chan struct{})}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.close())
+			err = errors.Join(err, p.close())
 		}
 	}()
 	if err := checkParameters(m, ranker); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if m != nil {
-		if e.retriever, err = s.openRetriever(ctx, m); err != nil {
+		if p.retriever, err = s.openRetriever(ctx, m); err != nil {
 			return nil, err
 		}
 	}
 	if ranker != nil {
-		if e.ranker, err = s.openRanker(ctx, ranker, e.retriever); err != nil {
+		if p.ranker, err = s.openRanker(ctx, ranker, p.retriever); err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}
 	}
 	for k := range s.Device.Lanes() {
-		w := &worker{engine: e}
-		if e.retriever != nil {
-			w.retrieval = e.retriever.lanes[k]
+		w := &worker{pool: p}
+		if p.retriever != nil {
+			w.retrieval = p.retriever.lanes[k]
 		}
-		if e.ranker != nil {
-			if w.ranking, err = e.ranker.openLane(s.Device); err != nil {
+		if p.ranker != nil {
+			if w.ranking, err = p.ranker.openLane(s.Device); err != nil {
 				return nil, err
 			}
 		}
-		e.workers = append(e.workers, w)
+		p.workers = append(p.workers, w)
 	}
-	for _, w := range e.workers {
-		e.running.Go(w.answerTasks)
+	for _, w := range p.workers {
+		p.running.Go(w.answerTasks)
 	}
-	return e, nil
+	return p, nil
 }
 
 // checkParameters refuses models that diverged in training. Models may be nil.
@@ -93,9 +93,9 @@ func checkParameters(models ...*Model) error {
 		if m == nil {
 			continue
 		}
-		for _, p := range m.Params {
-			if i := slices.IndexFunc(p.Data, isNotFinite[float32]); i >= 0 {
-				return fmt.Errorf("the parameter %s of the %s has the element %g; want finite numbers", p.Name, describeTask(m), p.Data[i])
+		for _, t := range m.Params {
+			if i := slices.IndexFunc(t.Data, isNotFinite[float32]); i >= 0 {
+				return fmt.Errorf("the parameter %s of the %s has the element %g; want finite numbers", t.Name, describeTask(m), t.Data[i])
 			}
 		}
 	}
@@ -110,38 +110,38 @@ func describeTask(m *Model) string {
 }
 
 // retrieverModel returns the model that finds items, or nil.
-func (e *engine) retrieverModel() *Model {
-	if e.retriever == nil {
+func (p *pool) retrieverModel() *Model {
+	if p.retriever == nil {
 		return nil
 	}
-	return e.retriever.Model
+	return p.retriever.Model
 }
 
 // rankerModel returns the ranking model, or nil.
-func (e *engine) rankerModel() *Model {
-	if e.ranker == nil {
+func (p *pool) rankerModel() *Model {
+	if p.ranker == nil {
 		return nil
 	}
-	return e.ranker.Model
+	return p.ranker.Model
 }
 
 // close stops the workers after their current tasks, and releases the device memory.
-func (e *engine) close() error {
-	close(e.stop)
-	e.running.Wait()
+func (p *pool) close() error {
+	close(p.stop)
+	p.running.Wait()
 	var err error
-	for _, w := range e.workers {
+	for _, w := range p.workers {
 		if w.ranking != nil {
 			err = errors.Join(err, w.ranking.scorer.Close())
 		}
 	}
-	if e.retriever != nil {
-		err = errors.Join(err, e.retriever.close())
+	if p.retriever != nil {
+		err = errors.Join(err, p.retriever.close())
 	}
 	return err
 }
 
-// answerTasks answers tasks until the engine stops.
+// answerTasks answers tasks until the pool stops.
 func (w *worker) answerTasks() {
 	tasks := make([]*task, 0, tasksAtATime)
 	for {

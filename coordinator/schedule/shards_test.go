@@ -15,22 +15,22 @@ import (
 func countMoves(t *testing.T, shards int, before, after map[string][]int32) (moves int) {
 	t.Helper()
 	owner := map[int32]string{}
-	for id, leased := range before {
-		for _, shard := range leased {
+	for id, assigned := range before {
+		for _, shard := range assigned {
 			owner[shard] = id
 		}
 	}
 	seen := make([]bool, shards)
-	for id, leased := range after {
-		if n, each := len(leased), shards/len(after); n < each || n > each+1 || n > each && shards%len(after) == 0 {
+	for id, assigned := range after {
+		if n, each := len(assigned), shards/len(after); n < each || n > each+1 || n > each && shards%len(after) == 0 {
 			t.Fatalf("%s has %d of %d shards in a gang of %d", id, n, shards, len(after))
 		}
-		if !slices.IsSorted(leased) {
-			t.Fatalf("the shards of %s are not in order: %v", id, leased)
+		if !slices.IsSorted(assigned) {
+			t.Fatalf("the shards of %s are not in order: %v", id, assigned)
 		}
-		for _, shard := range leased {
+		for _, shard := range assigned {
 			if seen[shard] {
-				t.Fatalf("shard %d is leased twice", shard)
+				t.Fatalf("shard %d is assigned twice", shard)
 			}
 			seen[shard] = true
 			if owner[shard] != id {
@@ -39,7 +39,7 @@ func countMoves(t *testing.T, shards int, before, after map[string][]int32) (mov
 		}
 	}
 	if i := slices.Index(seen, false); i >= 0 {
-		t.Fatalf("shard %d is not leased", i)
+		t.Fatalf("shard %d is not assigned", i)
 	}
 	return moves
 }
@@ -48,8 +48,8 @@ func countMoves(t *testing.T, shards int, before, after map[string][]int32) (mov
 // smallest number of shards that move.
 func leastMoves(shards int, before map[string][]int32, after []string) int {
 	owner := make([]string, shards)
-	for id, leased := range before {
-		for _, shard := range leased {
+	for id, assigned := range before {
+		for _, shard := range assigned {
 			owner[shard] = id
 		}
 	}
@@ -80,35 +80,35 @@ func leastMoves(shards int, before map[string][]int32, after []string) int {
 	return least
 }
 
-// leaseWorld is a job whose gang changes without faults, checkpoints and time.
-type leaseWorld struct {
+// gangWorld is a job whose gang changes without faults, checkpoints and time.
+type gangWorld struct {
 	*scheduler
 	job *logpb.Job
 }
 
-func newLeaseWorld(shards int) *leaseWorld {
-	return &leaseWorld{newScheduler(time.Time{}, View{Workers: map[string]Worker{}}, DefaultPolicy()),
+func newGangWorld(shards int) *gangWorld {
+	return &gangWorld{newScheduler(time.Time{}, View{Workers: map[string]Worker{}}, DefaultPolicy()),
 		&logpb.Job{Id: "j", Demand: &logpb.Demand{Shards: int32(shards), MaxWorkers: int32(shards)}}}
 }
 
 // regroup makes the workers the job's gang and returns their shards.
-func (w *leaseWorld) regroup(ids []string) map[string][]int32 {
-	g, leases := &logpb.Generation{}, map[string][]int32{}
-	for r, shards := range w.leaseShards(w.job, ids) {
+func (w *gangWorld) regroup(ids []string) map[string][]int32 {
+	g, assignments := &logpb.Generation{}, map[string][]int32{}
+	for r, shards := range w.assignShards(w.job, ids) {
 		g.Members = append(g.Members, &logpb.Member{WorkerId: ids[r], Shards: shards})
-		leases[ids[r]] = shards
+		assignments[ids[r]] = shards
 	}
 	w.job.Generations = append(w.job.Generations, g)
-	return leases
+	return assignments
 }
 
-// TestLeasesMoveLittle changes small gangs at random, and compares with all ways to divide the
+// TestShardsMoveLittle changes small gangs at random, and compares with all ways to divide the
 // shards.
-func TestLeasesMoveLittle(t *testing.T) {
+func TestShardsMoveLittle(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		shards := 4 + r.IntN(5)
-		w := newLeaseWorld(shards)
+		w := newGangWorld(shards)
 		var before map[string][]int32
 		for change := range 12 {
 			var ids []string
@@ -124,14 +124,14 @@ func TestLeasesMoveLittle(t *testing.T) {
 	}
 }
 
-// TestLeasesOfLargeGang lets workers of a large gang join, die and return.
-func TestLeasesOfLargeGang(t *testing.T) {
+// TestShardsOfLargeGang lets workers of a large gang join, die and return.
+func TestShardsOfLargeGang(t *testing.T) {
 	const shards, size = 4096, 512
 	var ids []string
 	for i := range size {
 		ids = append(ids, fmt.Sprintf("w%03d", i))
 	}
-	w := newLeaseWorld(shards)
+	w := newGangWorld(shards)
 	first := w.regroup(ids)
 	without := w.regroup(slices.Delete(slices.Clone(ids), 100, 101))
 	if moves := countMoves(t, shards, first, without); moves != shards/size {
@@ -150,7 +150,7 @@ func TestLeasesOfLargeGang(t *testing.T) {
 // Almost all shards that they get must be prepared.
 func TestJoinersGetPreparedShards(t *testing.T) {
 	const shards = 96
-	w := newLeaseWorld(shards)
+	w := newGangWorld(shards)
 	ids, joiners := []string{"a", "b", "c"}, []string{"x", "y", "z"}
 	w.regroup(ids)
 	w.prepareWorkers(w.job, nil, joiners)
@@ -159,14 +159,14 @@ func TestJoinersGetPreparedShards(t *testing.T) {
 	}
 	for _, id := range joiners {
 		ids = append(ids, id)
-		leased, prepared, found := w.regroup(ids)[id], w.v.Workers[id].PreparedShards, 0
+		assigned, prepared, found := w.regroup(ids)[id], w.v.Workers[id].PreparedShards, 0
 		for _, shard := range prepared {
-			if slices.Contains(leased, shard) {
+			if slices.Contains(assigned, shard) {
 				found++
 			}
 		}
 		if want := shards / 6; len(prepared) != want || found < want-1 {
-			t.Errorf("%s prepares shards %v, want %d, and gets %v", id, prepared, want, leased)
+			t.Errorf("%s prepares shards %v, want %d, and gets %v", id, prepared, want, assigned)
 		}
 	}
 }
@@ -174,24 +174,24 @@ func TestJoinersGetPreparedShards(t *testing.T) {
 // TestSparesPrepareShardsOfMembers checks that spares of a full gang prepare the shards of
 // different members.
 func TestSparesPrepareShardsOfMembers(t *testing.T) {
-	w := newLeaseWorld(3)
-	leases := w.regroup([]string{"a", "b", "c"})
+	w := newGangWorld(3)
+	assignments := w.regroup([]string{"a", "b", "c"})
 	w.prepareWorkers(w.job, nil, []string{"x", "y"})
 	for spare, member := range map[string]string{"x": "a", "y": "b"} {
-		if got := w.out.Prepares[spare]; !slices.Equal(got.Shards, leases[member]) {
-			t.Errorf("%s prepares %v, want the shards %v of %s", spare, got.Shards, leases[member], member)
+		if got := w.out.Prepares[spare]; !slices.Equal(got.Shards, assignments[member]) {
+			t.Errorf("%s prepares %v, want the shards %v of %s", spare, got.Shards, assignments[member], member)
 		}
 	}
 }
 
-func BenchmarkLeaseShards(b *testing.B) {
+func BenchmarkAssignShards(b *testing.B) {
 	var ids []string
 	for i := range 4096 {
 		ids = append(ids, fmt.Sprintf("w%04d", i))
 	}
-	w := newLeaseWorld(4096)
+	w := newGangWorld(4096)
 	w.regroup(ids[:4000])
 	for b.Loop() {
-		w.leaseShards(w.job, ids[96:])
+		w.assignShards(w.job, ids[96:])
 	}
 }
