@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -16,8 +17,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
 )
 
-// serveLocal makes a server also listen on its unix socket.
-func serveLocal(t *testing.T, srv *grpc.Server, address string) {
+// serveLocal makes a server also listen on its unix socket. stop returns when the socket is closed,
+// which Stop alone does not wait for if Serve has not begun.
+func serveLocal(t *testing.T, srv *grpc.Server, address string) (stop func()) {
 	t.Helper()
 	l, err := grpclink.ListenLocal(address)
 	if err != nil {
@@ -25,12 +27,14 @@ func serveLocal(t *testing.T, srv *grpc.Server, address string) {
 	}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l) }()
-	t.Cleanup(func() {
+	stop = sync.OnceFunc(func() {
 		srv.Stop()
 		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			t.Errorf("serve: %v", err)
 		}
 	})
+	t.Cleanup(stop)
+	return stop
 }
 
 // TestLocalLink runs the conformance suite over unix sockets, with and without shared memory.
@@ -71,12 +75,12 @@ func TestDialChooses(t *testing.T) {
 		}
 	}
 	dial("tcp")
-	serveLocal(t, srv, addr)
+	stop := serveLocal(t, srv, addr)
 	dial("unix")
 	if l, err := grpclink.ListenLocal(addr); err == nil {
 		t.Errorf("a second listener took the name: %v", l.Close())
 	}
-	srv.Stop()
+	stop()
 	// Another process may have taken the TCP port, but none has the socket's name.
 	if c, err := grpclink.DialContext(t.Context(), addr); err == nil {
 		if c.RemoteAddr().Network() == "unix" {
