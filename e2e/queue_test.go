@@ -22,7 +22,7 @@ func TestQueues(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"job", "submit", file, "--set", "how.queue=ads"}, 3, `how.queue is "ads", which does not exist`},
+		{[]string{"job", "submit", file, "--set", "how.queue=ads"}, 3, `how.queue is "ads", but the cluster has no queues`},
 		{[]string{"queue", "set", "ads", "--guarantee", "cpu=3", "--limit", "cpu=2"}, 3, "the limit of 2 workers with cpu is below the guarantee of 3"},
 		{[]string{"queue", "set", "ads", "--limit", "gpu=2"}, 3, `device "gpu": allowed: cpu, cuda`},
 		{[]string{"queue", "set", "a b"}, 3, "want 1 to 63 letters"},
