@@ -6,23 +6,29 @@ DistributedDataParallel over Gloo.
 
 All of them have one thread for each process, the same batch and the same optimizer. They run in
 turns, one process on one CPU, and two on two. A step's time is the median time between the first
-calls of the program's loss in two steps.
+calls of the program's loss in two steps. PyTorch computes its share of a step as one batch, and
+also in batches of the size of a shard, whose gradients it accumulates.
 """
 
 from __future__ import annotations
 
 import argparse
+import collections
+import contextlib
+import itertools
 import json
 import os
 import pathlib
+import runpy
 import statistics
 import subprocess
 import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-STEPS, EXAMPLES = 60, 32
-SIZES = {"characters": 200_000, "window": 64, "width": 128, "layers": 2, "heads": 4, "dropout": 0.1}
+STEPS, EXAMPLES = 45, 32
+SIZES = {"characters": 200_000, "window": 64, "heads": 4, "dropout": 0.1}
+NETWORKS = {"0.4 M": {"width": 128, "layers": 2}, "3.2 M": {"width": 256, "layers": 4}}
 
 # The last lines of the measured program: each call of loss leaves its time.
 STAMPS = """
@@ -37,28 +43,29 @@ def loss(model, batch):
 
 
 def train_plainly(folder: pathlib.Path) -> None:
-    """Trains the program in a plain loop. Under torchrun, the processes share the batch."""
+    """Trains the job in a plain loop, a batch for each shard. Under torchrun, processes share them."""
     import torch
     from torch.utils.data import DataLoader, DistributedSampler
 
-    sys.path.insert(0, str(folder))
-    import program  # type: ignore[import-not-found]
-
+    what = json.loads((folder / "job.yaml").read_text())["what"]
+    program, config = runpy.run_path(str(folder / "program.py")), what["program"]["config"]
     torch.set_num_threads(1)
     torch.manual_seed(1)
-    data, model, size = program.dataset(SIZES), program.model(SIZES), 1
-    sampler = None
+    data, model = program["dataset"](config), program["model"](config)
+    sampler, shards, no_sync = None, what["shards"], contextlib.nullcontext
     if "RANK" in os.environ:
         torch.distributed.init_process_group("gloo")
-        size = torch.distributed.get_world_size()
+        shards //= torch.distributed.get_world_size()
         model = torch.nn.parallel.DistributedDataParallel(model)
-        sampler = DistributedSampler(data)
-    batches = DataLoader(data, EXAMPLES // size, shuffle=sampler is None, sampler=sampler, drop_last=True)
+        sampler, no_sync = DistributedSampler(data), model.no_sync
+    batches = iter(DataLoader(data, what["examples_per_shard"], sampler is None, sampler))
     optimizer = torch.optim.AdamW(model.parameters(), lr=1e-3)
-    for _, batch in zip(range(STEPS), batches, strict=False):
-        total, count = program.loss(model, batch)
+    for _ in range(STEPS):
         optimizer.zero_grad()
-        (total / count).backward()
+        for shard in range(shards):
+            with no_sync() if shard + 1 < shards else contextlib.nullcontext():
+                total, count = program["loss"](model, next(batches))
+                (total / (count * shards)).backward()
         torch.nn.utils.clip_grad_norm_(model.parameters(), 1)
         optimizer.step()
         total.item()  # as a log of losses does
@@ -68,12 +75,47 @@ def measure(folder: pathlib.Path, command: list[str], cpus: str, calls: int) -> 
     """Runs a command that trains the program. Returns the median seconds of a step with some calls."""
     stamps = folder / "stamps"
     stamps.unlink(missing_ok=True)
-    environment = os.environ | {"OMP_NUM_THREADS": "1", "GOMAXPROCS": "1"}
-    done = subprocess.run(["taskset", "-c", cpus, *command], env=environment, capture_output=True, text=True, check=False)
+    environment = os.environ | {
+        "OMP_NUM_THREADS": "1",
+        "GOMAXPROCS": "1",
+        "GLOO_SOCKET_IFNAME": "lo",
+    }
+    done = subprocess.run(
+        ["taskset", "-c", cpus, *command],
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if done.returncode:
         sys.exit(f"{' '.join(command)}:\n{done.stderr[-2000:]}")
-    times = sorted(float(line) for line in stamps.read_text().split())[-calls * (STEPS - 5) :: calls]
-    return statistics.median(b - a for a, b in zip(times, times[1:], strict=False))
+    times = sorted(float(line) for line in stamps.read_text().split())[
+        -calls * (STEPS - 5) :: calls
+    ]
+    return statistics.median(b - a for a, b in itertools.pairwise(times))
+
+
+def measure_both(ringleader: str, network: str, workers: int, shards: int) -> tuple[float, float]:
+    """Returns the seconds of a step in Ringleader and in PyTorch."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        source = (ROOT / "examples" / "programs" / "chars.py").read_text()
+        (folder / "program.py").write_text(source + STAMPS)
+        what = {
+            "program": {"file": "program.py", "config": SIZES | NETWORKS[network]},
+            "steps": STEPS,
+            "shards": shards,
+            "examples_per_shard": EXAMPLES // shards,
+        }
+        how = {"python": sys.executable, "checkpoint": {"every": 0}, "deadlines": {"hang": "20s"}}
+        (folder / "job.yaml").write_text(json.dumps({"what": what, "how": how}))
+        ours = [ringleader, "local", f"--job={name}/job.yaml", f"--dir={name}/run"]
+        torchrun = ["-m", "torch.distributed.run", "--nproc-per-node=2", "--master-addr=127.0.0.1"]
+        theirs = [sys.executable, *(torchrun if workers > 1 else []), __file__, "--plain", name]
+        cpus = f"0-{workers - 1}"
+        return measure(folder, [*ours, f"--workers={workers}"], cpus, shards), measure(
+            folder, theirs, cpus, shards
+        )
 
 
 def main() -> None:
@@ -85,31 +127,23 @@ def main() -> None:
     if options.plain:
         train_plainly(options.plain)
         return
-    with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
-        source = (ROOT / "examples" / "programs" / "chars.py").read_text()
-        (folder / "program.py").write_text(source + STAMPS)
-        plain = [__file__, "--plain", name]
-        ddp = ["-m", "torch.distributed.run", "--standalone", "--nproc-per-node", "2", *plain]
-
-        def ringleader(workers: int, shards: int) -> list[str]:
-            what = {"program": {"file": "program.py", "config": SIZES}, "steps": STEPS, "shards": shards}
-            what["examples_per_shard"] = EXAMPLES // shards
-            how = {"python": sys.executable, "checkpoint": {"every": 0}, "deadlines": {"hang": "20s"}}
-            (folder / "job.yaml").write_text(json.dumps({"what": what, "how": how}))
-            run = tempfile.mkdtemp(dir=name)
-            return [options.ringleader, "local", "--job", f"{name}/job.yaml", "--dir", run, "--workers", str(workers)]
-
-        for _ in range(options.rounds):
-            one = measure(folder, [sys.executable, *plain], "0", 1)
-            row = {"plain_s": one}
-            for shards in [1, 8]:
-                row[f"ringleader_{shards}_shards"] = measure(folder, ringleader(1, shards), "0", shards) / one
-            two = measure(folder, [sys.executable, *ddp], "0,1", 2)
-            row["ddp_s"] = two
-            for shards in [2, 8]:
-                row[f"ringleader_2_workers_{shards}_shards"] = measure(folder, ringleader(2, shards), "0,1", shards) / two
-            print(json.dumps({key: round(value, 4) for key, value in row.items()}), flush=True)
+    print(
+        "| parameters | workers | shards | step, ms | beside one batch | beside the same batches |"
+    )
+    print("|---" * 6 + "|")
+    for network, workers in itertools.product(NETWORKS, [1, 2]):
+        ours, theirs = collections.defaultdict(list), collections.defaultdict(list)
+        for _, shards in itertools.product(range(options.rounds), [workers, 8]):
+            our, their = measure_both(options.ringleader, network, workers, shards)
+            ours[shards].append(our)
+            theirs[shards].append(their)
+        for shards, times in ours.items():
+            step = statistics.median(times)
+            one, same = (step / statistics.median(theirs[n]) for n in (workers, shards))
+            print(
+                f"| {network} | {workers} | {shards} | {1000 * step:.0f} | {one:.2f} | {same:.2f} |",
+                flush=True,
+            )
 
 
 main()
