@@ -27,7 +27,8 @@ func newGroup(use, short, long, example string, subcommands ...*cobra.Command) *
 // faultsTopic is what "ringleader help faults" prints. It is no command.
 func faultsTopic() *cobra.Command {
 	return &cobra.Command{
-		Use: "faults", Short: "Faults that local and demo inject", Long: chaos.Help(),
+		Use: "faults", Short: "Faults that local and demo inject",
+		Long:    "Each --fault is one of these:\n\n" + chaos.Help(),
 		Example: "  ringleader local --job job.yaml --dir run --workers 3 --fault kill:worker:1@20",
 	}
 }
