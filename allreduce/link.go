@@ -137,8 +137,8 @@ func (f *Frame) verifyChecksum(sum uint32, due Tag) error {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Payload is the content of a frame, in the buffers in which the transport holds it. A buffer may end
-// within an element.
+// Payload is the content of a frame, in the buffers in which the transport holds it. A buffer may
+// end within an element.
 type Payload [][]byte
 
 // Len returns the number of bytes.

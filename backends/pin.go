@@ -22,5 +22,8 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 	}
 	from, err := o.FindResume(ctx, spec, resume, false, io.Discard)
 	p := &spec.What.Program
-	return job.Pin{DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, ResumeURL: from.URL, ResumeStep: from.Step}, err
+	return job.Pin{
+		DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, Shuffle: p.Shuffle,
+		ResumeURL: from.URL, ResumeStep: from.Step,
+	}, err
 }

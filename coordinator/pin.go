@@ -42,7 +42,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	}
 	spec.What.DataDigest = m.DataDigest
 	if p := &spec.What.Program; spec.What.HasProgram() {
-		p.Examples, p.Numerics = int(m.Examples), m.Numerics
+		p.Examples, p.Numerics, p.Shuffle = int(m.Examples), m.Numerics, m.Shuffle
 	}
 	text, err := job.Canonical(spec)
 	if err != nil {

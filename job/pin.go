@@ -7,6 +7,7 @@ type Pin struct {
 	DataDigest string // content digest of the data set, for What
 	Examples   int    // for What.Program
 	Numerics   string // for What.Program
+	Shuffle    string // for What.Program
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step
 }

@@ -12,6 +12,9 @@ type Program struct {
 	File string `yaml:"file" json:"file"` // a Python file; its place is not part of the digest
 	// values for the functions of the file, under names that the program chooses
 	Config Values `yaml:"config" json:"config,omitempty"`
+	// shard or all: the examples among which an epoch's order is random. Empty means shard, but
+	// submitting a network with running statistics fills in all.
+	Shuffle string `yaml:"shuffle" json:"shuffle,omitzero"`
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
@@ -20,6 +23,10 @@ type Program struct {
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
 }
+
+// ShuffleAll is the value of what.program.shuffle with which each batch is a random sample of the
+// whole data set.
+const ShuffleAll = "all"
 
 // NoPrograms is why a worker refuses a job with a program.
 const NoPrograms = "this worker runs no programs; start it with --allow-programs"
@@ -56,6 +63,9 @@ func (c *checker) checkProgram(w *What) {
 	}
 	if len(p.Config) > maxSource {
 		c.addError("what.program.config", "has %d bytes; want at most %d", len(p.Config), maxSource)
+	}
+	if p.Shuffle != "" {
+		c.checkChoice("what.program.shuffle", p.Shuffle, "shard", ShuffleAll)
 	}
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
 	if w.Precision != "float32" {

@@ -44,7 +44,7 @@ type Options struct {
 
 // Description is what the program is, once it is open.
 type Description struct {
-	Tensors  []Tensor `json:"tensors"` // the trained parameters, in order
+	Tensors  []Tensor `json:"tensors"` // what training changes, in order
 	Examples int      `json:"-"`       // length of the data set
 	// hash of the number of examples, some of them, the first parameters, and what stays constant
 	Fingerprint string `json:"fingerprint"`
@@ -55,10 +55,11 @@ type Description struct {
 	Embeds    bool   `json:"embeds"`    // it has the functions users and items
 }
 
-// Tensor is a parameter.
+// Tensor is a parameter, or a running statistic.
 type Tensor struct {
-	Name  string `json:"name"`
-	Shape []int  `json:"shape"`
+	Name      string `json:"name"`
+	Shape     []int  `json:"shape"`
+	Statistic bool   `json:"statistic"` // see training.Tensor
 }
 
 // Program is an opened program.
@@ -128,7 +129,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	}
 	defer file.Close()
 	var shards []shardRequest
-	sampler := NewSampler(o.What, d.Examples)
+	what := o.What
+	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
+	sampler := NewSampler(what, d.Examples)
 	for s := range ringleader.Shard(min(2, o.What.Shards)) {
 		if indices := sampler.Indices(0, s); len(indices) > 0 {
 			shards = append(shards, newShardRequest(&o.What, 0, s, indices))

@@ -10,9 +10,12 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// Sampler determines the examples of a shard at each step. A shard has neighbouring examples. In
-// an epoch each example is trained once, in random order within its shard. All shards begin an
-// epoch at the same step, so its last step may have fewer examples.
+// Sampler determines the examples of a shard at each step. An epoch trains each example once.
+//
+// By default a shard has neighbouring examples, in random order, so that a worker reads only a part
+// of the data. All shards begin an epoch at the same step, so its last step may have fewer
+// examples. With job.ShuffleAll an epoch has one random order, which is cut into batches whose
+// sizes differ by at most 1.
 type Sampler struct {
 	what     job.What
 	examples int
@@ -46,9 +49,19 @@ func (s *Sampler) stepsOfEpoch() int64 {
 
 // Indices returns the examples of a shard at a step. Several goroutines may call it.
 func (s *Sampler) Indices(step ringleader.Step, shard ringleader.Shard) []int {
-	from, to := int(shard)*s.examples/s.what.Shards, (int(shard)+1)*s.examples/s.what.Shards
 	epoch, k := int64(step)/s.stepsOfEpoch(), int(int64(step)%s.stepsOfEpoch())
-	first, end := k*s.what.UsersPerShard, min((k+1)*s.what.UsersPerShard, to-from)
+	if s.what.Program.Shuffle == job.ShuffleAll {
+		b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
+		return s.readOrder(epoch, 0, 1, b*s.examples/batches, (b+1)*s.examples/batches)
+	}
+	return s.readOrder(epoch, int(shard), s.what.Shards, k*s.what.UsersPerShard, (k+1)*s.what.UsersPerShard)
+}
+
+// readOrder returns the examples at the places first..end-1 of a shard's order, if the data set is
+// cut into the given number of shards.
+func (s *Sampler) readOrder(epoch int64, shard, shards, first, end int) []int {
+	from, to := shard*s.examples/shards, (shard+1)*s.examples/shards
+	end = min(end, to-from)
 	if first >= end {
 		return nil
 	}

@@ -11,8 +11,27 @@ import (
 // TestEachExampleOnceAnEpoch also covers more shards than examples, and epochs whose last step is
 // small.
 func TestEachExampleOnceAnEpoch(t *testing.T) {
+	for _, shuffle := range []string{"shard", job.ShuffleAll} {
+		t.Run(shuffle, func(t *testing.T) { checkEpochs(t, job.Program{Shuffle: shuffle}) })
+	}
+}
+
+// TestShuffleAll: each batch has examples from both halves of the data set, and the example that is
+// left over makes no batch of its own.
+func TestShuffleAll(t *testing.T) {
+	s := NewSampler(job.What{Shards: 2, UsersPerShard: 20, Epochs: 1, Program: job.Program{Shuffle: job.ShuffleAll}}, 201)
+	for step := range s.Steps() {
+		for shard := range ringleader.Shard(2) {
+			if got := s.Indices(step, shard); len(got) < 16 || slices.Min(got) > 100 || slices.Max(got) < 100 {
+				t.Errorf("step %d, shard %d has the examples %v", step, shard, got)
+			}
+		}
+	}
+}
+
+func checkEpochs(t *testing.T, p job.Program) {
 	for _, c := range []struct{ examples, shards, perShard, perEpoch int }{{100, 4, 5, 5}, {17, 2, 8, 2}, {3, 5, 1, 1}, {1, 1, 9, 1}} {
-		s := NewSampler(job.What{Seed: 3, Shards: c.shards, UsersPerShard: c.perShard, Epochs: 3}, c.examples)
+		s := NewSampler(job.What{Seed: 3, Shards: c.shards, UsersPerShard: c.perShard, Epochs: 3, Program: p}, c.examples)
 		if got := int(s.Steps()); got != 3*c.perEpoch {
 			t.Errorf("%+v: %d steps, want %d", c, got, 3*c.perEpoch)
 		}

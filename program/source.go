@@ -78,7 +78,10 @@ func (p *Program) Numerics() string { return p.Versions + " gradient " + p.Gradi
 func (p *Program) ModelTensors() []training.Tensor {
 	var list []training.Tensor
 	for _, t := range p.Tensors {
-		list = append(list, training.Tensor{Name: t.Name, Shape: t.Shape, Offset: training.SizeOf(list), Decay: len(t.Shape) > 1})
+		list = append(list, training.Tensor{
+			Name: t.Name, Shape: t.Shape, Offset: training.SizeOf(list),
+			Decay: len(t.Shape) > 1 && !t.Statistic, Statistic: t.Statistic,
+		})
 	}
 	return list
 }

@@ -12,7 +12,7 @@ const (
 // the first span has these. sizes has the number of tensors in each span.
 func cutSpans(tensors []training.Tensor) (spans []training.Span, sizes []int) {
 	hi := training.SizeOf(tensors)
-	least := max(minSpan, hi/maxSpans)
+	least := max(minSpan, hi/maxSpans, training.SizeOf(training.Statistics(tensors)))
 	end := len(tensors) // of the span
 	for i := end - 1; i >= 0; i-- {
 		if lo := tensors[i].Offset; i == 0 || hi-lo >= least && lo >= least {

@@ -2,6 +2,7 @@ package program
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -39,7 +40,8 @@ func TestTorchPrograms(t *testing.T) {
 	for name, c := range map[string]struct{ line, by, want string }{
 		"unchanged":        {"", "", "no error"},
 		"counts":           {`reduction="sum")`, `reduction="sum"), 7`, "no error"},
-		"batch norm":       {"nn.Dropout(0.5)", "nn.BatchNorm1d(8)", "train.py line 10: model has 1.running_mean, which changes while a gradient is computed"},
+		"batch norm":       {"nn.Dropout(0.5)", "nn.BatchNorm1d(8)", "no error"},
+		"changes a buffer": {"nn.Dropout(0.5)", "nn.utils.spectral_norm(nn.Linear(8, 8))", "train.py line 10: model has 1.weight_u, which changes while a gradient is computed"},
 		"frozen norm":      {"nn.Dropout(0.5)", "nn.BatchNorm1d(8, track_running_stats=False)", "no error"},
 		"float64":          {"nn.Linear(8, 2))", "nn.Linear(8, 2)).double()", "train.py line 10: model has 0.weight as torch.float64 on cpu; want torch.float32 on the CPU"},
 		"changes weights":  {"    x, y = batch", "    x, y = batch\n    model[0].weight.data.clamp_(-0.01, 0.01)", "train.py line 13: loss changes parameters; only the optimizer may do so"},
@@ -57,6 +59,53 @@ func TestTorchPrograms(t *testing.T) {
 				t.Errorf("\n got  %s\n want %s", got, c.want)
 			}
 		})
+	}
+}
+
+// TestDataSetIsSeeded: a data set with random numbers is the same in each process, although the
+// program imports the libraries after it has got its seed.
+func TestDataSetIsSeeded(t *testing.T) {
+	source := strings.Replace(classifier, ", generator=torch.Generator().manual_seed(0))", ") + shift", 1) +
+		"import numpy\nshift = numpy.random.rand()\n"
+	o := optionsFor(torchPython(t), source)
+	if a, b := open(t, o), open(t, o); a.Fingerprint != b.Fingerprint {
+		t.Errorf("two processes have the fingerprints %s and %s", a.Fingerprint, b.Fingerprint)
+	}
+}
+
+// normalized has running statistics of its input, which is the number of the example.
+const normalized = `
+import torch
+from torch import nn
+
+def dataset(config):
+    return torch.arange(10.0).view(10, 1)
+
+def model(config):
+    return nn.BatchNorm1d(1, momentum=0.5)
+
+def loss(model, batch):
+    return model(batch).square().sum()
+`
+
+// TestRunningStatistics: each shard begins with the statistics of the state, and writes the new
+// ones to the gradient. Frozen statistics are no part of the state.
+func TestRunningStatistics(t *testing.T) {
+	o := optionsFor(torchPython(t), normalized)
+	o.Device = "cpu:0" // with copies, as on a GPU
+	l, params, grad := openLane(t, open(t, o))
+	copy(params, []float32{10, 20, 7}) // mean, variance, batches
+	for range 2 {
+		if _, err := l.Gradient(t.Context(), 0, 0, []int{2, 4, 6}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if want := []float32{(10 + 4) / 2, (20 + 4) / 2, 8}; !slices.Equal(grad[:3], want) {
+			t.Errorf("statistics %v, want %v", grad[:3], want)
+		}
+	}
+	o.What.Program.Source = strings.Replace(normalized, "model(batch)", "model.eval()(batch)", 1)
+	if got := open(t, o).Tensors; len(got) != 2 {
+		t.Errorf("a frozen layer has the tensors %v, want weight and bias", got)
 	}
 }
 

@@ -39,6 +39,19 @@ type Tensor struct {
 	Shape  []int
 	Offset int  // of the first element
 	Decay  bool // weight decay applies
+	// Statistic marks a running statistic, as batch normalization has. A shard writes its new value
+	// in the place of a gradient. The update takes the mean over the shards, weighted by their
+	// examples. Statistics have no decay, come before all other tensors, and lie in the last span.
+	Statistic bool
+}
+
+// Statistics returns the tensors that are running statistics.
+func Statistics(ts []Tensor) []Tensor {
+	n := 0
+	for n < len(ts) && ts[n].Statistic {
+		n++
+	}
+	return ts[:n]
 }
 
 // Len returns the number of elements.

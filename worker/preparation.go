@@ -68,7 +68,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, resume string, answer
 		return errors.New("this worker cannot check a job whose data digest was not submitted")
 	}
 	pin, err := a.cfg.PinJob(ctx, spec, resume)
-	answer.Examples, answer.Numerics = int64(pin.Examples), pin.Numerics
+	answer.Examples, answer.Numerics, answer.Shuffle = int64(pin.Examples), pin.Numerics, pin.Shuffle
 	answer.DataDigest, answer.ResumeUrl, answer.ResumeStep = pin.DataDigest, pin.ResumeURL, int64(pin.ResumeStep)
 	return err
 }

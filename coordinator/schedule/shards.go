@@ -39,9 +39,9 @@ func (s *scheduler) assignShards(j *logpb.Job, ids []string) [][]int32 {
 }
 
 // divideShards divides the shards among members, whose counts of shards then differ by at most one.
-// assigned[r] contains the shards that the member of rank r has now. The number of shards that change
-// their member is the smallest possible. cached[r] contains shards that the member should get if
-// they must change their member anyway.
+// assigned[r] contains the shards that the member of rank r has now. The number of shards that
+// change their member is the smallest possible. cached[r] contains shards that the member should
+// get if they must change their member anyway.
 func divideShards(shards int, assigned, cached [][]int32) [][]int32 {
 	const none = -1
 	owner, heir := make([]int, shards), make([]int, shards)

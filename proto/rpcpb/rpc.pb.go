@@ -2108,6 +2108,7 @@ type Prepared struct {
 	ResumeStep    int64  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	Examples      int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"` // what.program.examples
 	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`  // what.program.numerics
+	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`    // what.program.shuffle
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2187,6 +2188,13 @@ func (x *Prepared) GetExamples() int64 {
 func (x *Prepared) GetNumerics() string {
 	if x != nil {
 		return x.Numerics
+	}
+	return ""
+}
+
+func (x *Prepared) GetShuffle() string {
+	if x != nil {
+		return x.Shuffle
 	}
 	return ""
 }
@@ -3543,7 +3551,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xd0\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xea\x01\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3554,7 +3562,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\vresume_step\x18\x05 \x01(\x03R\n" +
 	"resumeStep\x12\x1a\n" +
 	"\bexamples\x18\x06 \x01(\x03R\bexamples\x12\x1a\n" +
-	"\bnumerics\x18\a \x01(\tR\bnumerics\"\x8c\x05\n" +
+	"\bnumerics\x18\a \x01(\tR\bnumerics\x12\x18\n" +
+	"\ashuffle\x18\b \x01(\tR\ashuffle\"\x8c\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +

@@ -8,7 +8,8 @@ import (
 // Numbers of the sums that carry no gradient. Numbers from FirstFreeBucket on are free for sums of
 // the engine's user.
 const (
-	failureBucket = 1<<30 + iota - 2
+	statisticsBucket = 1<<30 + iota - 3
+	failureBucket
 	outlierBucket
 	trailerBucket
 	exponentBucket

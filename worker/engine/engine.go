@@ -44,7 +44,8 @@ type Engine struct {
 	hashSums       device.U64      // of what an update writes: see training.State
 	hashSumsHost   []uint64        // room for a copy of hashSums
 
-	sum         *gradientSum               // used by the goroutine that trains
+	sum         *gradientSum // used by the goroutine that trains
+	statistics  statistics
 	bucketSize  int                        // elements that the ring sums at a time
 	keepHashes  bool                       // see Work.KeepHashes
 	shardHashes []int64                    // of the gradients computed in this step, by shard
@@ -72,6 +73,7 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	e := &Engine{
 		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m, size: m.Size(), step: NoState,
 		optimizer: training.NewOptimizer(cfg.What.Optimizer, m.Tensors), bucketSize: bucketSize, shardHashes: make([]int64, cfg.What.Shards),
+		statistics: statistics{tensors: training.Statistics(m.Tensors)},
 	}
 	defer func() {
 		if err != nil {

@@ -72,7 +72,7 @@ func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLa
 	var res shardResult
 	var err error
 	res.Result, err = l.gradients.Gradient(ctx, e.step, s, func(span int) {
-		if isLast() {
+		if span+1 < e.sum.spans() && isLast() { // the last span still has the statistics
 			e.sum.addSpans(l, span+1, true)
 		}
 	})
@@ -81,6 +81,9 @@ func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLa
 	}
 	if e.keepHashes {
 		res.hash = l.hashShard(res.Result)
+	}
+	if err := e.statistics.takeShard(l, res.Examples); err != nil {
+		return res, err
 	}
 	res.nan, res.overflow = -1, -1
 	if e.sum.addSpans(l, e.sum.spans(), false); !e.sum.isFinite(l) {

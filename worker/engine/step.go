@@ -70,6 +70,7 @@ func (e *Engine) sumGradients(ctx context.Context, group *allreduce.Group, work 
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
 	e.sum.beginPass()
+	e.statistics.beginPass()
 	if err := e.computeWhileSumming(ctx, group, tr, work.Shards); err != nil {
 		return nil, err
 	}
@@ -84,6 +85,9 @@ func (e *Engine) sumGradients(ctx context.Context, group *allreduce.Group, work 
 		return nil, err
 	}
 	if err := e.exponents.findNext(ctx, e.lanes, group, e.step); err != nil {
+		return nil, err
+	}
+	if err := e.statistics.sumOverMembers(ctx, group, e.step); err != nil {
 		return nil, err
 	}
 	if err := SumTrailer(ctx, group, e.step, trailerBucket, tr); err != nil {

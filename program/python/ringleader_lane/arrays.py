@@ -40,7 +40,8 @@ class ArrayProgram:
         """Names what decides the bits of a gradient."""
         if jax := sys.modules.get("jax"):
             device = jax.devices()[0]
-            return f"jax {jax.__version__}" + f" {device.device_kind}" * (device.platform != "cpu")
+            kind = "" if device.platform == "cpu" else f" {device.device_kind}"
+            return f"jax {jax.__version__}{kind}"
         return f"numpy {numpy.__version__}"
 
     def first_values(self) -> Arrays:
@@ -54,6 +55,9 @@ class ArrayProgram:
         if not first:
             raise Refused("init returned no parameters; want a dict of float32 arrays", "init")
         return first
+
+    def find_statistics(self, call: Callable[[], Any]) -> Arrays:
+        return {}
 
     def constants(self) -> Arrays:
         return {}

@@ -35,7 +35,9 @@ def advise(error: BaseException) -> str:
 def lacks_memory(error: BaseException) -> bool:
     # PyTorch raises a RuntimeError, also if a GPU has no memory left.
     text = str(error)
-    return isinstance(error, MemoryError) or "can't allocate memory" in text or "out of memory" in text
+    return (
+        isinstance(error, MemoryError) or "can't allocate memory" in text or "out of memory" in text
+    )
 
 
 def describe_error(error: BaseException, file: str) -> str:

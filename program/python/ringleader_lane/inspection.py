@@ -10,7 +10,8 @@ import sys
 from .channel import Message, map_memory
 from .errors import Refused
 from .fingerprint import fingerprint, fingerprint_globals
-from .program import Program, seed_libraries
+from .program import Program
+from .seeds import seed_libraries
 
 SAMPLED = 64  # examples in the fingerprint of a data set
 
@@ -21,7 +22,8 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
     Writes the first parameters to a file. The answer has a hash of what has to be equal on all
     workers, and of the first gradient: machines that compute other bits differ in it.
     """
-    first = program.network.first_values()
+    statistics = program.network.find_statistics(lambda: program.call_network(shards[0]))
+    first = {**statistics, **program.network.first_values()}
     shapes = {name: list(value.shape) for name, value in first.items()}
     size = 4 * sum(math.prod(shape) for shape in shapes.values())
     os.ftruncate(first_values, size)
@@ -44,7 +46,10 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
     ]
     gradient = check_gradients(program, shards, shapes, parameters, constants)
     return {
-        "tensors": [{"name": name, "shape": shape} for name, shape in shapes.items()],
+        "tensors": [
+            {"name": name, "shape": shape, "statistic": name in statistics}
+            for name, shape in shapes.items()
+        ],
         "fingerprint": fingerprint(parts),
         "versions": f"python {sys.version.split()[0]} {program.network.describe_versions()}",
         "gradient": gradient[:16],
@@ -73,8 +78,8 @@ def check_gradients(
             if value != constants.get(name):
                 raise Refused(
                     f"model has {name}, which changes while a gradient is computed, so the result "
-                    "would depend on the order of the shards; want layers without running "
-                    "statistics, such as GroupNorm or LayerNorm",
+                    "would depend on the order of the shards; want buffers that stay as they are, "
+                    "except for the running statistics of BatchNorm and InstanceNorm",
                     "model",
                 )
         if fingerprint(network.trained_values()) != before:

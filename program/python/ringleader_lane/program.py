@@ -5,7 +5,6 @@ from __future__ import annotations
 import linecache
 import math
 import os
-import random
 import struct
 import sys
 import types
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from .channel import Message, map_memory
 from .errors import MODULE, Refused
+from .seeds import seed_imports, seed_libraries
 
 if TYPE_CHECKING:
     from .arrays import ArrayProgram
@@ -35,12 +35,12 @@ class Program:
         self.data_digest = request.get("data", "")
         if files:
             self.config = {"items": request["items"], **self.config}
-        seed_libraries(request["seed"])
-        self.module = run_file(self.file, request["source"])
-        self.check_functions()
-        self.data = self.open_data()
-        seed_libraries(request["seed"])
-        self.network = self.open_network()
+        with seed_imports(request["seed"]):
+            self.module = run_file(self.file, request["source"])
+            self.check_functions()
+            self.data = self.open_data()
+            seed_libraries(request["seed"])
+            self.network = self.open_network()
         self.collate = getattr(self.module, "collate", self.network.collate)
 
     def check_functions(self) -> None:
@@ -86,9 +86,8 @@ class Program:
             return examples
         return [self.data[i] for i in indices]
 
-    def add_gradient(self, request: Message) -> Message:
-        """Adds the gradient of some examples to the worker's memory."""
-        self.network.begin_shard(request["load"], request["clear"])
+    def call_network(self, request: Message) -> Any:
+        """Returns what the program's loss or gradient returns for the examples of a shard."""
         # Data and model have numbers of their own, so that data may be read ahead.
         seed_libraries(request["seed"] ^ 1)
         batch = self.collate(self.read_examples(request["indices"]))
@@ -96,7 +95,12 @@ class Program:
         answer = self.network.call(batch)
         if os.getpid() != self.process:
             os._exit(0)  # a copy that the program has made of itself
-        loss, count = self.network.add_gradient(answer, request["early"])
+        return answer
+
+    def add_gradient(self, request: Message) -> Message:
+        """Adds the gradient of some examples to the worker's memory."""
+        self.network.begin_shard(request["load"], request["clear"])
+        loss, count = self.network.add_gradient(self.call_network(request), request["early"])
         (bits,) = struct.unpack("<Q", struct.pack("<d", loss))
         return {"loss": bits, "count": len(request["indices"]) if count is None else count}
 
@@ -108,7 +112,9 @@ class Program:
         values = {str(name): float(value) for name, value in numbers.items()}
         for name, value in values.items():
             if not math.isfinite(value):
-                raise Refused(f"evaluate returned {name} as {value}; want a finite number", "evaluate")
+                raise Refused(
+                    f"evaluate returned {name} as {value}; want a finite number", "evaluate"
+                )
         return {"numbers": [{"name": name, "value": value} for name, value in values.items()]}
 
     def embed_users(self, histories: int, vectors: int) -> Message:
@@ -153,14 +159,3 @@ def run_file(file: str, source: str) -> types.ModuleType:
     linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
     exec(compile(source, file, "exec"), module.__dict__)
     return module
-
-
-def seed_libraries(seed: int) -> None:
-    """Seeds the generators of random, and of those libraries that the program has imported."""
-    random.seed(seed)
-    if numpy := sys.modules.get("numpy"):
-        numpy.random.seed(seed & 0xFFFFFFFF)
-    if torch := sys.modules.get("torch"):
-        torch.default_generator.manual_seed(seed)  # torch.manual_seed takes a millisecond
-        if torch.cuda.is_initialized():
-            torch.cuda.manual_seed(seed)

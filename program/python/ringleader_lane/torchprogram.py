@@ -20,7 +20,7 @@ torch.set_num_interop_threads(1)
 # use_deterministic_algorithms does the same, and imports the compiler, which takes a second.
 torch.set_deterministic_debug_mode("error")
 # Filling new memory would cost time in each operator.
-torch.utils.deterministic.fill_uninitialized_memory = False  # type: ignore[attr-defined]
+torch.utils.deterministic.fill_uninitialized_memory = False
 
 
 class TorchProgram:
@@ -57,6 +57,7 @@ class TorchProgram:
                 "the model and each batch are moved to the GPU"
             )
         self.gradients: dict[str, torch.Tensor] = {}
+        self.statistics: list[str] = []  # names of the buffers that are part of the state
         self.spans: Spans | None = None  # set in a lane
 
     def describe_versions(self) -> str:
@@ -67,17 +68,34 @@ class TorchProgram:
 
     def first_values(self) -> dict[str, Any]:
         """Returns the parameters with which the training begins."""
-        return {name: p.detach().numpy() for name, p in self.parameters.items()}
+        return {name: p.detach().cpu().numpy() for name, p in self.parameters.items()}
+
+    def find_statistics(self, call: Callable[[], Any]) -> dict[str, Any]:
+        """Returns the first values of the running statistics, or none if all of them are frozen.
+
+        call computes a loss. Only that shows frozen layers, since loss may call eval().
+        """
+        first = {
+            name: buffer.clone()
+            for prefix, layer in self.network.named_modules()
+            if getattr(layer, "track_running_stats", False)
+            for name, buffer in layer.named_buffers(prefix, recurse=False)
+        }
+        if first:
+            self.move_network()
+            call()
+        if all(torch.equal(v, self.network.get_buffer(name).cpu()) for name, v in first.items()):
+            return {}
+        self.statistics = list(first)
+        return {name: value.float().numpy() for name, value in first.items()}
 
     def constants(self) -> dict[str, Any]:
         """Returns what is not trained, and has to stay as it is: frozen parameters and buffers."""
         frozen = {n: p for n, p in self.network.named_parameters() if not p.requires_grad}
-        return {**frozen, **dict(self.network.named_buffers())}
+        buffers = {n: b for n, b in self.network.named_buffers() if n not in self.statistics}
+        return {**frozen, **buffers}
 
-    def bind(
-        self, shapes: Shapes, parameters: mmap.mmap, gradient: mmap.mmap | None = None
-    ) -> None:
-        """Takes the memory with the parameters, and the memory to which gradients are added."""
+    def move_network(self) -> None:
         if self.device.type == "cuda" and not torch.cuda.is_available():
             raise Refused(
                 f"cannot use the GPU: torch {torch.__version__} finds none; "
@@ -86,15 +104,29 @@ class TorchProgram:
             )
         if self.device != CPU:
             self.network.to(self.device)
+
+    def bind(
+        self, shapes: Shapes, parameters: mmap.mmap, gradient: mmap.mmap | None = None
+    ) -> None:
+        """Takes the memory with the parameters, and the memory to which gradients are added."""
+        self.move_network()
+        self.statistics = [name for name in shapes if name not in self.parameters]
         self.values = Vector(parameters, self.device)
-        for name, view in self.values.cut(shapes).items():
-            self.parameters[name].data = view
+        self.state = self.values.cut(shapes)
+        for name, p in self.parameters.items():
+            p.data = self.state[name]
+        self.load_statistics()
         if gradient is None:
             return
         self.gradient = Vector(gradient, self.device)
         self.gradients = self.gradient.cut(shapes)
-        for name, view in self.gradients.items():
-            self.parameters[name].grad = view
+        for name, p in self.parameters.items():
+            p.grad = self.gradients[name]
+
+    def load_statistics(self) -> None:
+        """Gives the layers copies of the statistics: all shards of a step begin with the same."""
+        for name in self.statistics:
+            self.network.get_buffer(name).copy_(self.state[name])
 
     def trained_values(self) -> Any:
         return self.values.values
@@ -106,6 +138,7 @@ class TorchProgram:
         """
         if load:
             self.values.load()
+        self.load_statistics()
         if clear or self.gradient.is_copy:
             self.gradient.values.zero_()
 
@@ -146,16 +179,18 @@ class TorchProgram:
             )
         if self.spans:
             self.spans.watch(early and not self.gradient.is_copy)
-        loss.backward()  # type: ignore[no-untyped-call]
+        loss.backward()
         if self.spans:
             self.spans.watch(False)
-        for name, view in self.gradients.items():
-            if self.parameters[name].grad is not view:
+        for name, p in self.parameters.items():
+            if p.grad is not self.gradients[name]:
                 raise Refused(
                     f"loss replaced the gradient of {name}; "
                     "want no zero_grad() and no assignment to .grad",
                     "loss",
                 )
+        for name in self.statistics:
+            self.gradients[name].copy_(self.network.get_buffer(name))
         self.gradient.store()
         return float(loss.detach().double()), None if count is None else int(count)
 
@@ -171,4 +206,3 @@ class TorchProgram:
         self.network.eval()
         with torch.no_grad(), self.make_tensors():
             return getattr(self.module, function)(self.network, argument).detach().cpu().numpy()
-

@@ -1,0 +1,58 @@
+"""Seeds for the generators of random numbers that a program uses without making them."""
+
+from __future__ import annotations
+
+import builtins
+import random
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+
+def seed_numpy(numpy: Any, seed: int) -> None:
+    numpy.random.seed(seed & 0xFFFFFFFF)
+
+
+def seed_torch(torch: Any, seed: int) -> None:
+    torch.default_generator.manual_seed(seed)  # torch.manual_seed takes a millisecond
+    if torch.cuda.is_initialized():
+        torch.cuda.manual_seed(seed)
+
+
+LIBRARIES = {"numpy": seed_numpy, "torch": seed_torch}
+
+
+def seed_libraries(seed: int) -> None:
+    """Seeds the generators of random, and of those libraries that the program has imported."""
+    random.seed(seed)
+    for name, seed_library in LIBRARIES.items():
+        if library := sys.modules.get(name):
+            seed_library(library, seed)
+
+
+@contextmanager
+def seed_imports(seed: int) -> Iterator[None]:
+    """Like seed_libraries, and also seeds a library as soon as the block has imported it.
+
+    So random_split in dataset gives the same split on all workers. A seed that the program sets
+    itself comes after the import, and holds.
+    """
+    plain_import = builtins.__import__
+
+    def import_and_seed(*args: Any, **keywords: Any) -> Any:
+        missing = [name for name in unseeded if name not in sys.modules]
+        module = plain_import(*args, **keywords)
+        for name in missing:
+            if name in unseeded and name in sys.modules:
+                unseeded.remove(name)
+                LIBRARIES[name](sys.modules[name], seed)
+        return module
+
+    unseeded = set(LIBRARIES)
+    seed_libraries(seed)
+    builtins.__import__ = import_and_seed
+    try:
+        yield
+    finally:
+        builtins.__import__ = plain_import
