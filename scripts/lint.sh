@@ -80,6 +80,10 @@ check "gofmt" formatted
 check "go vet" go vet ./...
 check "go vet, lean" go vet -tags lean ./device/cpu ./dataset/importer ./cmd/ringleader
 check "staticcheck" staticcheck ./...
+python=$(scripts/python-venv.sh scripts/lint-requirements.txt)
+check "ruff" "$python" -m ruff check --quiet
+check "ruff format" "$python" -m ruff format --check --quiet
+check "mypy" "$python" -m mypy --no-error-summary
 check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
 check "Go packages for other modules" compatible_packages
