@@ -138,6 +138,11 @@ test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cu
 	go test -tags lean -timeout 30m ./device/cpu ./dataset/importer
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
 
+.PHONY: test-examples
+test-examples: deps ## train the programs in examples/ to their end, with faults, LoRA too; 15 minutes, downloads 1 GB once
+	RINGLEADER_TORCH=$$(scripts/program-python.sh transformers=5.17.0 peft=0.18.1) && export RINGLEADER_TORCH && \
+		go test ./e2e -count=1 -timeout 1h -v -run 'TestWholeExamples|TestProgramOnData' -whole-examples
+
 .PHONY: test-spark
 test-spark: build ## import the shipped data with Spark, and compare the digest; needs Java, downloads 400 MB once
 	scripts/test-spark.sh $(BIN)
@@ -155,7 +160,7 @@ test-deploy: build ## test deploy/ with Helm, systemd, Podman and Slurm, and the
 	scripts/deploy/test.sh
 
 .PHONY: lint
-lint: build tools ## check formatting, go vet, staticcheck, vulnerabilities, compatibility, generated code and notices
+lint: build tools ## check formatting, go vet, staticcheck, ruff, mypy, vulnerabilities, compatibility, generated code and notices
 	TOOLS=$(TOOLS) scripts/lint.sh
 
 .PHONY: test-cublaslt

@@ -30,6 +30,16 @@ func trainTwice(t *testing.T, file, python string, set ...string) string {
 	return alone
 }
 
+// torchPython returns a Python with PyTorch and JAX, and skips the test without one.
+func torchPython(t *testing.T) string {
+	t.Helper()
+	python := os.Getenv("RINGLEADER_TORCH")
+	if python == "" {
+		t.Skip("RINGLEADER_TORCH does not name a Python with torch and jax; scripts/program-python.sh makes one")
+	}
+	return python
+}
+
 func digestOf(t *testing.T, dir string) string {
 	t.Helper()
 	return strings.TrimSpace(mustRun(t, "checkpoint", "digest", dir))
@@ -53,10 +63,7 @@ func TestNumPyProgram(t *testing.T) {
 // TestTorchPrograms trains the examples that need no download. Most of the time is the import of
 // PyTorch in each process.
 func TestTorchPrograms(t *testing.T) {
-	python := os.Getenv("RINGLEADER_TORCH")
-	if python == "" {
-		t.Skip("RINGLEADER_TORCH does not name a Python with torch and jax; scripts/program-python.sh makes one")
-	}
+	python := torchPython(t)
 	trainTwice(t, "chars.yaml", python, "what.steps=10")
 	for _, file := range []string{"digits.yaml", "lightning_digits.yaml", "regression_jax.yaml"} {
 		runLocal(t, "../examples/programs/"+file, "--set", "how.python="+python, "--set", "what.epochs=1", "--set", "how.deadlines.hang=20s")
@@ -65,10 +72,7 @@ func TestTorchPrograms(t *testing.T) {
 
 // TestProgramOnData trains SASRec on a data set of Ringleader, and computes with its checkpoint.
 func TestProgramOnData(t *testing.T) {
-	python := os.Getenv("RINGLEADER_TORCH")
-	if python == "" {
-		t.Skip("RINGLEADER_TORCH does not name a Python with torch and jax; scripts/program-python.sh makes one")
-	}
+	python := torchPython(t)
 	data := t.TempDir()
 	if _, err := synth.Write(data, synth.Options{}); err != nil {
 		t.Fatal(err)

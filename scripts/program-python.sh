@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Prints the path of a Python with PyTorch for CPUs, JAX and NumPy, which is created in the cache if
-# necessary: 430 MB to download, 2 GB on disk. It needs micromamba.
+# necessary: 430 MB to download, 2 GB on disk. It needs micromamba. Arguments are further packages.
 #
 #   RINGLEADER_TORCH=$(scripts/program-python.sh) go test ./program ./e2e
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 packages=scripts/program-packages.txt
-environment="$PWD/.cache/torch-$(sha256sum <$packages | cut -c1-8)"
+environment="$PWD/.cache/torch-$({ cat $packages; printf %s "$*"; } | sha256sum | cut -c1-8)"
 
 if [ ! -e "$environment/.complete" ]; then
   command -v micromamba >/dev/null || {
@@ -16,7 +16,7 @@ if [ ! -e "$environment/.complete" ]; then
   }
   rm -rf "$environment"
   mkdir -p .cache
-  grep -v '^#' $packages | xargs micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels >&2
+  grep -v '^#' $packages | xargs micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "$@" >&2
   touch "$environment/.complete"
 fi
 echo "$environment/bin/python"
