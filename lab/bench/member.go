@@ -209,6 +209,10 @@ func (m *member) measureSums(ctx context.Context, n int, codecName string) (*mem
 		if err := times.measureRun(func() error { return c.sumVectors(ctx, m.group, m.step) }); err != nil {
 			return nil, err
 		}
+		// The check would take a processor from members that are still summing.
+		if err := m.group.Barrier(ctx, m.step); err != nil {
+			return nil, err
+		}
 		c.readVector(x)
 		e := sumError(x, m.plan.Size)
 		if e > c.maxError(m.plan.Size) {
@@ -236,9 +240,11 @@ func sumError(x []float32, size int) float64 {
 	for i, v := range x {
 		d := math.Abs(float64(v) - (float64(size)*float64(vectorElement(0, i)) + offset))
 		if math.IsNaN(d) {
-			d = math.Inf(1)
+			return math.Inf(1)
 		}
-		largest = max(largest, d)
+		if d > largest {
+			largest = d
+		}
 	}
 	return largest
 }

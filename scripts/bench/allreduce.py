@@ -95,6 +95,7 @@ def gloo_member(rank, o, folder):
             before, began = cpu_seconds(), time.perf_counter()
             dist.all_reduce(x)
             took = torch.tensor([time.perf_counter() - began]), torch.tensor([cpu_seconds() - before])
+            dist.barrier()  # the check would take a processor from members that are still summing
             assert torch.equal(x, wanted), "Gloo's sum is wrong"
             dist.all_reduce(took[0], op=dist.ReduceOp.MAX)
             dist.all_reduce(took[1])
