@@ -1,7 +1,6 @@
 package program
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -12,7 +11,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -32,12 +30,14 @@ type process struct {
 	heartbeat *atomic.Uint64
 	hang      time.Duration
 
-	starting bool // the process may wait for the driver of a GPU, and does not hang
+	// In this call the process may wait for openLimit: for the driver of a GPU, or for another lane
+	// that compiles the same kernel.
+	starting bool
 
 	early func(span int) // called when a span of the gradient is complete, before the answer
 
-	used string    // processor time at the last look
-	at   time.Time // when used had changed
+	activity activity
+	at       time.Time // when the process was last busy
 }
 
 // newProcess prepares a process. The other one gets there and p.crashes.
@@ -131,7 +131,7 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	err := p.send(request, files)
 	var text []byte
 	for err == nil {
-		if text, err = p.receive(); err != nil || !p.tellSpan(text) {
+		if text, err = p.receive(); err != nil || !p.takeNotice(text) {
 			break
 		}
 	}
@@ -144,16 +144,20 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	return decodeAnswer(text, answer)
 }
 
-// tellSpan reports whether a message only says that a span is complete, and passes it on.
-func (p *process) tellSpan(text []byte) bool {
-	var complete struct{ Span *int }
-	if json.Unmarshal(text, &complete) != nil || complete.Span == nil {
+// takeNotice reports whether a message is one that comes before the answer, and acts on it.
+func (p *process) takeNotice(text []byte) bool {
+	var notice struct {
+		Span      *int // is complete
+		Compiling bool
+	}
+	if json.Unmarshal(text, &notice) != nil {
 		return false
 	}
-	if p.early != nil {
-		p.early(*complete.Span)
+	if notice.Span != nil && p.early != nil {
+		p.early(*notice.Span)
 	}
-	return true
+	p.starting = p.starting || notice.Compiling
+	return notice.Span != nil || notice.Compiling
 }
 
 func decodeAnswer(text []byte, answer any) error {
@@ -201,7 +205,7 @@ func (p *process) send(request any, files []*os.File) error {
 }
 
 func (p *process) receive() ([]byte, error) {
-	p.used, p.at = "", time.Now()
+	p.activity, p.at = activity{}, time.Now()
 	var head [4]byte
 	if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
 		return nil, err
@@ -235,14 +239,12 @@ func (r watchedReader) Read(b []byte) (int, error) {
 	}
 }
 
-// watch advances the heartbeat if the process has used a processor since the last look, waits for
-// one on a busy machine, or is starting. A process that has used none for too long gets a signal
-// that makes Python write where it is, and ends.
+// watch advances the heartbeat if the process is busy or starting. A process that has been idle for
+// too long gets a signal that makes Python write where it is, and ends.
 func (p *process) watch() error {
-	used, runnable := processorTime(p.pid)
-	isBusy := used != p.used || runnable
+	isBusy := p.activity.isBusy(p.pid)
 	if isBusy {
-		p.used, p.at = used, time.Now()
+		p.at = time.Now()
 	}
 	if p.heartbeat != nil && (isBusy || p.starting) {
 		p.heartbeat.Add(1)
@@ -258,20 +260,4 @@ func (p *process) watch() error {
 	_ = p.conn.SetReadDeadline(time.Now().Add(time.Second))
 	_, _ = p.conn.Read(make([]byte, 1)) // waits until Python has written
 	return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
-}
-
-// processorTime returns the time that the threads of a process have computed, in any form that
-// differs after some milliseconds of work. runnable says that the process could compute now.
-func processorTime(pid int) (used string, runnable bool) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return "", false
-	}
-	// The second field, the name in brackets, may have blanks.
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
-	if len(fields) < 13 {
-		return "", false
-	}
-	state, utime, stime := string(fields[0]), string(fields[11]), string(fields[12])
-	return utime + " " + stime, state == "R"
 }

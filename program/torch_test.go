@@ -49,6 +49,7 @@ func TestTorchPrograms(t *testing.T) {
 		"zeroes gradients": {"    x, y = batch", "    x, y = batch\n    model.zero_grad()", "train.py line 13: loss replaced the gradient of 0.weight; want no zero_grad()"},
 		"without gradient": {"    x, y = batch", "    x, y = batch\n    torch.set_grad_enabled(False)", "train.py line 13: loss returned a number that depends on no parameter"},
 		"no sum":           {`reduction="sum"`, `reduction="none"`, "train.py line 13: loss returned a tensor of shape [3]; want one number"},
+		"lazy":             {"nn.Linear(8, 2)", "nn.LazyLinear(2)", "train.py line 10: model has 2.weight without a shape"},
 		"no module":        {"return nn.Sequential(", "return (", "train.py line 10: model returned a tuple; want a torch.nn.Module"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -79,6 +79,8 @@ class Program:
         self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
         if writable:
             self.network.watch_spans(request["spans"], lambda span: self.tell({"span": span}))
+        if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
+            watch(lambda *_: self.tell({"compiling": True}))
 
     def read_examples(self, indices: list[int]) -> list[Any]:
         if hasattr(self.data, "__getitems__"):

@@ -44,6 +44,11 @@ class TorchProgram:
         self.network.train()
         self.parameters = {n: p for n, p in self.network.named_parameters() if p.requires_grad}
         for name, p in self.parameters.items():
+            if torch.nn.parameter.is_lazy(p):
+                raise Refused(
+                    f"model has {name} without a shape; call the module once before you return it",
+                    "model",
+                )
             if p.dtype != torch.float32 or p.layout != torch.strided or p.device.type != "cpu":
                 raise Refused(
                     f"model has {name} as {p.dtype} on {p.device}; want torch.float32 on the CPU",
