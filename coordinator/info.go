@@ -46,9 +46,10 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	p := l.public.Load()
 	i := &rpcpb.JobInfo{
 		Id: j.Id, Name: j.Demand.Name, State: rpcpb.JobState(j.State), Reason: j.Reason, JobDigest: j.Demand.JobDigest,
-		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Steps: j.Demand.Steps, Progress: newestProgress(j, p.progress[j.Id]), Owner: j.Owner, Key: j.Key,
+		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]), Owner: j.Owner, Key: j.Key,
 		MaxWorkers: j.Demand.MaxWorkers,
 	}
+	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
 	if n := len(j.Events); n > 0 && j.State == logpb.JobState_JOB_STATE_FINISHING && strings.HasPrefix(j.Events[n-1].Text, finalCheckpointPrefix) {
 		i.Reason = j.Events[n-1].Text
 	}
@@ -76,5 +77,8 @@ func newestProgress(j *logpb.Job, fine *rpcpb.Progress) *rpcpb.Progress {
 	if m == nil || fine != nil && fine.Generation >= m.Generation {
 		return fine
 	}
-	return &rpcpb.Progress{JobId: j.Id, Generation: m.Generation, Step: m.Step, Loss: m.Loss, Users: m.Users, Tokens: m.Tokens, TimeMs: m.TimeMs}
+	return &rpcpb.Progress{
+		JobId: j.Id, Generation: m.Generation, Step: m.Step, Steps: m.Steps,
+		Loss: m.Loss, Users: m.Users, Tokens: m.Tokens, TimeMs: m.TimeMs,
+	}
 }

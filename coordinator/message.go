@@ -67,7 +67,7 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 	case *rpcpb.AttachRequest_Holding:
 		return checkHolding(m.Holding)
 	case *rpcpb.AttachRequest_Progress:
-		return checkStep(m.Progress.GetStep(), 0)
+		return errors.Join(checkStep(m.Progress.GetStep(), 0), checkStep(m.Progress.GetSteps(), 0))
 	case *rpcpb.AttachRequest_PartsWritten:
 		return checkParts(m.PartsWritten)
 	case *rpcpb.AttachRequest_ManifestWritten:

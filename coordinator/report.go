@@ -131,12 +131,13 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-	} else if now.Sub(last.at) < l.c.cfg.MarkEvery && p.Step < last.step+l.c.cfg.MarkSteps {
+	} else if p.Step != p.Steps && now.Sub(last.at) < l.c.cfg.MarkEvery && p.Step < last.step+l.c.cfg.MarkSteps {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}
 	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{JobId: j.Id, Mark: &logpb.Mark{
-		Generation: p.Generation, Step: p.Step, Loss: p.Loss, Users: p.Users, Tokens: p.Tokens, TimeMs: p.TimeMs, TrainedMs: l.trainedMs(j.Id)}}}})
+		Generation: p.Generation, Step: p.Step, Steps: p.Steps, Loss: p.Loss,
+		Users: p.Users, Tokens: p.Tokens, TimeMs: p.TimeMs, TrainedMs: l.trainedMs(j.Id)}}}})
 	return err
 }
 

@@ -40,7 +40,7 @@ func TestProgramOverHTTP(t *testing.T) {
 	source, err := os.ReadFile("../examples/programs/regression.py")
 	noError(t, err)
 	store := filepath.Join(d.dir, "store")
-	what := map[string]any{"shards": 4, "steps": 5, "program": map[string]any{
+	what := map[string]any{"shards": 4, "epochs": 1, "program": map[string]any{
 		"file": "regression.py", "source": string(source), "config": map[string]int{"inputs": 4, "width": 8}}}
 	d.startWorker("w0", "cpu")
 	id := post("/v1/jobs", map[string]any{"job": map[string]any{"name": "p", "what": what, "how": map[string]any{"store": store, "python": python}}})["id"].(string)
@@ -55,6 +55,11 @@ func TestProgramOverHTTP(t *testing.T) {
 	willing.startWorker("w1", "cpu")
 	post("/v1/jobs/"+id+"/retry", nil)
 	mustRun(t, wait...)
+	var shown struct{ Step, Steps int }
+	noError(t, json.Unmarshal([]byte(mustRun(t, append([]string{"job", "show", id, "--json"}, d.flags...)...)), &shown))
+	if shown.Steps == 0 || shown.Steps != shown.Step {
+		t.Errorf("a job of one epoch has ended at step %d of %d", shown.Step, shown.Steps)
+	}
 	if digestOf(t, store) == "" {
 		t.Error("the store has no checkpoint")
 	}

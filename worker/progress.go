@@ -22,6 +22,7 @@ func (g *generation) reportProgress(s StepReport) {
 		JobId:        g.assign.JobId,
 		Generation:   g.assign.Generation,
 		Step:         int64(s.Step),
+		Steps:        int64(g.replica.Steps()),
 		Loss:         s.Loss,
 		Users:        total.Users,
 		Tokens:       total.Tokens,

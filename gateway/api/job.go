@@ -23,7 +23,7 @@ type Job struct {
 	Reason    string    `json:"reason"`
 	JobDigest string    `json:"job_digest"`
 	Step      int64     `json:"step"`
-	Steps     int64     `json:"steps"` // 0: unknown, because the job counts epochs
+	Steps     int64     `json:"steps"` // 0: not known yet, because the job counts epochs
 	Submitted time.Time `json:"submitted"`
 	Ended     time.Time `json:"ended,omitzero"`
 	// Progress is that of the newest generation. It is missing until the first step.
@@ -63,7 +63,7 @@ type Checkpoint struct {
 	Directory   string   `json:"directory"` // in how.store
 	Generation  uint64   `json:"generation"`
 	Final       bool     `json:"final"`
-	Score       *float64 `json:"score,omitempty"` // Recall@10
+	Score       *float64 `json:"score,omitempty"` // of its evaluation; higher is better
 }
 
 // Event is a line of a job's history.

@@ -3127,6 +3127,7 @@ type Mark struct {
 	Tokens        uint64                 `protobuf:"varint,5,opt,name=tokens,proto3" json:"tokens,omitempty"`
 	TimeMs        int64                  `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	TrainedMs     int64                  `protobuf:"varint,7,opt,name=trained_ms,json=trainedMs,proto3" json:"trained_ms,omitempty"` // how long the job has had workers
+	Steps         int64                  `protobuf:"varint,8,opt,name=steps,proto3" json:"steps,omitempty"`                          // of the whole job, as its workers have counted them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3206,6 +3207,13 @@ func (x *Mark) GetTimeMs() int64 {
 func (x *Mark) GetTrainedMs() int64 {
 	if x != nil {
 		return x.TrainedMs
+	}
+	return 0
+}
+
+func (x *Mark) GetSteps() int64 {
+	if x != nil {
+		return x.Steps
 	}
 	return 0
 }
@@ -3566,7 +3574,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05score\x18\x02 \x01(\x01R\x05score\"@\n" +
 	"\aRetired\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x17\n" +
-	"\aby_step\x18\x02 \x01(\x03R\x06byStep\"\xb4\x01\n" +
+	"\aby_step\x18\x02 \x01(\x03R\x06byStep\"\xca\x01\n" +
 	"\x04Mark\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -3577,7 +3585,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06tokens\x18\x05 \x01(\x04R\x06tokens\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
-	"trained_ms\x18\a \x01(\x03R\ttrainedMs\"L\n" +
+	"trained_ms\x18\a \x01(\x03R\ttrainedMs\x12\x14\n" +
+	"\x05steps\x18\b \x01(\x03R\x05steps\"L\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x12\n" +
