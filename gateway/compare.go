@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 const maxCompared = 8
@@ -51,8 +53,22 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 	for _, name := range slices.SortedFunc(maps.Keys(byName), compareNames) {
 		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], nil))
 	}
+	commonKind(v.Jobs).titlePlots(v.Plots)
 	v.Rows = compareJobs(v.Jobs)
 	return writePage(w, http.StatusOK, "compare", v)
+}
+
+// commonKind returns the kind that all jobs have, or anyKind.
+func commonKind(jobs []api.Job) jobKind {
+	common := anyKind
+	for i, j := range jobs {
+		kind, _ := readKind(j.Spec)
+		if i > 0 && kind != common {
+			return anyKind
+		}
+		common = kind
+	}
+	return common
 }
 
 // compareJobs returns the outcome of the jobs, and the fields of their specs in which they differ.
@@ -74,7 +90,7 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		}
 		return "–"
 	})
-	add("best Recall@10", false, func(i int) string { return bestScore(jobs[i].Checkpoints) })
+	add("best "+commonKind(jobs).Score, false, func(i int) string { return bestScore(jobs[i].Checkpoints) })
 	add("job digest", true, func(i int) string { return jobs[i].JobDigest })
 	add("state digest", true, func(i int) string {
 		if c := lastOf(jobs[i].Checkpoints); len(c) > 0 {
@@ -93,20 +109,20 @@ func compareJobs(jobs []api.Job) []comparedRow {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if slices.ContainsFunc(fields, func(f map[string]string) bool { return f[name] != fields[0][name] }) {
-			add(name, strings.HasPrefix(name, "what."), func(i int) string { return fields[i][name] })
+			add(name, strings.HasPrefix(name, "what."), func(i int) string { return printable.Abbreviate(fields[i][name]) })
 		}
 	}
 	return rows
 }
 
 func bestScore(checkpoints []api.Checkpoint) string {
-	best := -1.
+	best := math.Inf(-1)
 	for _, c := range checkpoints {
 		if c.Score != nil {
 			best = max(best, *c.Score)
 		}
 	}
-	if best < 0 {
+	if math.IsInf(best, -1) {
 		return "–"
 	}
 	return fmt.Sprintf("%.4f", best)

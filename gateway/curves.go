@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -50,7 +51,7 @@ func (g *Gateway) readCurves(ctx context.Context, got *rpcpb.GetJobResponse, poi
 	}
 	curves = extendCurve(curves, "loss", got.Curve, (*rpcpb.CurvePoint).GetLoss)
 	curves = extendCurve(curves, "users_per_s", got.Curve, (*rpcpb.CurvePoint).GetUsersPerS)
-	curves = addScores(curves, got.Job.Checkpoints)
+	curves = addScores(curves, got.Job)
 	for i, c := range curves {
 		curves[i] = c.Thin(points)
 	}
@@ -73,17 +74,17 @@ func extendCurve(curves []api.Curve, name string, points []*rpcpb.CurvePoint, va
 	return curves
 }
 
-// addScores adds the scores of checkpoints, unless the store has the curve.
-func addScores(curves []api.Curve, checkpoints []*rpcpb.CheckpointInfo) []api.Curve {
-	const name = "recall@10"
-	if slices.ContainsFunc(curves, func(c api.Curve) bool { return c.Name == name }) {
-		return curves
+// addScores adds the scores of a job's checkpoints, unless the store has curves of its evaluations.
+func addScores(all []api.Curve, j *rpcpb.JobInfo) []api.Curve {
+	if slices.ContainsFunc(all, func(c api.Curve) bool { return curves.IsScore(c.Name) }) {
+		return all
 	}
-	c := api.Curve{Name: name, Steps: []int64{}, Values: []float64{}}
-	for _, p := range checkpoints {
+	kind, _ := readKind(j.Spec)
+	c := api.Curve{Name: kind.scoreCurve, Steps: []int64{}, Values: []float64{}}
+	for _, p := range j.Checkpoints {
 		if p.Score != nil {
 			c.Steps, c.Values = append(c.Steps, p.Step), append(c.Values, *p.Score)
 		}
 	}
-	return append(curves, c)
+	return append(all, c)
 }

@@ -111,7 +111,6 @@ func largeJob(now time.Time) (api.Job, []api.Curve) {
 	return j, []api.Curve{loss.Thin(drawnPoints), speed.Thin(drawnPoints)}
 }
 
-// TestSameBits: only jobs whose data were read have a digest that says something.
 // TestWordsOfAProgram: a program has examples and a score, where other jobs have users and recall.
 func TestWordsOfAProgram(t *testing.T) {
 	speed := []api.Curve{{Name: "users_per_s", Steps: []int64{1}, Values: []float64{5}}}
@@ -123,6 +122,27 @@ func TestWordsOfAProgram(t *testing.T) {
 	}
 }
 
+// TestComparePrograms: a program's score is no recall and may be negative, and its text fills no
+// cell.
+func TestComparePrograms(t *testing.T) {
+	var jobs []api.Job
+	for _, letter := range []string{"a", "b"} {
+		spec := `{"what":{"program":{"source":"` + strings.Repeat(letter, 999) + `"}}}`
+		jobs = append(jobs, api.Job{Spec: []byte(spec), Checkpoints: []api.Checkpoint{{Score: new(-2.5)}}})
+	}
+	rows := map[string]comparedRow{}
+	for _, row := range compareJobs(jobs) {
+		rows[row.Name] = row
+	}
+	if got := strings.Join(rows["best score"].Values, " "); got != "-2.5000 -2.5000" {
+		t.Errorf("best scores %q", got)
+	}
+	if row := rows["what.program.source"]; !row.Differs || len(row.Values[0]) > 20 {
+		t.Errorf("the row of the texts is %+v", row)
+	}
+}
+
+// TestSameBits: only jobs whose data were read have a digest that says something.
 func TestSameBits(t *testing.T) {
 	trained := []*rpcpb.GenerationInfo{{Number: 1}}
 	list := []*rpcpb.JobInfo{{Id: "a", JobDigest: "1", Generations: trained}, {Id: "b", JobDigest: "1", Generations: trained}, {Id: "c", JobDigest: "1"}, {Id: "d", JobDigest: "2", Generations: trained}}

@@ -28,17 +28,16 @@ type frame struct {
 // jobView is the page of a job.
 type jobView struct {
 	frame
-	Job         api.Job
-	SameBits    []api.Job // other jobs with the same digest
-	Store       string
-	Spec        string
-	Ended       bool
-	CanSteer    bool
-	HasLogs     bool
-	Left        string // time until the end, or the time that the job took
-	Speed       float64
-	Examples    string // what Speed counts
-	Score       string // what the evaluations measure
+	Job      api.Job
+	SameBits []api.Job // other jobs with the same digest
+	Store    string
+	Spec     string
+	Ended    bool
+	CanSteer bool
+	HasLogs  bool
+	Left     string // time until the end, or the time that the job took
+	Speed    float64
+	jobKind
 	Workers     int
 	Generation  uint64
 	Best        string // score of a checkpoint
@@ -121,24 +120,8 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 	if len(j.Spec) > 0 && json.Indent(&spec, j.Spec, "", "  ") == nil {
 		v.Spec = spec.String()
 	}
-	var known struct {
-		How struct {
-			Store string `json:"store"`
-		} `json:"how"`
-		What struct {
-			Program map[string]any `json:"program"`
-		} `json:"what"`
-	}
-	_ = json.Unmarshal(j.Spec, &known) // without a spec the page names no store
-	v.Store, v.Examples, v.Score = known.How.Store, "Users", "Recall@10"
-	if known.What.Program != nil {
-		v.Examples, v.Score = "Examples", "score"
-	}
-	for i := range v.Plots {
-		if v.Plots[i].Name == "users_per_s" {
-			v.Plots[i].Title = v.Examples + " a second"
-		}
-	}
+	v.jobKind, v.Store = readKind(j.Spec)
+	v.titlePlots(v.Plots)
 	return v
 }
 

@@ -60,7 +60,7 @@ const lossRows = 10
 func (c *Comparison) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	row := func(name string, cell func(*Summary) string) {
-		fmt.Fprint(t, name)
+		fmt.Fprint(t, printable.Escape(name))
 		for _, s := range c.Runs {
 			fmt.Fprint(t, "\t", cell(s))
 		}
@@ -77,7 +77,7 @@ func (c *Comparison) Print(w io.Writer) error {
 	for _, name := range c.Different {
 		row(name, func(s *Summary) string {
 			if v, ok := s.What[name]; ok {
-				return printable.Escape(fmt.Sprint(v))
+				return printable.Escape(printable.Abbreviate(fmt.Sprint(v)))
 			}
 			return "-"
 		})

@@ -2,10 +2,20 @@
 package printable
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
 )
+
+// Abbreviate replaces a text that is too long for a table, such as a program, by its hash.
+func Abbreviate(s string) string {
+	if len(s) <= 200 {
+		return s
+	}
+	return fmt.Sprintf("long text %.4x", sha256.Sum256([]byte(s)))
+}
 
 // Escape replaces control characters by their escapes, so that a text from elsewhere cannot give
 // orders to a terminal.

@@ -1,0 +1,44 @@
+package gateway
+
+import (
+	"encoding/json"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// jobKind has the words in which pages differ between recommenders, rankers and programs.
+type jobKind struct {
+	Examples   string // what a step trains
+	Score      string // what a checkpoint's score is
+	scoreCurve string // name of the curve of these scores
+}
+
+// anyKind has words that are true for all jobs.
+var anyKind = jobKind{"Examples", "score", "score"}
+
+// readKind returns the kind and the store of a job. Without a spec, it returns anyKind.
+func readKind(spec []byte) (kind jobKind, store string) {
+	var known struct {
+		How  struct{ Store string }
+		What struct {
+			Task    string
+			Program *struct{}
+		}
+	}
+	if json.Unmarshal(spec, &known) != nil || known.What.Program != nil {
+		return anyKind, known.How.Store
+	}
+	if known.What.Task == job.TaskRank {
+		return jobKind{"Users", "score", "score"}, known.How.Store
+	}
+	return jobKind{"Users", "Recall@10", "recall@10"}, known.How.Store
+}
+
+// titlePlots puts the kind's words into the titles of plots.
+func (k jobKind) titlePlots(plots []plot) {
+	for i := range plots {
+		if plots[i].Name == "users_per_s" {
+			plots[i].Title = k.Examples + " a second"
+		}
+	}
+}
