@@ -57,7 +57,7 @@ func buildProgram() (dir string, err error) {
 }
 
 // limit bounds the time of one command.
-const limit = 3 * time.Minute
+var limit = 3 * time.Minute
 
 // mustRun runs ringleader and returns its standard output. A failure of the command fails the test.
 func mustRun(t *testing.T, args ...string) string {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 var wholeExamples = flag.Bool("whole-examples", false, "train each program in examples/ to its end")
@@ -16,6 +17,7 @@ func TestWholeExamples(t *testing.T) {
 		t.Skip("takes a quarter of an hour; make test-examples runs it")
 	}
 	python := torchPython(t)
+	limit = 15 * time.Minute // LoRA
 	for _, name := range []string{"regression", "regression_jax", "digits", "lightning_digits", "resnet", "chars", "lora"} {
 		t.Run(name, func(t *testing.T) {
 			want := digestOf(t, trainTwice(t, name+".yaml", python))
