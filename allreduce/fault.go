@@ -103,7 +103,10 @@ func UnmarshalCause(b []byte) error {
 	case len(b) == 1 && b[0] == causePlanned:
 		return ErrPlanned
 	case len(b) >= 5 && b[0] >= causeNoCulprit && b[0] <= causeDiverged:
-		f := &Fault{Culprit: ringleader.Rank(binary.LittleEndian.Uint32(b[1:])), HasCulprit: b[0] != causeNoCulprit, Hung: b[0] == causeHung}
+		f := &Fault{
+			Culprit: ringleader.Rank(binary.LittleEndian.Uint32(b[1:])), HasCulprit: b[0] != causeNoCulprit,
+			Hung: b[0] == causeHung,
+		}
 		if text, ok := f.parseDiverged(b[0], b[5:]); ok && len(text) <= maxCause {
 			f.How = strings.ToValidUTF8(string(text), "?")
 			return f

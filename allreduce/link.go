@@ -55,7 +55,8 @@ func ParseTag(b []byte) Tag {
 
 // String formats the tag for error messages.
 func (t Tag) String() string {
-	return fmt.Sprintf("job %s generation %d step %d bucket %d hop %d chunk %d", t.Job, t.Generation, t.Step, t.Bucket, t.Hop, t.Chunk)
+	return fmt.Sprintf("job %s generation %d step %d bucket %d hop %d chunk %d",
+		t.Job, t.Generation, t.Step, t.Bucket, t.Hop, t.Chunk)
 }
 
 // MaxPayload is the maximum payload of a frame in bytes.

@@ -31,7 +31,9 @@ type operation struct {
 
 // allReduce runs a reduce-scatter, after which each member has the complete sum of one segment, and
 // then an all-gather.
-func allReduce[T number](ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, into combine[T]) error {
+func allReduce[T number](
+	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, into combine[T],
+) error {
 	if bucket >= BarrierBucket {
 		return fmt.Errorf("reduce bucket %d: want less than %d", bucket, uint32(BarrierBucket))
 	}
@@ -116,7 +118,9 @@ func (g *Group) receiveChunks(ctx context.Context, r *operation, o *chunkSender)
 			due := r.tag
 			due.Hop, due.Chunk = uint32(hop), uint32(c)
 			want := checksums{received: !f.Proved, next: o.checks && hop+1 < r.hops}
-			next, err := consumeFrame(f, due, len(memory), func() (sum, next uint32) { return r.consumeChunk(hop, segment, c, f.Payload, want) })
+			next, err := consumeFrame(f, due, len(memory), func() (sum, next uint32) {
+				return r.consumeChunk(hop, segment, c, f.Payload, want)
+			})
 			if err != nil {
 				g.endGroup(newCulpritFault(g.prev, "refused a frame", err))
 				return false

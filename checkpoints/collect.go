@@ -29,7 +29,9 @@ type Sweeper interface {
 // has been silent since then. Collect checks each file again before it removes the file, so that it
 // keeps a checkpoint that a worker has begun to write again. Each part of the work may need another
 // permission, so a failure ends only its part; the error joins all failures.
-func Collect(ctx context.Context, store Store, under string, step ringleader.Step, before time.Time) (removed []string, err error) {
+func Collect(
+	ctx context.Context, store Store, under string, step ringleader.Step, before time.Time,
+) (removed []string, err error) {
 	under = strings.Trim(under, "/")
 	prefix := under
 	if under != "" {

@@ -92,7 +92,8 @@ func LoadNewest(ctx context.Context, store Store, dir string) (*State, *Manifest
 		}
 		skipped = append(skipped, err)
 	}
-	return nil, nil, skipped, fmt.Errorf("find a good checkpoint: %w", errors.Join(append([]error{ErrNotExist}, skipped...)...))
+	return nil, nil, skipped, fmt.Errorf("find a good checkpoint: %w",
+		errors.Join(append([]error{ErrNotExist}, skipped...)...))
 }
 
 // listCandidates lists the checkpoints that dir stands for, in the order in which LoadNewest tries
@@ -127,7 +128,8 @@ func listCandidates(ctx context.Context, store Store, dir string) ([]Found, erro
 // IsDamage reports whether err is about the content of a checkpoint and not about the store or the
 // call.
 func IsDamage(err error) bool {
-	return (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotExist)) && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrDenied)
+	return (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotExist)) && !errors.Is(err, ErrUnavailable) &&
+		!errors.Is(err, ErrDenied)
 }
 
 // Delete removes a checkpoint, the manifest first, so that an interrupted deletion leaves no

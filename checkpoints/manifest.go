@@ -139,7 +139,9 @@ func (m *Manifest) Encode() ([]byte, error) {
 	v := m.Volatile
 	v.Time = v.Time.UTC().Round(0)
 	v.Host, v.Program = strings.ToValidUTF8(v.Host, "?"), strings.ToValidUTF8(v.Program, "?")
-	j := manifestJSON{ManifestVersion, m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, files, v, ""}
+	j := manifestJSON{
+		ManifestVersion, m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, files, v, "",
+	}
 	b, err := j.encodeWithSum()
 	if err != nil {
 		return nil, err
@@ -165,7 +167,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
 	if v.Version != ManifestVersion {
-		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d; ringleader %q wrote it", ErrVersion, v.Version, ManifestVersion, v.Volatile.Program)
+		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d; ringleader %q wrote it",
+			ErrVersion, v.Version, ManifestVersion, v.Volatile.Program)
 	}
 	var j manifestJSON
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -175,7 +178,9 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if again, err := j.encodeWithSum(); err != nil || !bytes.Equal(again, b) {
 		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content", ErrCorrupt)
 	}
-	m := &Manifest{Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries, Files: j.Files, Volatile: j.Volatile}
+	m := &Manifest{
+		Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries, Files: j.Files, Volatile: j.Volatile,
+	}
 	var errJob, errState error
 	m.Job, errJob = ringleader.ParseDigest(j.Job)
 	m.State, errState = ringleader.ParseDigest(j.State)
@@ -194,7 +199,8 @@ func checkFiles(files []FileInfo) error {
 		}
 		names[f.Name] = true
 		if sum, err := hex.DecodeString(f.SHA256); err != nil || len(sum) != sha256.Size || f.Size < 0 {
-			return fmt.Errorf("files[%d] %s: size %d, sha256 %q: want a size of at least 0 and 64 hex digits", i, f.Name, f.Size, f.SHA256)
+			return fmt.Errorf("files[%d] %s: size %d, sha256 %q: want a size of at least 0 and 64 hex digits",
+				i, f.Name, f.Size, f.SHA256)
 		}
 	}
 	want := 2

@@ -18,7 +18,8 @@ func CheckName(name string) error {
 	}
 	for element := range strings.SplitSeq(name, "/") {
 		if len(element) > 255 || strings.HasPrefix(element, atomicfile.TempPrefix) {
-			return fmt.Errorf("%w: object name %q: elements have at most 255 bytes and do not begin with %s", ErrDenied, name, atomicfile.TempPrefix)
+			return fmt.Errorf("%w: object name %q: elements have at most 255 bytes and do not begin with %s",
+				ErrDenied, name, atomicfile.TempPrefix)
 		}
 	}
 	if strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f || r == '\\' }) {

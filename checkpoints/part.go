@@ -121,7 +121,9 @@ func (s *State) optimizerTensors() []safetensors.Tensor {
 			safetensors.Tensor{Name: p.Name + moment2Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment2[i].Data)})
 	}
 	if len(s.Exponents) > 0 {
-		list = append(list, safetensors.Tensor{Name: exponentsName, Shape: []int{len(s.Exponents)}, Data: safetensors.Int8s(s.Exponents)})
+		list = append(list, safetensors.Tensor{
+			Name: exponentsName, Shape: []int{len(s.Exponents)}, Data: safetensors.Int8s(s.Exponents),
+		})
 	}
 	return list
 }

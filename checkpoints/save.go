@@ -116,7 +116,8 @@ func ReadManifest(ctx context.Context, store Store, dir string) (*Manifest, stri
 	// A directory with another name is a copy that a user made. The name of another checkpoint is a
 	// mistake.
 	if base := path.Base(dir); stepDir.MatchString(base) && base != m.Dir() {
-		return nil, "", fmt.Errorf("read %s: %w: the manifest belongs into %q", joinPath(dir, ManifestName), ErrCorrupt, m.Dir())
+		return nil, "", fmt.Errorf("read %s: %w: the manifest belongs into %q",
+			joinPath(dir, ManifestName), ErrCorrupt, m.Dir())
 	}
 	return m, hexSum(b), nil
 }

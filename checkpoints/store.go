@@ -26,7 +26,9 @@ var (
 
 // HasKind reports whether err wraps one of the errors above.
 func HasKind(err error) bool {
-	return slices.ContainsFunc([]error{ErrNotExist, ErrExist, ErrDenied, ErrRefused, ErrUnavailable, ErrFull, ErrCorrupt}, func(kind error) bool { return errors.Is(err, kind) })
+	return slices.ContainsFunc([]error{
+		ErrNotExist, ErrExist, ErrDenied, ErrRefused, ErrUnavailable, ErrFull, ErrCorrupt,
+	}, func(kind error) bool { return errors.Is(err, kind) })
 }
 
 // Info describes one object.

@@ -189,8 +189,12 @@ func (c *Cluster) deviceOf(i int) string {
 
 func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 	name := fmt.Sprintf("worker-%d", i)
-	args := []string{"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--isa", c.config.ISA, "--id", name,
-		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file", c.tokenFile, "--allow-programs"}
+	args := []string{
+		"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--isa",
+		c.config.ISA, "--id", name,
+		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
+		c.tokenFile, "--allow-programs",
+	}
 	if self, err := user.Current(); err == nil {
 		args = append(args, "--program-user", self.Username) // the program is the user's own
 	}

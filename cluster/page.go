@@ -44,12 +44,18 @@ func (r *Report) describeJob() api.Job {
 		return j
 	}
 	end := time.Now()
-	j := api.Job{Name: fmt.Sprintf("A run of %d steps", r.Steps), State: "succeeded", Reason: "succeeded", Step: int64(r.Steps), Ended: end, Submitted: end.Add(-time.Duration(r.Seconds * float64(time.Second)))}
+	j := api.Job{
+		Name: fmt.Sprintf("A run of %d steps", r.Steps), State: "succeeded", Reason: "succeeded",
+		Step: int64(r.Steps), Ended: end, Submitted: end.Add(-time.Duration(r.Seconds * float64(time.Second))),
+	}
 	if r.Error != "" {
 		j.State, j.Reason = "failed", r.Error
 	}
 	for _, g := range r.Generations {
-		j.Generations = append(j.Generations, api.Generation{Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, Created: j.Submitted.Add(time.Duration(g.AtSeconds * float64(time.Second)))})
+		j.Generations = append(j.Generations, api.Generation{
+			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
+			Created: j.Submitted.Add(time.Duration(g.AtSeconds * float64(time.Second))),
+		})
 	}
 	return j
 }

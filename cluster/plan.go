@@ -48,7 +48,8 @@ func NewPlan(ctx context.Context, opener backends.Opener, o Options, show *progr
 	}
 	shards := o.Job.What.Shards
 	if o.Workers < 1 || o.Workers > shards {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d for what.shards %d: allowed: 1..%d", o.Workers, shards, shards))
+		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d for what.shards %d: allowed: 1..%d",
+			o.Workers, shards, shards))
 	}
 	o.Job.How.Workers = job.Workers{Min: 1, Max: min(o.Workers+o.Joiners, shards)}
 	dir, err := filepath.Abs(o.Dir)
@@ -84,7 +85,8 @@ func (p *Plan) claimDir() error {
 		err = fmt.Errorf("--dir: %w", err)
 	case len(entries) == 0:
 	case !containsRun(p.Dir, p.Resume):
-		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, or the directory that --resume names", p.Dir)
+		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, or the directory that --resume names",
+			p.Dir)
 	case p.Resumed.Forked:
 		err = fmt.Errorf("--dir %s: has the checkpoints of another job or of an earlier version; allowed: an empty or new directory", p.Dir)
 	}

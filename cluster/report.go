@@ -87,7 +87,9 @@ func (r *run) summarizeJob() {
 	for _, g := range r.job.Generations {
 		at := time.UnixMilli(g.CreatedMs).Sub(r.submitted).Seconds()
 		report.Generations = append(report.Generations,
-			Generation{Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, AtSeconds: roundTo(max(0, at), 1e3)})
+			Generation{
+				Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, AtSeconds: roundTo(max(0, at), 1e3),
+			})
 	}
 	report.Seconds = roundTo(time.Since(r.submitted).Seconds(), 1e3)
 	report.UsersPerS = roundTo(usersPerSecond(report.Trace), 10)

@@ -135,7 +135,8 @@ func (r *run) followJob(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			r.cancelFinishing(ctx)
-			return exitcode.With(exitcode.Interrupted, errors.New("interrupted; the last checkpoint is in "+r.plan.Job.How.Store))
+			return exitcode.With(exitcode.Interrupted,
+				errors.New("interrupted; the last checkpoint is in "+r.plan.Job.How.Store))
 		case err = <-watched:
 			if err != nil {
 				return exitcode.With(exitcode.Unreachable, fmt.Errorf("watch job: %w", err))

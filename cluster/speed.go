@@ -32,7 +32,9 @@ func averageSpeed(trace []CompletedStep) []speedWindow {
 		if intervals-last < size {
 			last = intervals // the last window also takes the rest
 		}
-		windows = append(windows, speedWindow{trace[first].At, trace[last].At, trace[last].Step, usersPerSecond(trace[first : last+1])})
+		windows = append(windows, speedWindow{
+			trace[first].At, trace[last].At, trace[last].Step, usersPerSecond(trace[first : last+1]),
+		})
 		first = last
 	}
 	return windows

@@ -18,7 +18,9 @@ func IsNamed(storeURL string) bool {
 // NewSubmission returns the request that submits a job, which continues from the resumed
 // checkpoint. The request lists the checkpoints of earlier submissions in the job's store, so that
 // the job's retention also counts them.
-func NewSubmission(ctx context.Context, opener backends.Opener, spec job.Spec, resumed backends.Resume) (*rpcpb.SubmitJobRequest, error) {
+func NewSubmission(
+	ctx context.Context, opener backends.Opener, spec job.Spec, resumed backends.Resume,
+) (*rpcpb.SubmitJobRequest, error) {
 	canonical, err := job.Canonical(spec)
 	if err != nil {
 		return nil, err

@@ -51,7 +51,9 @@ type Supervised struct {
 // Supervise reads the parent's orders from in and writes events to out. The returned context is
 // cancelled by the order to stop. execute executes all other orders, and returns false for orders
 // that it does not know. A nil execute ignores them.
-func Supervise(ctx context.Context, in io.Reader, out io.Writer, execute func(order, argument string) bool) (*Supervised, context.Context) {
+func Supervise(
+	ctx context.Context, in io.Reader, out io.Writer, execute func(order, argument string) bool,
+) (*Supervised, context.Context) {
 	s := &Supervised{out: out, execute: execute}
 	s.ctx, s.stop = context.WithCancel(ctx)
 	go s.readOrders(in)

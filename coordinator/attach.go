@@ -31,7 +31,8 @@ func (l *leadership) attachWorker(sess *session, reg *rpcpb.Register) error {
 	if other, old := l.sessions[sess.id], l.workers[sess.id]; other != nil {
 		silence := l.c.cfg.Now().Sub(old.Heard)
 		if old.Incarnation != reg.Incarnation && silence <= l.c.cfg.Policy.WorkerLease {
-			sess.endStream(status.Errorf(codes.Aborted, "worker id %s is in use by another process, heard %v ago", sess.id, silence.Round(time.Millisecond)))
+			sess.endStream(status.Errorf(codes.Aborted, "worker id %s is in use by another process, heard %v ago",
+				sess.id, silence.Round(time.Millisecond)))
 			return nil
 		}
 		other.endStream(status.Errorf(codes.Aborted, "worker %s has a newer stream", sess.id))
@@ -51,7 +52,10 @@ func (l *leadership) registerWorkers() error {
 	var commands []*logpb.Command
 	for _, id := range ids {
 		r := l.attaching[id].reg
-		w := &logpb.Worker{Id: id, Incarnation: r.Incarnation, Address: r.Address, Host: r.Host, Device: r.Device, NumericsClass: r.NumericsClass, SplitsSegments: r.SplitsSegments, Label: r.Label}
+		w := &logpb.Worker{
+			Id: id, Incarnation: r.Incarnation, Address: r.Address, Host: r.Host, Device: r.Device,
+			NumericsClass: r.NumericsClass, SplitsSegments: r.SplitsSegments, Label: r.Label,
+		}
 		if !proto.Equal(l.c.fsm.View().Worker(id), w) {
 			commands = append(commands, &logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: w}}})
 		}
@@ -88,7 +92,9 @@ func (l *leadership) finishAttach(a attaching) error {
 			l.exclusions.RecordInability(now, old.Asked, id, "its process ended while it prepared for the job", false)
 		}
 	}
-	w := schedule.Worker{Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining()}
+	w := schedule.Worker{
+		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
+	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)
 		if was := l.workers[id].Holding; was.Left && h.Left && was.Job == h.JobId && was.Generation == h.Generation {
@@ -98,7 +104,9 @@ func (l *leadership) finishAttach(a attaching) error {
 		}
 	}
 	l.workers[id], l.sessions[id], l.due = w, a.sess, true
-	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds()}}})
+	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
+		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(),
+	}}})
 	return l.onDispute(a.sess, h.GetJobId(), h.GetGeneration(), h.GetDispute())
 }
 

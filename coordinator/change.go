@@ -21,7 +21,8 @@ import (
 // liveFields are the fields of a job that may change until the job ends. Only coordinators use
 // them.
 var liveFields = []string{
-	"how.queue", "how.where", "how.priority", "how.preempt", "how.time_limit", "how.workers.min", "how.workers.max", "how.max_restarts",
+	"how.queue", "how.where", "how.priority", "how.preempt", "how.time_limit", "how.workers.min",
+	"how.workers.max", "how.max_restarts",
 	"how.checkpoint.keep", "how.checkpoint.keep_every", "how.checkpoint.keep_best",
 }
 
@@ -44,7 +45,8 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 		}
 		change, err := changeHow(j, req.Assignments)
 		if err != nil {
-			return nil, status.Errorf(codes.InvalidArgument, "change job %s: %s", j.Id, strings.ReplaceAll(err.Error(), "\n", "; "))
+			return nil, status.Errorf(codes.InvalidArgument, "change job %s: %s", j.Id,
+				strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if change.Demand.Queue != j.Demand.Queue {
 			if err := checkQueue(ctx, change.Demand.Queue); err != nil {
@@ -72,7 +74,8 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	for _, a := range assignments {
 		field, _, _ := strings.Cut(a, "=")
 		if !slices.Contains(liveFields, field) && !strings.HasPrefix(field, "how.where.") {
-			return nil, fmt.Errorf("%.100q cannot change after the submission; allowed: %s", field, strings.Join(liveFields, ", "))
+			return nil, fmt.Errorf("%.100q cannot change after the submission; allowed: %s",
+				field, strings.Join(liveFields, ", "))
 		}
 	}
 	spec, err := job.FromCanonical(state.CurrentSpec(j))
@@ -91,7 +94,9 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	to.Queue, to.Where = from.Queue, from.Where
 	to.MinWorkers, to.MaxWorkers = from.MinWorkers, from.MaxWorkers
 	to.KeepCheckpoints, to.KeepEvery, to.KeepBest = from.KeepCheckpoints, from.KeepEvery, from.KeepBest
-	return &logpb.JobChanged{JobId: j.Id, Spec: text, Demand: to, Text: state.BoundText(strings.Join(assignments, ", ")), Changes: j.Changes}, nil
+	return &logpb.JobChanged{
+		JobId: j.Id, Spec: text, Demand: to, Text: state.BoundText(strings.Join(assignments, ", ")), Changes: j.Changes,
+	}, nil
 }
 
 // logVersion counts the extensions of the log that an earlier version would ignore. 1: JobChanged.
@@ -106,7 +111,8 @@ func (c *Coordinator) requireLogVersion(ctx context.Context) error {
 			continue
 		}
 		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < logVersion {
-			return status.Errorf(codes.FailedPrecondition, "coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
+			return status.Errorf(codes.FailedPrecondition,
+				"coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
 		}
 	}
 	return nil

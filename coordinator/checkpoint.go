@@ -31,7 +31,10 @@ const maxStepsInFlight = 4
 func (l *leadership) partsOf(j *logpb.Job) *partsOfGeneration {
 	g := l.gathering[j.Id]
 	if now := state.Current(j).Number; g == nil || g.generation != now {
-		g = &partsOfGeneration{generation: now, steps: map[int64]map[string]*rpcpb.PartsWritten{}, evaluated: map[int64]bool{}, outdated: map[string]bool{}}
+		g = &partsOfGeneration{
+			generation: now, steps: map[int64]map[string]*rpcpb.PartsWritten{}, evaluated: map[int64]bool{},
+			outdated: map[string]bool{},
+		}
 		l.gathering[j.Id] = g
 	}
 	return g
@@ -83,7 +86,8 @@ func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
 	g := l.partsOf(j)
 	for other, o := range g.steps[m.Step] {
 		if o.StateDigest != m.StateDigest {
-			return l.onContradiction(j, m, fmt.Sprintf("two states at step %d: worker %s has %s, worker %s has %s", m.Step, other, o.StateDigest, sess.id, m.StateDigest))
+			return l.onContradiction(j, m, fmt.Sprintf("two states at step %d: worker %s has %s, worker %s has %s",
+				m.Step, other, o.StateDigest, sess.id, m.StateDigest))
 		}
 	}
 	g.addParts(sess.id, m)
@@ -152,8 +156,10 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	}
 	r, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_CheckpointCommitted{CheckpointCommitted: &logpb.CheckpointCommitted{
 		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j), Evaluating: l.listEvaluating(j),
-		Checkpoint: &logpb.Checkpoint{Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
-			Generation: m.Generation, Final: mine.Final},
+		Checkpoint: &logpb.Checkpoint{
+			Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
+			Generation: m.Generation, Final: mine.Final,
+		},
 	}}})
 	if err != nil {
 		return err
@@ -193,7 +199,9 @@ func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 }
 
 func (l *leadership) sendCommitted(s *session, job string, c *logpb.Checkpoint, retire []string) {
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{JobId: job, Step: c.Step, Final: c.Final, Retire: retire}}})
+	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{
+		JobId: job, Step: c.Step, Final: c.Final, Retire: retire,
+	}}})
 }
 
 // finalCheckpointPrefix begins the event which says that the final checkpoint cannot be stored yet.
@@ -213,11 +221,13 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-		return l.noteOnce(j.Id, fmt.Sprintf("%s at step %d: worker %s tries again: %s", finalCheckpointPrefix, m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, fmt.Sprintf("%s at step %d: worker %s tries again: %s",
+			finalCheckpointPrefix, m.Step, sess.id, m.Error))
 	}
 	l.abandonCheckpoint(j, m.Step, m.Error)
 	if j.Wish == logpb.JobAction_JOB_ACTION_PAUSE {
-		return l.noteOnce(j.Id, fmt.Sprintf("the pause waits for a checkpoint; step %d could not be stored: worker %s: %s", m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, fmt.Sprintf("the pause waits for a checkpoint; step %d could not be stored: worker %s: %s",
+			m.Step, sess.id, m.Error))
 	}
 	return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d skipped: worker %s: %s", m.Step, sess.id, m.Error))
 }
@@ -229,7 +239,9 @@ func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	if m.Score == nil {
 		return l.noteOnce(m.JobId, text)
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{JobId: m.JobId, Step: m.Step, Text: text, Score: *m.Score}}})
+	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
+		JobId: m.JobId, Step: m.Step, Text: text, Score: *m.Score,
+	}}})
 	return err
 }
 
@@ -241,11 +253,14 @@ func (l *leadership) onCheckpointUnusable(sess *session, m *rpcpb.CheckpointUnus
 		return nil
 	}
 	dir := path.Base(strings.TrimRight(m.ResumeUrl, "/"))
-	ours := slices.ContainsFunc(j.Checkpoints, func(c *logpb.Checkpoint) bool { return state.CheckpointURL(j, c) == m.ResumeUrl })
+	ours := slices.ContainsFunc(j.Checkpoints, func(c *logpb.Checkpoint) bool {
+		return state.CheckpointURL(j, c) == m.ResumeUrl
+	})
 	if !ours {
 		return l.failJob(j.Id, m.Generation, fmt.Sprintf("worker %s cannot load %s: %s", sess.id, m.ResumeUrl, m.Error))
 	}
 	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: &logpb.CheckpointRefused{
-		JobId: j.Id, Generation: m.Generation, Directory: dir, Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error))}}})
+		JobId: j.Id, Generation: m.Generation, Directory: dir,
+		Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error))}}})
 	return err
 }

@@ -80,7 +80,10 @@ func DefaultConfig() Config {
 		Tick:      100 * time.Millisecond,
 		MarkEvery: 10 * time.Second,
 		MarkSteps: 100,
-		Raft:      Raft{Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 200 * time.Millisecond, Commit: 20 * time.Millisecond, Snapshot: 8192},
+		Raft: Raft{
+			Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond,
+			Lease: 200 * time.Millisecond, Commit: 20 * time.Millisecond, Snapshot: 8192,
+		},
 	}
 }
 
@@ -129,7 +132,8 @@ func (c Config) Validate() error {
 		bad("tick %v, mark every %v or %d steps: want all above 0", c.Tick, c.MarkEvery, c.MarkSteps)
 	}
 	r := c.Raft
-	if r.Heartbeat < 5*time.Millisecond || r.Election < r.Heartbeat || r.Lease < 5*time.Millisecond || r.Lease > r.Heartbeat || r.Commit < time.Millisecond || r.Snapshot == 0 {
+	if r.Heartbeat < 5*time.Millisecond || r.Election < r.Heartbeat || r.Lease < 5*time.Millisecond ||
+		r.Lease > r.Heartbeat || r.Commit < time.Millisecond || r.Snapshot == 0 {
 		bad("raft timeouts %+v: want heartbeat and lease at least 5ms, election >= heartbeat >= lease, commit at least 1ms, snapshot above 0", r)
 	}
 	return errors.Join(errs...)

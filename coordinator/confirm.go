@@ -90,7 +90,9 @@ func (l *leadership) askMajority() error {
 // and knows no later term.
 func (t *transport) askTerm(s raft.Server, leader string, term uint64) error {
 	own := t.EncodePeer(raft.ServerID(leader), t.LocalAddr())
-	q := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: own}, Term: term}
+	q := raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: own}, Term: term,
+	}
 	var r raft.AppendEntriesResponse
 	if err := t.AppendEntries(s.ID, s.Address, &q, &r); err != nil {
 		return err

@@ -84,7 +84,8 @@ func (c *Coordinator) startParts() error {
 	}
 	c.guard = identity.NewGuard(c.cfg.Log, c.isRevoked)
 	c.gate = gate.New(l, address(c.addr), who, admits, c.guard)
-	c.net = newTransport(streams{Listener: c.gate.Listener(identity.Raft), who: who, dial: c.cfg.Dial}, &c.moved, 5*c.cfg.Raft.Heartbeat, logger)
+	c.net = newTransport(streams{Listener: c.gate.Listener(identity.Raft), who: who, dial: c.cfg.Dial},
+		&c.moved, 5*c.cfg.Raft.Heartbeat, logger)
 	c.fsm = newFSM(c.changed, func(err error) { c.cancel(err) })
 	// Raft reads the newest entry before each message to a follower.
 	entries, err := raft.NewLogCache(cachedEntries, c.disk.log)
@@ -147,7 +148,9 @@ var admits = map[string][]identity.Role{
 func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	c.grpc = grpc.NewServer(append(who.ServerOptions(c.guard, admits[identity.GRPC]...),
 		grpc.MaxRecvMsgSize(4<<20),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: 5 * time.Minute, Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: 5 * time.Minute, Time: 10 * time.Second, Timeout: 5 * time.Second,
+		}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	)...)
 	rpcpb.RegisterCoordinatorServiceServer(c.grpc, &service{c: c})

@@ -38,7 +38,8 @@ func (l *leadership) sendPending() {
 			// of a network partition, or it still opens the data. It must leave before it can join
 			// again.
 			s.sendChange(changeKey{job, w.Holding.Generation, rpcpb.ChangeAction_CHANGE_ACTION_REGROUP})
-		case w.Draining && w.Holding.Left && !w.Dismissed && (w.Holding.Generation < state.Current(j).Number || l.dismissed[id]):
+		case w.Draining && w.Holding.Left && !w.Dismissed &&
+			(w.Holding.Generation < state.Current(j).Number || l.dismissed[id]):
 			s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Release{Release: &rpcpb.Release{JobId: job}}})
 			w.Dismissed = true
 			l.workers[id] = w
@@ -106,7 +107,9 @@ func (l *leadership) sendToGang(j *logpb.Job) {
 func (s *session) sendChange(k changeKey) {
 	if s.asked != k {
 		s.asked = k
-		s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Change{Change: &rpcpb.Change{JobId: k.job, Generation: k.generation, Action: k.action}}})
+		s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Change{Change: &rpcpb.Change{
+			JobId: k.job, Generation: k.generation, Action: k.action,
+		}}})
 	}
 }
 
@@ -121,7 +124,11 @@ func changeAction(a schedule.Action) rpcpb.ChangeAction {
 }
 
 func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Assign {
-	a := &rpcpb.Assign{Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec, ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly, RingClear: g.RingClear, SplitSegments: g.SplitSegments}
+	a := &rpcpb.Assign{
+		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec,
+		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
+		RingClear: g.RingClear, SplitSegments: g.SplitSegments,
+	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})
 	}
@@ -141,5 +148,7 @@ func (l *leadership) sendWriteManifest(s *session, j *logpb.Job, g *logpb.Genera
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Sha256, b.Sha256))
 	})
 	files = slices.CompactFunc(files, func(a, b *rpcpb.FileInfo) bool { return a.Name == b.Name && a.Sha256 == b.Sha256 })
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_WriteManifest{WriteManifest: &rpcpb.WriteManifest{JobId: j.Id, Generation: g.Number, Step: step, Files: files}}})
+	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_WriteManifest{WriteManifest: &rpcpb.WriteManifest{
+		JobId: j.Id, Generation: g.Number, Step: step, Files: files,
+	}}})
 }

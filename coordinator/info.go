@@ -46,7 +46,8 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	p := l.public.Load()
 	i := &rpcpb.JobInfo{
 		Id: j.Id, Name: j.Demand.Name, State: rpcpb.JobState(j.State), Reason: j.Reason, JobDigest: j.Demand.JobDigest,
-		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]), Owner: j.Owner, Key: j.Key,
+		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
+		Owner: j.Owner, Key: j.Key,
 		MaxWorkers: j.Demand.MaxWorkers,
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())

@@ -97,9 +97,12 @@ func (c *Coordinator) leadTerm() (again bool) {
 		return true // leadership was lost and won again before the barrier
 	}
 	l := &leadership{
-		c: c, term: term, since: c.cfg.Now(), events: make(chan event, maxEvents), done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed),
-		attaching: map[string]attaching{}, sessions: map[string]*session{}, workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{},
-		marked: map[string]mark{}, gathering: map[string]*partsOfGeneration{}, paces: map[slowMember]pace{}, unstored: map[string]time.Time{}, trained: map[string]*stopwatch{},
+		c: c, term: term, since: c.cfg.Now(), events: make(chan event, maxEvents),
+		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed),
+		attaching: map[string]attaching{}, sessions: map[string]*session{},
+		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{},
+		marked: map[string]mark{}, gathering: map[string]*partsOfGeneration{},
+		paces: map[slowMember]pace{}, unstored: map[string]time.Time{}, trained: map[string]*stopwatch{},
 	}
 	l.publishKnowledge()
 	c.running.Go(l.confirmCalls)
@@ -259,7 +262,10 @@ func (l *leadership) withdrawPauses(asks map[string]schedule.Ask) {
 }
 
 func (l *leadership) scheduleView() schedule.View {
-	v := schedule.View{State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{}, Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining()}
+	v := schedule.View{
+		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
+		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(),
+	}
 	for job, p := range l.progress {
 		v.Steps[job] = schedule.Progress{Generation: p.Generation, Step: p.Step}
 	}
@@ -316,7 +322,9 @@ func (l *leadership) proposeCommand(cmd *logpb.Command) (r state.Result, refused
 }
 
 func (l *leadership) failJob(job string, generation uint64, text string) error {
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{JobId: job, Generation: generation, Error: state.BoundText(text)}}})
+	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{
+		JobId: job, Generation: generation, Error: state.BoundText(text),
+	}}})
 	return err
 }
 

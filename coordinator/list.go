@@ -64,7 +64,8 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 
 // isSelected reports whether a request asks for jobs of this owner and state.
 func isSelected(j *logpb.Job, req *rpcpb.ListJobsRequest) bool {
-	return (req.Owner == "" || j.Owner == req.Owner) && (len(req.States) == 0 || slices.Contains(req.States, rpcpb.JobState(j.State)))
+	return (req.Owner == "" || j.Owner == req.Owner) &&
+		(len(req.States) == 0 || slices.Contains(req.States, rpcpb.JobState(j.State)))
 }
 
 // GetJob implements the service.

@@ -54,7 +54,8 @@ func openLog(dir string, logger hclog.Logger) (l *nodeLog, err error) {
 		return nil, err
 	}
 	if err = replaceSealedTail(dir, l.meta); err == nil {
-		l.WAL, err = wal.Open(dir, wal.WithMetaStore(l.meta), wal.WithSegmentSize(segmentSize), wal.WithLogger(logger), wal.WithMetricsCollector(l))
+		l.WAL, err = wal.Open(dir, wal.WithMetaStore(l.meta), wal.WithSegmentSize(segmentSize),
+			wal.WithLogger(logger), wal.WithMetricsCollector(l))
 	}
 	if err != nil {
 		return nil, errors.Join(l.explainByDisk(err), l.meta.Close())
@@ -164,7 +165,8 @@ func (l *nodeLog) checkEntries(snapshot uint64) error {
 		return err
 	}
 	if first > snapshot+1 {
-		return fmt.Errorf("the log begins at entry %d, and no snapshot has entries %d to %d: %w", first, snapshot+1, first-1, errPartLost)
+		return fmt.Errorf("the log begins at entry %d, and no snapshot has entries %d to %d: %w",
+			first, snapshot+1, first-1, errPartLost)
 	}
 	if end := max(last, snapshot); end < stored {
 		return fmt.Errorf("the log ends at entry %d, but entry %d was stored: %w", end, stored, errPartLost)

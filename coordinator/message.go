@@ -27,7 +27,8 @@ const (
 
 // checkText returns an error unless the value has at most max bytes, all of them printable.
 func checkText(field, value string, max int) error {
-	if len(value) > max || !utf8.ValidString(value) || strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	if len(value) > max || !utf8.ValidString(value) ||
+		strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return fmt.Errorf("%s %.100q of %d bytes: want at most %d printable characters", field, value, len(value), max)
 	}
 	return nil
@@ -47,7 +48,8 @@ func checkRegister(r *rpcpb.Register) error {
 		return errors.New("attach: the first message must be Register")
 	}
 	err := errors.Join(
-		checkName("worker id", r.WorkerId), checkName("incarnation", r.Incarnation), checkName("address", r.Address), checkName("device", r.Device),
+		checkName("worker id", r.WorkerId), checkName("incarnation", r.Incarnation),
+		checkName("address", r.Address), checkName("device", r.Device),
 		checkText("host", r.Host, maxName), checkText("numerics class", r.NumericsClass, maxName))
 	if _, bad := job.LabelsOf(r.Label); bad != nil {
 		err = errors.Join(err, fmt.Errorf("it %w", bad))
@@ -80,8 +82,10 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 		return checkStep(m.Evaluated.GetStep(), 0)
 	case *rpcpb.AttachRequest_Prepared:
 		p := m.Prepared
-		return errors.Join(checkName("prepared: job id", p.GetJobId()), checkText("prepared: data digest", p.GetDataDigest(), maxName),
-			checkText("prepared: numerics", p.GetNumerics(), maxURL), checkText("prepared: resume URL", p.GetResumeUrl(), maxURL), checkStep(p.GetResumeStep(), 0))
+		return errors.Join(checkName("prepared: job id", p.GetJobId()),
+			checkText("prepared: data digest", p.GetDataDigest(), maxName),
+			checkText("prepared: numerics", p.GetNumerics(), maxURL),
+			checkText("prepared: resume URL", p.GetResumeUrl(), maxURL), checkStep(p.GetResumeStep(), 0))
 	}
 	return nil
 }
@@ -94,7 +98,8 @@ func checkStep(step, least int64) error {
 }
 
 func checkHolding(h *rpcpb.Holding) error {
-	err := errors.Join(checkName("job id", h.GetJobId()), checkStep(h.GetStep(), -1), checkText("culprit", h.GetCulprit(), maxName), checkDigests(h.GetDispute().GetDigests()))
+	err := errors.Join(checkName("job id", h.GetJobId()), checkStep(h.GetStep(), -1),
+		checkText("culprit", h.GetCulprit(), maxName), checkDigests(h.GetDispute().GetDigests()))
 	if err != nil {
 		return fmt.Errorf("holding: %w", err)
 	}

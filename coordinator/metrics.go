@@ -29,16 +29,21 @@ var (
 	raftContact = describeMetric("raft_last_contact_seconds", "Time since this coordinator has heard from a leader.")
 
 	// of the leader
-	jobsByState   = describeMetric("jobs", "Jobs of the cluster by state.", "state")
-	workers       = describeMetric("workers", "Workers by state (idle, training, draining, away) and kind of device.", "state", "device")
-	workersWanted = describeMetric("workers_wanted", "Workers that the jobs could use now: the sum of how.workers.max of all jobs that wait or run.", "device")
-	jobStep       = describeMetric("job_step", "Completed steps of a job.", "job_id", "name")
-	jobStepTime   = describeMetric("job_step_timestamp_seconds", "Time of the newest step of a job, or of its submission.", "job_id", "name")
-	jobLoss       = describeMetric("job_loss", "Loss of the newest step of a job.", "job_id", "name")
-	jobWorkers    = describeMetric("job_workers", "Workers that train a job.", "job_id", "name")
-	jobUsers      = describeMetric("job_users_total", "Users that a job has trained, each counted at each of its steps.", "job_id", "name")
-	jobTokens     = describeMetric("job_tokens_total", "Tokens that a job has trained.", "job_id", "name")
-	jobGangs      = describeMetric("job_generations_total", "Generations of a job: its gang has changed once less.", "job_id", "name")
+	jobsByState = describeMetric("jobs", "Jobs of the cluster by state.", "state")
+	workers     = describeMetric("workers", "Workers by state (idle, training, draining, away) and kind of device.",
+		"state", "device")
+	workersWanted = describeMetric("workers_wanted",
+		"Workers that the jobs could use now: the sum of how.workers.max of all jobs that wait or run.", "device")
+	jobStep     = describeMetric("job_step", "Completed steps of a job.", "job_id", "name")
+	jobStepTime = describeMetric("job_step_timestamp_seconds",
+		"Time of the newest step of a job, or of its submission.", "job_id", "name")
+	jobLoss    = describeMetric("job_loss", "Loss of the newest step of a job.", "job_id", "name")
+	jobWorkers = describeMetric("job_workers", "Workers that train a job.", "job_id", "name")
+	jobUsers   = describeMetric("job_users_total", "Users that a job has trained, each counted at each of its steps.",
+		"job_id", "name")
+	jobTokens = describeMetric("job_tokens_total", "Tokens that a job has trained.", "job_id", "name")
+	jobGangs  = describeMetric("job_generations_total",
+		"Generations of a job: its gang has changed once less.", "job_id", "name")
 	jobCheckpoint = describeMetric("job_checkpoint_step", "Step of the newest checkpoint of a job.", "job_id", "name")
 )
 

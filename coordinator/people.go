@@ -40,7 +40,8 @@ func checkQueue(ctx context.Context, queue string) error {
 	if t := caller.Token; t == nil || t.Queue == "" || t.Queue == queue {
 		return nil
 	}
-	return status.Errorf(codes.PermissionDenied, "how.queue is %q; the token of %s is for queue %s", queue, caller, caller.Token.Queue)
+	return status.Errorf(codes.PermissionDenied, "how.queue is %q; the token of %s is for queue %s",
+		queue, caller, caller.Token.Queue)
 }
 
 // ListTokens implements the service.
@@ -50,7 +51,10 @@ func (s *service) ListTokens(ctx context.Context, _ *rpcpb.ListTokensRequest) (*
 	}
 	bySerial := map[string]*rpcpb.TokenInfo{}
 	for _, u := range s.c.guard.Uses() {
-		bySerial[u.Serial] = &rpcpb.TokenInfo{Serial: u.Serial, Name: u.Name, Role: string(u.Role), UntilMs: u.Until * 1000, UsedMs: u.Time.UnixMilli(), Address: u.From}
+		bySerial[u.Serial] = &rpcpb.TokenInfo{
+			Serial: u.Serial, Name: u.Name, Role: string(u.Role), UntilMs: u.Until * 1000,
+			UsedMs: u.Time.UnixMilli(), Address: u.From,
+		}
 	}
 	for t := range s.c.fsm.View().Revoked() {
 		info := cmp.Or(bySerial[t.Serial], &rpcpb.TokenInfo{Serial: t.Serial, Name: t.Name})

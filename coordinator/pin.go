@@ -53,5 +53,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	}
 	demand := demandOf(&spec)
 	demand.StorePlace = j.Demand.StorePlace
-	return &logpb.DataPinned{JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes}, nil
+	return &logpb.DataPinned{
+		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
+	}, nil
 }

@@ -49,7 +49,8 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 		return // the gang has made steps with this member
 	}
 	if h.Step < 0 || len(g.Holders) == 0 && h.Step <= g.ResumeStep {
-		l.exclusions.RecordInability(l.c.cfg.Now(), h.JobId, worker, state.BoundText(h.How), h.Reason == rpcpb.LeftReason_LEFT_REASON_OWN_FAULT)
+		l.exclusions.RecordInability(l.c.cfg.Now(), h.JobId, worker, state.BoundText(h.How),
+			h.Reason == rpcpb.LeftReason_LEFT_REASON_OWN_FAULT)
 	}
 }
 
@@ -66,8 +67,10 @@ func (l *leadership) onDispute(sess *session, job string, generation uint64, d *
 	if d == nil || l.jobOfMember(job, generation, sess.id) == nil {
 		return nil
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: &logpb.StatesDiffered{JobId: job,
-		Dispute: &logpb.Dispute{Generation: generation, Step: d.Step, Digests: d.Digests}}}})
+	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: &logpb.StatesDiffered{
+		JobId:   job,
+		Dispute: &logpb.Dispute{Generation: generation, Step: d.Step, Digests: d.Digests},
+	}}})
 	return err
 }
 
@@ -103,7 +106,8 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 // the log.
 func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 	j := l.c.fsm.View().Job(p.JobId)
-	if j == nil || !state.Live(j) || state.Current(j).Number != p.Generation || state.Current(j).Members[0].WorkerId != sess.id {
+	if j == nil || !state.Live(j) || state.Current(j).Number != p.Generation ||
+		state.Current(j).Members[0].WorkerId != sess.id {
 		return nil
 	}
 	first := state.Current(j).ResumeStep
@@ -135,9 +139,11 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{JobId: j.Id, Mark: &logpb.Mark{
-		Generation: p.Generation, Step: p.Step, Steps: p.Steps, Loss: p.Loss,
-		Users: p.Users, Tokens: p.Tokens, TimeMs: p.TimeMs, TrainedMs: l.trainedMs(j.Id)}}}})
+	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{
+		JobId: j.Id, Mark: &logpb.Mark{
+			Generation: p.Generation, Step: p.Step, Steps: p.Steps, Loss: p.Loss,
+			Users: p.Users, Tokens: p.Tokens, TimeMs: p.TimeMs, TrainedMs: l.trainedMs(j.Id)},
+	}}})
 	return err
 }
 
@@ -146,6 +152,8 @@ func (l *leadership) markFinishing(j *logpb.Job) error {
 	if j.State != logpb.JobState_JOB_STATE_RUNNING {
 		return nil
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFinishing{JobFinishing: &logpb.JobFinishing{JobId: j.Id, Generation: state.Current(j).Number}}})
+	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFinishing{JobFinishing: &logpb.JobFinishing{
+		JobId: j.Id, Generation: state.Current(j).Number,
+	}}})
 	return err
 }

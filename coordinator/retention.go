@@ -21,9 +21,12 @@ func (l *leadership) listEvaluating(j *logpb.Job) (steps []int64) {
 		return nil
 	}
 	evaluated := l.partsOf(j).evaluated
-	maps.DeleteFunc(evaluated, func(step int64, _ bool) bool { return len(j.Checkpoints) > 0 && step < j.Checkpoints[0].Step })
+	maps.DeleteFunc(evaluated, func(step int64, _ bool) bool {
+		return len(j.Checkpoints) > 0 && step < j.Checkpoints[0].Step
+	})
 	for _, c := range j.Checkpoints {
-		if c.Generation == state.Current(j).Number && c.Score == nil && c.Step%spec.How.Evaluate.Every == 0 && !evaluated[c.Step] {
+		if c.Generation == state.Current(j).Number && c.Score == nil && c.Step%spec.How.Evaluate.Every == 0 &&
+			!evaluated[c.Step] {
 			steps = append(steps, c.Step)
 		}
 	}
@@ -47,7 +50,8 @@ func (l *leadership) listOutdated(j *logpb.Job) (directories []string) {
 		}
 	}
 	for other := range l.c.fsm.View().Jobs() {
-		if other.Id != j.Id && state.Ended(other) && state.SameStore(other.Demand, j.Demand) && other.Demand.JobDigest == j.Demand.JobDigest {
+		if other.Id != j.Id && state.Ended(other) && state.SameStore(other.Demand, j.Demand) &&
+			other.Demand.JobDigest == j.Demand.JobDigest {
 			for _, c := range other.Checkpoints {
 				add(c)
 			}
@@ -61,7 +65,8 @@ func (l *leadership) listOutdated(j *logpb.Job) (directories []string) {
 	slices.SortStableFunc(run, func(a, b *logpb.Checkpoint) int { return cmp.Compare(a.Step, b.Step) })
 	keep, inUse := state.StepsToKeep(j.Demand, run), l.listInUse(j)
 	for _, c := range run {
-		if !keep[c.Step] && !slices.Contains(inUse, c.Directory) && !slices.Contains(j.Checkpoints, c) && !l.partsOf(j).outdated[c.Directory] {
+		if !keep[c.Step] && !slices.Contains(inUse, c.Directory) && !slices.Contains(j.Checkpoints, c) &&
+			!l.partsOf(j).outdated[c.Directory] {
 			l.partsOf(j).outdated[c.Directory] = true
 			directories = append(directories, c.Directory)
 		}

@@ -119,7 +119,9 @@ func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rp
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: &logpb.JobRetried{JobId: j.Id, Person: identity.CallerOf(ctx).Name}}})
+	r, err := s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: &logpb.JobRetried{
+		JobId: j.Id, Person: identity.CallerOf(ctx).Name,
+	}}})
 	if err != nil {
 		return nil, grpcError(err)
 	}
@@ -175,7 +177,9 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 }
 
 // watchWait waits for the pause, then for a change or a reminder.
-func watchWait(ctx context.Context, l *leadership, changed <-chan struct{}, pause, remind <-chan time.Time) (reminded, over bool) {
+func watchWait(
+	ctx context.Context, l *leadership, changed <-chan struct{}, pause, remind <-chan time.Time,
+) (reminded, over bool) {
 	if pause != nil {
 		select {
 		case <-pause:
@@ -201,12 +205,17 @@ func watchWait(ctx context.Context, l *leadership, changed <-chan struct{}, paus
 func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.ClusterResponse, error) {
 	addr, id := s.c.raft.LeaderWithID()
 	servers := s.c.members()
-	out := &rpcpb.ClusterResponse{LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
-		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion}
-	for _, n := range servers {
-		out.Coordinators = append(out.Coordinators, &rpcpb.CoordinatorInfo{Id: string(n.ID), Address: string(n.Address), Voter: n.Suffrage == 0})
+	out := &rpcpb.ClusterResponse{
+		LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
+		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
 	}
-	slices.SortFunc(out.Coordinators, func(a, b *rpcpb.CoordinatorInfo) int { return strings.Compare(a.Address, b.Address) })
+	for _, n := range servers {
+		out.Coordinators = append(out.Coordinators,
+			&rpcpb.CoordinatorInfo{Id: string(n.ID), Address: string(n.Address), Voter: n.Suffrage == 0})
+	}
+	slices.SortFunc(out.Coordinators, func(a, b *rpcpb.CoordinatorInfo) int {
+		return strings.Compare(a.Address, b.Address)
+	})
 	var attached map[string]bool
 	if l := s.c.leading.Load(); l != nil {
 		attached = l.public.Load().attached
@@ -221,9 +230,12 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 }
 
 // AddCoordinator implements the service.
-func (s *service) AddCoordinator(ctx context.Context, req *rpcpb.AddCoordinatorRequest) (*rpcpb.AddCoordinatorResponse, error) {
+func (s *service) AddCoordinator(
+	ctx context.Context, req *rpcpb.AddCoordinatorRequest,
+) (*rpcpb.AddCoordinatorResponse, error) {
 	if req.Id == "" || len(req.Id) > maxID || req.Address == "" {
-		return nil, status.Errorf(codes.InvalidArgument, "add coordinator: id %q, address %q: want both, the id at most %d long", req.Id, req.Address, maxID)
+		return nil, status.Errorf(codes.InvalidArgument,
+			"add coordinator: id %q, address %q: want both, the id at most %d long", req.Id, req.Address, maxID)
 	}
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
@@ -235,7 +247,9 @@ func (s *service) AddCoordinator(ctx context.Context, req *rpcpb.AddCoordinatorR
 }
 
 // RemoveCoordinator implements the service.
-func (s *service) RemoveCoordinator(ctx context.Context, req *rpcpb.RemoveCoordinatorRequest) (*rpcpb.RemoveCoordinatorResponse, error) {
+func (s *service) RemoveCoordinator(
+	ctx context.Context, req *rpcpb.RemoveCoordinatorRequest,
+) (*rpcpb.RemoveCoordinatorResponse, error) {
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
 	}

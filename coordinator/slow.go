@@ -52,7 +52,8 @@ func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
 			is = pace{slow: !is.slow}
 			text := fmt.Sprintf("worker %s is as fast as the others again at step %d", m.WorkerId, p.Step)
 			if is.slow {
-				text = fmt.Sprintf("worker %s on %s is slow at step %d: %.3g s a shard, others %.3g s", m.WorkerId, l.c.fsm.View().Worker(m.WorkerId).GetHost(), p.Step, own, usual)
+				text = fmt.Sprintf("worker %s on %s is slow at step %d: %.3g s a shard, others %.3g s",
+					m.WorkerId, l.c.fsm.View().Worker(m.WorkerId).GetHost(), p.Step, own, usual)
 			}
 			if err := l.noteOnce(j.Id, text); err != nil {
 				return err

@@ -61,7 +61,9 @@ func assignQueue(ctx context.Context, spec *job.Spec, text []byte) ([]byte, erro
 }
 
 // proposeJob submits a job to the log. old is the job that has the request's key already, or nil.
-func (s *service) proposeJob(ctx context.Context, req *rpcpb.SubmitJobRequest, spec job.Spec, old *logpb.Job) (state.Result, error) {
+func (s *service) proposeJob(
+	ctx context.Context, req *rpcpb.SubmitJobRequest, spec job.Spec, old *logpb.Job,
+) (state.Result, error) {
 	id := "job-" + strings.ToLower(rand.Text()[:10])
 	if old != nil {
 		id = old.Id
@@ -80,7 +82,8 @@ func (s *service) proposeJob(ctx context.Context, req *rpcpb.SubmitJobRequest, s
 	demand.StorePlace = req.StorePlace
 	return s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{
 		JobId: id, Key: req.Key, Spec: text, Demand: demand, ResumeUrl: req.ResumeUrl, ResumeStep: req.ResumeStep,
-		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry, Earlier: earlierCheckpoints(req)}}})
+		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry,
+		Earlier: earlierCheckpoints(req)}}})
 }
 
 // nameStore returns the spec with the final how.store. A repeated submission without how.store gets
@@ -125,11 +128,15 @@ func readSpec(text []byte, unpinned bool) (job.Spec, error) {
 func demandOf(s *job.Spec) *logpb.Demand {
 	w := s.How.Workers
 	return &logpb.Demand{
-		Name: s.Name, JobDigest: s.What.Digest().String(), Store: s.How.Store, Device: s.How.Device, Mixed: s.What.Mixed == "allow",
-		Shards: int32(s.What.Shards), MinWorkers: int32(w.Min), MaxWorkers: int32(w.Max), Priority: int32(s.How.Priority), MaxRestarts: int32(s.How.MaxRestarts),
+		Name: s.Name, JobDigest: s.What.Digest().String(), Store: s.How.Store, Device: s.How.Device,
+		Mixed:  s.What.Mixed == "allow",
+		Shards: int32(s.What.Shards), MinWorkers: int32(w.Min), MaxWorkers: int32(w.Max),
+		Priority: int32(s.How.Priority), MaxRestarts: int32(s.How.MaxRestarts),
 		Steps: s.What.Steps, StopAt: s.How.StopAt, HolderMs: time.Duration(s.How.Deadlines.Holder).Milliseconds(),
-		KeepCheckpoints: int32(s.How.Checkpoint.Keep), KeepEvery: s.How.Checkpoint.KeepEvery, KeepBest: int32(s.How.Checkpoint.KeepBest),
-		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause, Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
+		KeepCheckpoints: int32(s.How.Checkpoint.Keep), KeepEvery: s.How.Checkpoint.KeepEvery,
+		KeepBest: int32(s.How.Checkpoint.KeepBest),
+		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
+		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(),
 	}
 }

@@ -57,7 +57,11 @@ type transport struct {
 func newTransport(s streams, moved *addressBook, timeout time.Duration, logger hclog.Logger) *transport {
 	// One at a time: a pipeline whose peer has a newer term while the next entry is sent waits for
 	// ever (raft v1.8.0), and so does Shutdown.
-	return &transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: s, MaxPool: 3, MaxRPCsInFlight: 1, Timeout: timeout, Logger: logger}), moved}
+	return &transport{
+		raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: s, MaxPool: 3, MaxRPCsInFlight: 1, Timeout: timeout, Logger: logger,
+		}), moved,
+	}
 }
 
 // at returns where Dial finds a node that has this address in Raft's configuration.
@@ -70,15 +74,21 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, a raft.ServerAddress
 	return t.NetworkTransport.AppendEntriesPipeline(id, t.at(id, a))
 }
 
-func (t *transport) AppendEntries(id raft.ServerID, a raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, a raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse,
+) error {
 	return t.NetworkTransport.AppendEntries(id, t.at(id, a), q, r)
 }
 
-func (t *transport) RequestVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(
+	id raft.ServerID, a raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
+) error {
 	return t.NetworkTransport.RequestVote(id, t.at(id, a), q, r)
 }
 
-func (t *transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, a raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse,
+) error {
 	return t.NetworkTransport.RequestPreVote(id, t.at(id, a), q, r)
 }
 
@@ -86,6 +96,8 @@ func (t *transport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress, q *r
 	return t.NetworkTransport.InstallSnapshot(id, t.at(id, a), q, r, data)
 }
 
-func (t *transport) TimeoutNow(id raft.ServerID, a raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(
+	id raft.ServerID, a raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse,
+) error {
 	return t.NetworkTransport.TimeoutNow(id, t.at(id, a), q, r)
 }

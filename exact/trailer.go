@@ -59,7 +59,8 @@ type Trailer struct {
 func NewTrailer(ranks, shards, buckets int) *Trailer {
 	t := &Trailer{ranks: max(ranks, 0), shards: max(shards, 0), buckets: max(buckets, 0)}
 	if ranks < 1 || shards < 1 || shards > MaxShards || buckets < 0 {
-		t.addError("trailer of %d ranks, %d shards, %d buckets: want at least 1, 1..%d, at least 0", ranks, shards, MaxShards, buckets)
+		t.addError("trailer of %d ranks, %d shards, %d buckets: want at least 1, 1..%d, at least 0",
+			ranks, shards, MaxShards, buckets)
 	}
 	t.lanes = make([]int64, laneShards+2*t.shards+t.buckets+2*t.ranks)
 	return t

@@ -28,7 +28,8 @@ func (t *Trailer) CheckBucketSum(b int, sum int64) error {
 		return fmt.Errorf("check bucket %d: want 0..%d", b, t.buckets-1)
 	}
 	if want := *t.bucketLane(b); sum != want {
-		return fmt.Errorf("check bucket %d: its integers add up to %016x, want %016x, the sum of the members", b, uint64(sum), uint64(want))
+		return fmt.Errorf("check bucket %d: its integers add up to %016x, want %016x, the sum of the members",
+			b, uint64(sum), uint64(want))
 	}
 	return nil
 }

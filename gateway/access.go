@@ -18,7 +18,8 @@ func (g *Gateway) protect(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", "default-src 'self'; img-src 'self' data:; object-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
+		h.Set("Content-Security-Policy",
+			"default-src 'self'; img-src 'self' data:; object-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "same-origin")
 		if g.Person != nil && !loopback.IsHost(r.Host) {
@@ -26,7 +27,8 @@ func (g *Gateway) protect(next http.Handler) http.Handler {
 			return
 		}
 		if err := origins.Check(r); err != nil {
-			writeProblem(w, r, refuse(http.StatusForbidden, "a page of another site (origin %q) cannot change this cluster", r.Header.Get("Origin")))
+			writeProblem(w, r, refuse(http.StatusForbidden, "a page of another site (origin %q) cannot change this cluster",
+				r.Header.Get("Origin")))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -35,7 +37,9 @@ func (g *Gateway) protect(next http.Handler) http.Handler {
 
 // withSession calls answer for callers that show a token, or the key of the person's own gateway.
 // The token is in the header Authorization, or in the cookie that the login form sets.
-func (g *Gateway) withSession(answer answerer, writeError func(http.ResponseWriter, *http.Request, error)) http.Handler {
+func (g *Gateway) withSession(
+	answer answerer, writeError func(http.ResponseWriter, *http.Request, error),
+) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s, err := g.openSession(g.readSecret(r))
 		if err == nil {
@@ -59,7 +63,9 @@ func (g *Gateway) openSession(secret string) (*session, error) {
 		return nil, refuse(http.StatusUnauthorized, "want a token in the header Authorization: Bearer TOKEN")
 	}
 	if g.Person == nil {
-		return g.sessions.acquire(secret, func() (*identity.Identity, string, identity.Role, error) { return identifyToken(secret) })
+		return g.sessions.acquire(secret, func() (*identity.Identity, string, identity.Role, error) {
+			return identifyToken(secret)
+		})
 	}
 	given, want := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(g.Key))
 	if subtle.ConstantTimeCompare(given[:], want[:]) == 0 {
@@ -90,7 +96,9 @@ func cookieName(r *http.Request) string {
 
 // setCookie makes the browser show a secret. An empty secret deletes the cookie.
 func (g *Gateway) setCookie(w http.ResponseWriter, r *http.Request, secret string) {
-	c := &http.Cookie{Name: cookieName(r), Value: secret, Path: "/", HttpOnly: true, Secure: g.TLS, SameSite: http.SameSiteStrictMode}
+	c := &http.Cookie{
+		Name: cookieName(r), Value: secret, Path: "/", HttpOnly: true, Secure: g.TLS, SameSite: http.SameSiteStrictMode,
+	}
 	if secret == "" {
 		c.MaxAge = -1
 	}

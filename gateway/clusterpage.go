@@ -42,7 +42,9 @@ func (g *Gateway) viewCluster(r *http.Request, s *session) (*clusterView, error)
 	if err != nil {
 		return nil, err
 	}
-	running, err := s.ListPage(r.Context(), &rpcpb.ListJobsRequest{Limit: maxJobs, States: []rpcpb.JobState{rpcpb.JobState_JOB_STATE_RUNNING}})
+	running, err := s.ListPage(r.Context(), &rpcpb.ListJobsRequest{
+		Limit: maxJobs, States: []rpcpb.JobState{rpcpb.JobState_JOB_STATE_RUNNING},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +70,10 @@ func countWorkers(workers []api.Worker, jobs []*rpcpb.JobCount) []workerCount {
 	for _, w := range workers {
 		states[w.State]++
 	}
-	counts := []workerCount{{"Workers that train", states["training"]}, {"Idle", states["idle"]}, {"Draining", states["draining"]}, {"Away", states["away"]}, {"Jobs that wait", 0}}
+	counts := []workerCount{
+		{"Workers that train", states["training"]}, {"Idle", states["idle"]},
+		{"Draining", states["draining"]}, {"Away", states["away"]}, {"Jobs that wait", 0},
+	}
 	for _, c := range jobs {
 		if c.State == rpcpb.JobState_JOB_STATE_QUEUED {
 			counts[len(counts)-1].Count = int(c.Jobs)

@@ -59,7 +59,9 @@ func (g *Gateway) readCurves(ctx context.Context, got *rpcpb.GetJobResponse, poi
 }
 
 // extendCurve adds the points that follow the end of a stored curve.
-func extendCurve(curves []api.Curve, name string, points []*rpcpb.CurvePoint, value func(*rpcpb.CurvePoint) float64) []api.Curve {
+func extendCurve(
+	curves []api.Curve, name string, points []*rpcpb.CurvePoint, value func(*rpcpb.CurvePoint) float64,
+) []api.Curve {
 	i := slices.IndexFunc(curves, func(c api.Curve) bool { return c.Name == name })
 	if i < 0 {
 		i = len(curves)

@@ -100,7 +100,9 @@ func (g *Gateway) newRoutes() http.Handler {
 	} {
 		m.Handle(pattern, g.withSession(answer, writeProblem))
 	}
-	m.Handle("/v1/", g.withSession(func(w http.ResponseWriter, r *http.Request, _ *session) error { return explainPath(m, r) }, writeProblem))
+	m.Handle("/v1/", g.withSession(func(w http.ResponseWriter, r *http.Request, _ *session) error {
+		return explainPath(m, r)
+	}, writeProblem))
 	g.addPages(m)
 	return m
 }

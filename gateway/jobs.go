@@ -167,8 +167,10 @@ func changeJob(r *http.Request, s *session) (*rpcpb.JobInfo, error) {
 	}
 	action, known := actions[name]
 	if !known {
-		return nil, &problem{Status: http.StatusNotFound, Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel or retry",
-			Field: "action", Value: name, Allowed: "pause, resume, cancel, retry"}
+		return nil, &problem{
+			Status: http.StatusNotFound, Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel or retry",
+			Field: "action", Value: name, Allowed: "pause, resume, cancel, retry",
+		}
 	}
 	return s.Control(r.Context(), id, action)
 }

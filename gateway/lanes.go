@@ -60,7 +60,10 @@ func drawLanes(j *api.Job, now time.Time) *lanes {
 			}
 			row := &l.Rows[rows[id]]
 			x, width := at(g.Created), max(at(until)-at(g.Created)-1, 1)
-			row.Spans = append(row.Spans, laneSpan{coordinate(x), coordinate(width), fmt.Sprintf("%s: rank %d of generation %d, from step %d: %s", id, rank, g.Number, g.FirstStep, g.Reason), n%2 == 1})
+			row.Spans = append(row.Spans, laneSpan{
+				coordinate(x), coordinate(width), fmt.Sprintf("%s: rank %d of generation %d, from step %d: %s",
+					id, rank, g.Number, g.FirstStep, g.Reason), n%2 == 1,
+			})
 			if isBlamed(next, id) {
 				row.Lost = append(row.Lost, laneSpan{X: coordinate(x + width - 4), Width: "5", Text: next})
 			}
@@ -81,7 +84,8 @@ func drawLanes(j *api.Job, now time.Time) *lanes {
 // describePaces says, by rank, which share of a step each member computes. For the rest it waits
 // for the slowest member.
 func describePaces(j *api.Job) (paces []string) {
-	if j.Progress == nil || len(j.Progress.ShardSeconds) < 2 || j.Progress.Generation != j.Generations[len(j.Generations)-1].Number {
+	if j.Progress == nil || len(j.Progress.ShardSeconds) < 2 ||
+		j.Progress.Generation != j.Generations[len(j.Generations)-1].Number {
 		return nil
 	}
 	slowest := slices.Max(j.Progress.ShardSeconds)
@@ -96,10 +100,14 @@ func describePaces(j *api.Job) (paces []string) {
 
 // isFault reports whether the reason of a generation or the text of an event tells of a fault.
 func isFault(reason string) bool {
-	return slices.ContainsFunc([]string{" lost: ", " lost;", "cannot ", "failed", "is not ready", "different states", "reports worker"}, func(s string) bool { return strings.Contains(reason, s) })
+	return slices.ContainsFunc([]string{
+		" lost: ", " lost;", "cannot ", "failed", "is not ready", "different states", "reports worker",
+	}, func(s string) bool { return strings.Contains(reason, s) })
 }
 
 // isBlamed reports whether the reason of the next generation names the worker as lost or unable.
 func isBlamed(reason, worker string) bool {
-	return slices.ContainsFunc([]string{" lost", " cannot ", " is not ready"}, func(s string) bool { return strings.Contains(reason, "worker "+worker+s) })
+	return slices.ContainsFunc([]string{" lost", " cannot ", " is not ready"}, func(s string) bool {
+		return strings.Contains(reason, "worker "+worker+s)
+	})
 }

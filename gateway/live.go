@@ -104,7 +104,8 @@ func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session)
 		if err != nil {
 			return nil, err
 		}
-		return g.drawings.draw(list, r.URL.RawQuery, func() any { return newJobsView(r.URL.Query(), req, list) }, "filter", "list")
+		return g.drawings.draw(list, r.URL.RawQuery, func() any { return newJobsView(r.URL.Query(), req, list) },
+			"filter", "list")
 	})
 }
 

@@ -130,7 +130,8 @@ func (g *Gateway) enter(w http.ResponseWriter, r *http.Request, secret, next str
 // localPath returns the path and query of a link, and never another site.
 func localPath(link string) string {
 	u, err := url.Parse(link)
-	if err != nil || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") || strings.ContainsAny(link, "\\\n\r") {
+	if err != nil || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") ||
+		strings.ContainsAny(link, "\\\n\r") {
 		return "/jobs"
 	}
 	return (&url.URL{Path: u.Path, RawQuery: u.RawQuery}).String()

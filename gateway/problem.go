@@ -44,7 +44,10 @@ func refuseValue(field, value, allowed string) error {
 	if len(value) > maxShown {
 		value = strings.ToValidUTF8(value[:maxShown], "") + "..."
 	}
-	return &problem{Status: http.StatusBadRequest, Detail: fmt.Sprintf("%s %q: want %s", field, value, allowed), Field: field, Value: value, Allowed: allowed}
+	return &problem{
+		Status: http.StatusBadRequest, Detail: fmt.Sprintf("%s %q: want %s", field, value, allowed),
+		Field: field, Value: value, Allowed: allowed,
+	}
 }
 
 const maxShown = 100 // bytes of a value in an error
@@ -72,7 +75,8 @@ func describeProblem(err error) *problem {
 	case errors.As(err, &known):
 		*p = *known
 	case errors.As(err, &tooLarge):
-		p.Status, p.Detail = http.StatusRequestEntityTooLarge, fmt.Sprintf("the request has more than %d bytes", tooLarge.Limit)
+		p.Status, p.Detail = http.StatusRequestEntityTooLarge, fmt.Sprintf("the request has more than %d bytes",
+			tooLarge.Limit)
 	case errors.Is(err, client.ErrNoLeader), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		p.Status = http.StatusServiceUnavailable
 	default:
@@ -142,8 +146,10 @@ func explainPath(m *http.ServeMux, r *http.Request) error {
 		}
 	}
 	if allowed := strings.Join(methods, ", "); allowed != "" {
-		return &problem{Status: http.StatusMethodNotAllowed, Detail: fmt.Sprintf("%s %s: want %s", r.Method, r.URL.Path, allowed),
-			Field: "method", Value: r.Method, Allowed: allowed}
+		return &problem{
+			Status: http.StatusMethodNotAllowed, Detail: fmt.Sprintf("%s %s: want %s", r.Method, r.URL.Path, allowed),
+			Field: "method", Value: r.Method, Allowed: allowed,
+		}
 	}
 	return refuse(http.StatusNotFound, "path %q: /v1/openapi.json lists the paths", r.URL.Path)
 }

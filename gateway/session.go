@@ -43,7 +43,9 @@ const (
 )
 
 // acquire returns the session of a secret. The caller must call release.
-func (s *sessions) acquire(secret string, makeIdentity func() (*identity.Identity, string, identity.Role, error)) (*session, error) {
+func (s *sessions) acquire(
+	secret string, makeIdentity func() (*identity.Identity, string, identity.Role, error),
+) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -144,7 +146,8 @@ func (s *sessions) close() error {
 // everything, and should not travel through browsers and proxies.
 func identifyToken(text string) (*identity.Identity, string, identity.Role, error) {
 	if !strings.HasPrefix(text, "rlt1.") {
-		return nil, "", "", refuse(http.StatusUnauthorized, "want a person's token, which `ringleader token issue` makes from the cluster key")
+		return nil, "", "", refuse(http.StatusUnauthorized,
+			"want a person's token, which `ringleader token issue` makes from the cluster key")
 	}
 	ring, err := identity.NewKeyring(identity.Secret(text))
 	if err != nil {

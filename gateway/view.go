@@ -83,7 +83,8 @@ const shownEvents = 100
 
 // titles are the curves of a job's page, in order. Others follow under their own names.
 var titles = []struct{ name, title string }{
-	{"loss", "Loss"}, {"users_per_s", "Users a second"}, {"recall@10", "Recall@10"}, {"learning_rate", "Learning rate"}, {"gradient_norm", "Norm of the gradient"},
+	{"loss", "Loss"}, {"users_per_s", "Users a second"}, {"recall@10", "Recall@10"},
+	{"learning_rate", "Learning rate"}, {"gradient_norm", "Norm of the gradient"},
 	{"worker_seconds", "Worker seconds of a step"}, {"recall@10_new_only", "Recall@10, new items only"},
 }
 
@@ -190,7 +191,8 @@ func timeLeft(j *api.Job) string {
 // worker has read the data.
 func findSameBits(j *api.Job, jobs []*rpcpb.JobInfo) (same []api.Job) {
 	for _, other := range jobs {
-		if other.JobDigest == j.JobDigest && other.Id != j.ID && len(other.Generations) > 0 && len(j.Generations) > 0 && len(same) < maxCompared {
+		if other.JobDigest == j.JobDigest && other.Id != j.ID && len(other.Generations) > 0 &&
+			len(j.Generations) > 0 && len(same) < maxCompared {
 			same = append(same, api.DescribeJob(other))
 		}
 	}

@@ -79,7 +79,9 @@ func (d *decoder) decodeMapping(path string, n *yaml.Node, v reflect.Value) {
 		return // "how:" with nothing below it
 	}
 	if n.Kind != yaml.MappingNode {
-		d.addError(n, &FieldError{path, fmt.Sprintf("is %s; want keys: %s", describeNode(n), strings.Join(fieldNames(v.Type()), ", "))})
+		d.addError(n, &FieldError{
+			path, fmt.Sprintf("is %s; want keys: %s", describeNode(n), strings.Join(fieldNames(v.Type()), ", ")),
+		})
 		return
 	}
 	seen := map[string]bool{}

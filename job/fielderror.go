@@ -43,7 +43,8 @@ func unknownKeyError(field, key string, allowed []string) error {
 	if field != "" {
 		where = "under " + field
 	}
-	return &FieldError{Text: fmt.Sprintf("unknown key %q %s%s (allowed: %s)", clipText(key), where, hint, strings.Join(allowed, ", "))}
+	return &FieldError{Text: fmt.Sprintf("unknown key %q %s%s (allowed: %s)",
+		clipText(key), where, hint, strings.Join(allowed, ", "))}
 }
 
 // nearestKey returns the allowed key that needs the fewest edits, or nothing if every key needs

@@ -20,8 +20,14 @@ var successorsOf = []struct {
 	successors map[string]string
 }{
 	{"what.loss.weights", func(s *Spec) *string { return &s.What.Loss.Weights }, map[string]string{"seed": "positions"}},
-	{"what.model.preset", func(s *Spec) *string { return &s.What.Model.Preset }, map[string]string{formerPreset: "pinnerformer"}},
-	{"what.reduction", func(s *Spec) *string { return &s.What.Reduction }, map[string]string{"float32": "exact32", "bfloat16": "exact16"}},
+	{
+		"what.model.preset", func(s *Spec) *string { return &s.What.Model.Preset },
+		map[string]string{formerPreset: "pinnerformer"},
+	},
+	{
+		"what.reduction", func(s *Spec) *string { return &s.What.Reduction },
+		map[string]string{"float32": "exact32", "bfloat16": "exact16"},
+	},
 }
 
 // replaceFormerValues replaces the values that only earlier versions have. It returns a line for

@@ -50,7 +50,8 @@ func ParseLabels(texts []string) (Labels, error) {
 			return "", badLabel(text)
 		}
 		if before, ok := values[name]; ok {
-			return "", fmt.Errorf("has two values for %q: %q and %q; want one", clipText(name), clipText(before), clipText(value))
+			return "", fmt.Errorf("has two values for %q: %q and %q; want one",
+				clipText(name), clipText(before), clipText(value))
 		}
 		values[name] = value
 	}

@@ -47,9 +47,13 @@ func defaultOf(preset string) (Spec, error) {
 
 func defaultWhat(preset string) (What, error) {
 	w := What{
-		Shards:    24, // divides among 1, 2, 3, 4, 6, 8, 12 workers
-		Loss:      Loss{Objective: "dense_all_action_exact", Weights: "positions", NewestWeight: "one", HorizonDays: 28, LogQ: "on"},
-		Optimizer: Optimizer{Name: "adamw", Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .01, Schedule: "cosine", Warmup: .05, Clip: 1},
+		Shards: 24, // divides among 1, 2, 3, 4, 6, 8, 12 workers
+		Loss: Loss{
+			Objective: "dense_all_action_exact", Weights: "positions", NewestWeight: "one", HorizonDays: 28, LogQ: "on",
+		},
+		Optimizer: Optimizer{
+			Name: "adamw", Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .01, Schedule: "cosine", Warmup: .05, Clip: 1,
+		},
 		Precision: "float32",
 		Reduction: "exact64",
 		Mixed:     "refuse",
@@ -70,7 +74,9 @@ func defaultWhat(preset string) (What, error) {
 		m.ActionDim, m.SurfaceDim, m.ItemHidden, m.Init = 8, 4, 128, "identity"
 		w.UsersPerShard, w.Negatives, w.Optimizer.LR = 4, Negatives{InBatch: 32, Random: 32}, 2e-3
 	default:
-		return What{}, &FieldError{"what.model.preset", fmt.Sprintf("is %q; allowed: %s", clipText(preset), strings.Join(Presets(), ", "))}
+		return What{}, &FieldError{
+			"what.model.preset", fmt.Sprintf("is %q; allowed: %s", clipText(preset), strings.Join(Presets(), ", ")),
+		}
 	}
 	if preset == nextItem {
 		w.Loss.Objective, m.Dropout, w.Optimizer.LR = "sasrec", .05, 5e-3

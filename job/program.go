@@ -51,7 +51,8 @@ func (w *What) setProgramDefaults() {
 
 // checkProgram checks a job with a program. Fields of the other models would have no effect.
 func (c *checker) checkProgram(w *What) {
-	if w.Task != "" || w.Model != (Model{}) || w.Loss != (Loss{}) || w.Negatives != (Negatives{}) || w.Ranker != (Ranker{}) {
+	if w.Task != "" || w.Model != (Model{}) || w.Loss != (Loss{}) || w.Negatives != (Negatives{}) ||
+		w.Ranker != (Ranker{}) {
 		c.addError("what.program", "is given with values in what.task, model, loss, negatives or ranker; want none there, because they describe other models")
 	}
 	p := &w.Program
@@ -69,6 +70,7 @@ func (c *checker) checkProgram(w *What) {
 	}
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
 	if w.Precision != "float32" {
-		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products", clipText(w.Precision))
+		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products",
+			clipText(w.Precision))
 	}
 }

@@ -34,7 +34,10 @@ type Ranker struct {
 }
 
 func defaultRanker() Ranker {
-	return Ranker{User: "pinnersage", Past: 100, Match: true, Tower: TowerMean, Width: 32, Heads: 2, Layers: 2, MaskHours: 24, Cross: 2, Hidden: 128, Dropout: .1}
+	return Ranker{
+		User: "pinnersage", Past: 100, Match: true, Tower: TowerMean, Width: 32, Heads: 2, Layers: 2,
+		MaskHours: 24, Cross: 2, Hidden: 128, Dropout: .1,
+	}
 }
 
 // setRankerDefaults gives a ranking job its defaults, before the values of the job file.

@@ -13,7 +13,9 @@ func Set(spec *Spec, assignments ...string) error {
 	_, more := changed.decodeLayers(layers)
 	changed.replaceFormerValues()
 	if have := spec.What.Model.Preset; changed.What.Model.Preset != have {
-		errs = append(errs, &FieldError{"what.model.preset", fmt.Sprintf("is %q with its sizes; want assignments to the sizes", have)})
+		errs = append(errs, &FieldError{
+			"what.model.preset", fmt.Sprintf("is %q with its sizes; want assignments to the sizes", have),
+		})
 	}
 	err := errors.Join(append(errs, more...)...)
 	if err == nil {

@@ -108,7 +108,8 @@ func (c *checker) checkPlace(field, value, example string) {
 	case scheme == "s3" && bucket == "":
 		c.addError(field, "is %q, without a bucket; want a URL as in %s", clipText(value), example)
 	case scheme == "file" && (u.Host != "" || u.Path == ""):
-		c.addError(field, "is %q, which is not a local folder; want a URL as in file:///srv/retail, or a plain path", clipText(value))
+		c.addError(field, "is %q, which is not a local folder; want a URL as in file:///srv/retail, or a plain path",
+			clipText(value))
 	}
 }
 
@@ -156,7 +157,8 @@ func (c *checker) checkModel(m *Model) {
 	c.checkInt("what.model.surface_dim", int64(m.SurfaceDim), 1, 1<<10)
 	c.checkInt("what.model.item_hidden", int64(m.ItemHidden), 1, 1<<15)
 	c.checkNumber("what.model.dropout", m.Dropout, m.Dropout >= 0 && m.Dropout < 1, "at least 0, less than 1")
-	c.checkNumber("what.model.temperature", m.Temperature, m.Temperature >= .01 && m.Temperature <= 10, "at least 0.01, at most 10")
+	c.checkNumber("what.model.temperature",
+		m.Temperature, m.Temperature >= .01 && m.Temperature <= 10, "at least 0.01, at most 10")
 	c.checkChoice("what.model.init", m.Init, "identity", "normal")
 	if m.Heads > 0 && m.Width > 0 && m.Width%m.Heads != 0 {
 		c.addError("what.model.heads", "is %d; want a divisor of what.model.width, which is %d", m.Heads, m.Width)
@@ -170,7 +172,8 @@ func (c *checker) checkModel(m *Model) {
 // x takes two inner columns for each column.
 func (c *checker) checkIdentityStart(m *Model) {
 	if m.Drop.Item {
-		c.addError("what.model.drop_features.item", "is true; want false with what.model.init identity, which starts from the item vectors")
+		c.addError("what.model.drop_features.item",
+			"is true; want false with what.model.init identity, which starts from the item vectors")
 	}
 	if m.Width != m.Dim {
 		c.addError("what.model.init", "is \"identity\", which wants what.model.width and what.model.dim equal; they are %d and %d", m.Width, m.Dim)
@@ -183,12 +186,14 @@ func (c *checker) checkIdentityStart(m *Model) {
 func (c *checker) checkLoss(w *What) {
 	l, n := &w.Loss, &w.Negatives
 	c.checkObjective(l, w.Model.Window)
-	c.checkNumber("what.loss.horizon_days", l.HorizonDays, l.HorizonDays > 0 && l.HorizonDays <= 3650, "more than 0, at most 3650")
+	c.checkNumber("what.loss.horizon_days",
+		l.HorizonDays, l.HorizonDays > 0 && l.HorizonDays <= 3650, "more than 0, at most 3650")
 	c.checkChoice("what.loss.logq", l.LogQ, "on", "off", "corrected")
 	c.checkInt("what.negatives.in_batch", int64(n.InBatch), 0, 1<<20)
 	c.checkInt("what.negatives.random", int64(n.Random), 0, 1<<20)
 	if n.InBatch > 0 && w.UsersPerShard == 1 {
-		c.addError("what.negatives.in_batch", "is %d with what.users_per_shard 1; want 0, or shards of at least 2 users, because in-batch negatives are positives of a shard's other users", n.InBatch)
+		c.addError("what.negatives.in_batch",
+			"is %d with what.users_per_shard 1; want 0, or shards of at least 2 users, because in-batch negatives are positives of a shard's other users", n.InBatch)
 	}
 	if n.InBatch == 0 && n.Random == 0 {
 		c.addError("what.negatives", "has in_batch 0 and random 0; want at least one negative, because the loss compares positives with negatives")
@@ -207,27 +212,32 @@ func (c *checker) checkObjective(l *Loss, window int) {
 		c.addError("what.loss.weights", "is \"pairs\"; want positions for the objective %s, whose positions all have the same number of targets", l.Objective)
 	}
 	if l.NewestWeight == "equal" && l.Objective != "dense_all_action_exact" && l.Objective != "sasrec" {
-		c.addError("what.loss.newest_weight", "is \"equal\"; want one for the objective %s, which does not train every position of a user", l.Objective)
+		c.addError("what.loss.newest_weight",
+			"is \"equal\"; want one for the objective %s, which does not train every position of a user", l.Objective)
 	}
 	if l.Objective == "dense_all_action" {
 		c.checkInt("what.loss.positions", int64(l.Positions), 1, int64(max(window, 1)))
 	} else if l.Positions != 0 {
-		c.addError("what.loss.positions", "is %d; want 0 for the objective %s, because only dense_all_action draws positions", l.Positions, l.Objective)
+		c.addError("what.loss.positions",
+			"is %d; want 0 for the objective %s, because only dense_all_action draws positions", l.Positions, l.Objective)
 	}
 }
 
 func (c *checker) checkOptimizer(o *Optimizer) {
 	c.checkChoice("what.optimizer.name", o.Name, "adamw", "adam")
 	if o.Name == "adam" && o.WeightDecay != 0 {
-		c.addError("what.optimizer.weight_decay", "is %g; want 0 for the optimizer adam, or the optimizer adamw", o.WeightDecay)
+		c.addError("what.optimizer.weight_decay",
+			"is %g; want 0 for the optimizer adam, or the optimizer adamw", o.WeightDecay)
 	}
 	c.checkNumber("what.optimizer.lr", o.LR, o.LR > 0 && o.LR <= 1, "more than 0, at most 1")
 	c.checkNumber("what.optimizer.beta1", o.Beta1, o.Beta1 >= 0 && o.Beta1 < 1, "at least 0, less than 1")
 	c.checkNumber("what.optimizer.beta2", o.Beta2, o.Beta2 >= 0 && o.Beta2 < 1, "at least 0, less than 1")
 	c.checkNumber("what.optimizer.eps", o.Eps, o.Eps >= 1e-16 && o.Eps <= .01, "at least 1e-16, at most 0.01")
-	c.checkNumber("what.optimizer.weight_decay", o.WeightDecay, o.WeightDecay >= 0 && o.WeightDecay <= 1, "at least 0, at most 1")
+	c.checkNumber("what.optimizer.weight_decay",
+		o.WeightDecay, o.WeightDecay >= 0 && o.WeightDecay <= 1, "at least 0, at most 1")
 	c.checkChoice("what.optimizer.schedule", o.Schedule, "cosine", "constant")
-	c.checkNumber("what.optimizer.warmup", o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: at least 0, less than 1")
+	c.checkNumber("what.optimizer.warmup",
+		o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: at least 0, less than 1")
 	c.checkNumber("what.optimizer.clip", o.Clip, o.Clip >= 0 && o.Clip <= 1e6, "a norm, at most 1e6, or 0 for none")
 }
 
@@ -297,10 +307,13 @@ func (c *checker) checkRetention(k *Checkpoint, evaluate int64) {
 	c.checkInt("how.checkpoint.keep_best", int64(k.KeepBest), 0, 1<<10)
 	multiple := func(x int64) bool { return k.Every > 0 && x > 0 && x%k.Every == 0 }
 	if k.KeepEvery > 0 && !multiple(k.KeepEvery) {
-		c.addError("how.checkpoint.keep_every", "is %d; want a multiple of how.checkpoint.every, which is %d", k.KeepEvery, k.Every)
+		c.addError("how.checkpoint.keep_every",
+			"is %d; want a multiple of how.checkpoint.every, which is %d", k.KeepEvery, k.Every)
 	}
 	if k.KeepBest > 0 && !multiple(evaluate) {
-		c.addError("how.checkpoint.keep_best", "is %d; want how.evaluate.every, which is %d, to be a multiple of how.checkpoint.every, which is %d", k.KeepBest, evaluate, k.Every)
+		c.addError("how.checkpoint.keep_best",
+			"is %d; want how.evaluate.every, which is %d, to be a multiple of how.checkpoint.every, which is %d",
+			k.KeepBest, evaluate, k.Every)
 	}
 }
 

@@ -55,7 +55,8 @@ func (p *Program) shareParameters(params []checkpoints.Tensor) (*os.File, error)
 	file, err := memoryFile("parameters")
 	for i, t := range p.Tensors {
 		if err == nil && (params[i].Name != t.Name || !slices.Equal(params[i].Shape, t.Shape)) {
-			err = fmt.Errorf("parameters: tensor %d is %s %v; the program's network has %s %v", i, params[i].Name, params[i].Shape, t.Name, t.Shape)
+			err = fmt.Errorf("parameters: tensor %d is %s %v; the program's network has %s %v",
+				i, params[i].Name, params[i].Shape, t.Name, t.Shape)
 		}
 		if err == nil {
 			_, err = file.Write(littleendian.Bytes(params[i].Data))

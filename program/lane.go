@@ -58,7 +58,9 @@ const maxAttempts = 3
 // early, which may be nil, is called during the computation when a span of the gradient is
 // complete. After the death of a process it may be called for the same spans again. Spans that were
 // not named are complete at the end.
-func (l *Lane) Gradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int)) (Gradient, error) {
+func (l *Lane) Gradient(
+	ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int),
+) (Gradient, error) {
 	request := newShardRequest(&l.program.options.What, step, s, indices)
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload = l.reload, false
@@ -69,7 +71,8 @@ func (l *Lane) Gradient(ctx context.Context, step ringleader.Step, s ringleader.
 			return answer, err
 		}
 		if log := l.program.options.Log; log != nil {
-			log.Warn("a process of the program ended; another one computes the shard again", "step", step, "shard", s, "attempt", attempt, "error", err)
+			log.Warn("a process of the program ended; another one computes the shard again",
+				"step", step, "shard", s, "attempt", attempt, "error", err)
 		}
 		if attempt == maxAttempts {
 			return answer, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), true}
@@ -87,7 +90,8 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 		}
 		_, sizes := cutSpans(l.program.ModelTensors())
 		l.process.starting = true
-		err = l.process.call(ctx, map[string]any{"op": "bind", "tensors": l.program.Tensors, "spans": sizes}, nil, l.memory...)
+		err = l.process.call(ctx, map[string]any{"op": "bind", "tensors": l.program.Tensors, "spans": sizes},
+			nil, l.memory...)
 	}
 	l.process.starting = false
 	if err == nil {

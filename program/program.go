@@ -113,7 +113,10 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 // open opens the program, and inspects it in a copy of the process.
 func (p *process) open(ctx context.Context, o *Options) (d Description, first []byte, err error) {
 	w := &o.What.Program
-	request := map[string]any{"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What), "device": o.torchDevice()}
+	request := map[string]any{
+		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
+		"device": o.torchDevice(),
+	}
 	var files []*os.File
 	if s := o.sequences; s != nil {
 		request["data"], request["items"], files = s.digest, s.items, []*os.File{s.file}

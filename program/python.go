@@ -88,7 +88,9 @@ func describeEnd(err error) string {
 }
 
 // secrets are parts of the names of environment variables that a program must not get.
-var secrets = []string{"AWS_", "RINGLEADER_", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "CREDENTIAL", "API_KEY", "PRIVATE"}
+var secrets = []string{
+	"AWS_", "RINGLEADER_", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "CREDENTIAL", "API_KEY", "PRIVATE",
+}
 
 // environment returns the variables for a program: those of this process without secrets, and
 // settings that make libraries compute the same bits each time.

@@ -166,7 +166,9 @@ type gradients struct {
 }
 
 // Gradient implements training.Gradients.
-func (g *gradients) Gradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final) (training.Result, error) {
+func (g *gradients) Gradient(
+	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
+) (training.Result, error) {
 	indices := g.source.sampler.Indices(step, s)
 	res := training.Result{Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step)}
 	if len(indices) == 0 {

@@ -62,7 +62,9 @@ func (o *Optimizer) HashSums() int { return 2 * device.ChunkCount(o.size) }
 //
 // If the norm is not finite, or a buffer has a wrong length, the state stays as it is. Failures of
 // the device appear in its lanes' Sync. The bits do not depend on how parallelFor divides the work.
-func (o *Optimizer) Update(parallelFor device.ParallelFor, s *State, grad device.F32, step, steps int64) (norm float64, err error) {
+func (o *Optimizer) Update(
+	parallelFor device.ParallelFor, s *State, grad device.F32, step, steps int64,
+) (norm float64, err error) {
 	for _, b := range []device.F32{s.Params, s.Moment1, s.Moment2, grad} {
 		if b.N != o.size {
 			return 0, fmt.Errorf("update parameters: a buffer of %d elements, want %d", b.N, o.size)
@@ -79,7 +81,8 @@ func (o *Optimizer) Update(parallelFor device.ParallelFor, s *State, grad device
 	s.Beta1Power = float64(s.Beta1Power * set.Beta1)
 	s.Beta2Power = float64(s.Beta2Power * set.Beta2)
 	a := device.AdamW{
-		LR: float32(LearningRate(*set, step, steps)), Beta1: float32(set.Beta1), Beta2: float32(set.Beta2), Eps: float32(set.Eps),
+		LR: float32(LearningRate(*set, step, steps)), Beta1: float32(set.Beta1),
+		Beta2: float32(set.Beta2), Eps: float32(set.Eps),
 		Correction1: float32(1 - s.Beta1Power), Correction2: float32(1 - s.Beta2Power),
 		Scale: clipScale(norm, set.Clip),
 	}
@@ -92,7 +95,8 @@ func (o *Optimizer) Update(parallelFor device.ParallelFor, s *State, grad device
 				if r.decay {
 					a.Decay = float32(set.WeightDecay)
 				}
-				l.AdamW(s.Params.Slice(lo, hi), s.Moment1.Slice(lo, hi), s.Moment2.Slice(lo, hi), grad.Slice(lo, hi), a, device.Hashes{First: uint64(lo), Size: uint64(o.size), Sums: sums})
+				l.AdamW(s.Params.Slice(lo, hi), s.Moment1.Slice(lo, hi), s.Moment2.Slice(lo, hi),
+					grad.Slice(lo, hi), a, device.Hashes{First: uint64(lo), Size: uint64(o.size), Sums: sums})
 			}
 		}
 	})

@@ -140,7 +140,8 @@ func (a *agent) beginDraining() {
 // leaveAtDeadline ends the wait of a draining worker for its generation, or for the leader.
 func (a *agent) leaveAtDeadline() {
 	if a.running == nil {
-		a.cfg.Log.Warn("leaving with a state that may not be stored: no answer from a leader", "job", a.currentHolding().GetJobId())
+		a.cfg.Log.Warn("leaving with a state that may not be stored: no answer from a leader",
+			"job", a.currentHolding().GetJobId())
 		return
 	}
 	a.running.leave(errDrained) // a fault to the other members, so they do not wait for this one
@@ -223,7 +224,8 @@ func (a *agent) releaseJob(jobID string) {
 // acceptAssignment starts a generation, if the assignment is newer than the last one.
 func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	if n := a.newest; n != nil && (as.Term < n.Term || as.Term == n.Term && as.Index <= n.Index) {
-		a.cfg.Log.Warn("assignment refused: not newer", "job", as.JobId, "generation", as.Generation, "term", as.Term, "index", as.Index)
+		a.cfg.Log.Warn("assignment refused: not newer",
+			"job", as.JobId, "generation", as.Generation, "term", as.Term, "index", as.Index)
 		return
 	}
 	rank := -1

@@ -57,8 +57,10 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	g.saver = saver.New(g.ctx, saver.Config{
 		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
 		Store: saver.Store{URL: how.Store, Open: a.cfg.OpenStore, Limit: time.Duration(how.Deadlines.Store)},
-		Manifest: checkpoints.Manifest{Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Volatile: checkpoints.Volatile{
-			Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program}},
+		Manifest: checkpoints.Manifest{
+			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Volatile: checkpoints.Volatile{
+				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
+		},
 		Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 	})
 	return g

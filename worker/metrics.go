@@ -26,7 +26,8 @@ type Metrics struct {
 	since time.Time                // when the newest step ended; zero during a step
 }
 
-var workerSeconds = prometheus.NewDesc("ringleader_worker_seconds_total", "Time of the worker by phase: compute, ring, update, wait.", []string{"phase"}, nil)
+var workerSeconds = prometheus.NewDesc("ringleader_worker_seconds_total",
+	"Time of the worker by phase: compute, ring, update, wait.", []string{"phase"}, nil)
 
 // Phases of a worker's time, and of a checkpoint.
 const (
@@ -47,10 +48,14 @@ func NewMetrics() *Metrics {
 		spent: map[string]time.Duration{phaseCompute: 0, phaseRing: 0, phaseUpdate: 0, phaseWait: 0},
 		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ringleader_ring_bytes_total",
 			Help: "Gradients that the worker has exchanged with its neighbours, by path (tcp, unix, memory) and direction (in, out)."}, []string{"path", "direction"}),
-		corrupt: prometheus.NewCounter(prometheus.CounterOpts{Name: "ringleader_ring_corrupt_frames_total", Help: "Received frames whose checksum was wrong."}),
+		corrupt: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "ringleader_ring_corrupt_frames_total", Help: "Received frames whose checksum was wrong.",
+		}),
 		checkpoints: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "ringleader_checkpoint_seconds",
 			Help: "Time of a checkpoint by phase: snapshot, files, commit.", Buckets: []float64{.01, .03, .1, .3, 1, 3, 10, 30, 100, 300}}, []string{"phase"}),
-		storeFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "ringleader_store_failures_total", Help: "Checkpoints that a store did not take, counting each attempt."}),
+		storeFailures: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "ringleader_store_failures_total", Help: "Checkpoints that a store did not take, counting each attempt.",
+		}),
 	}
 }
 

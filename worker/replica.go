@@ -51,7 +51,8 @@ func checkISA(allowed, class string) error {
 	order := []string{"avx2", "avx512", "avx512_bf16", "amx", "best"}
 	kind, rest, _ := strings.Cut(class, "/")
 	if parts := strings.Split(rest, "/"); allowed != "" && kind == "cpu" && len(parts) > 1 && slices.Index(order, parts[1]) > slices.Index(order, allowed) {
-		return fmt.Errorf("what.isa is %s, and this worker computes with %s; start it with --isa %s", allowed, parts[1], allowed)
+		return fmt.Errorf("what.isa is %s, and this worker computes with %s; start it with --isa %s",
+			allowed, parts[1], allowed)
 	}
 	return nil
 }

@@ -131,7 +131,10 @@ func (g *generation) dialMember(ctx context.Context, to ringleader.Rank) (allred
 
 // helloFrom identifies the link that a member dials.
 func (g *generation) helloFrom(rank ringleader.Rank) grpclink.Hello {
-	return grpclink.Hello{Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), From: rank, Clear: g.assign.RingClear}
+	return grpclink.Hello{
+		Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), From: rank,
+		Clear: g.assign.RingClear,
+	}
 }
 
 // jobTag returns the number that identifies a job in the frames of a link.

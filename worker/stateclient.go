@@ -59,7 +59,9 @@ type wordRun struct {
 }
 
 // fetchRun tries the holders in turn, from the one with the given index on.
-func (g *generation) fetchRun(ctx context.Context, holders []int32, begin int, run wordRun) (*rpcpb.StateHeader, error) {
+func (g *generation) fetchRun(
+	ctx context.Context, holders []int32, begin int, run wordRun,
+) (*rpcpb.StateHeader, error) {
 	var errs []error
 	for i := range holders {
 		m := g.assign.Members[holders[(begin+i)%len(holders)]]
@@ -72,7 +74,9 @@ func (g *generation) fetchRun(ctx context.Context, holders []int32, begin int, r
 	return nil, errors.Join(errs...)
 }
 
-func (g *generation) fetchRunFrom(ctx context.Context, address string, run wordRun) (header *rpcpb.StateHeader, err error) {
+func (g *generation) fetchRunFrom(
+	ctx context.Context, address string, run wordRun,
+) (header *rpcpb.StateHeader, err error) {
 	conn, err := g.agent.peers.conn(address)
 	if err != nil {
 		return nil, err
@@ -87,8 +91,12 @@ func (g *generation) fetchRunFrom(ctx context.Context, address string, run wordR
 		}
 		_ = l.Close(err) // all words have arrived, or err says why not
 	}()
-	tag := allreduce.Tag{Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), Step: run.step}
-	req := &rpcpb.FetchStateRequest{JobId: g.assign.JobId, Step: int64(run.step), First: uint64(run.first), Count: uint64(run.end - run.first)}
+	tag := allreduce.Tag{
+		Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), Step: run.step,
+	}
+	req := &rpcpb.FetchStateRequest{
+		JobId: g.assign.JobId, Step: int64(run.step), First: uint64(run.first), Count: uint64(run.end - run.first),
+	}
 	if err := sendMessage(ctx, l, tag, req); err != nil {
 		return nil, err
 	}
@@ -104,7 +112,9 @@ func (g *generation) fetchRunFrom(ctx context.Context, address string, run wordR
 	return header, nil
 }
 
-func (g *generation) receiveHeader(ctx context.Context, l allreduce.Link, tag *allreduce.Tag) (*rpcpb.StateHeader, error) {
+func (g *generation) receiveHeader(
+	ctx context.Context, l allreduce.Link, tag *allreduce.Tag,
+) (*rpcpb.StateHeader, error) {
 	f, err := l.Recv(ctx)
 	if err != nil {
 		return nil, err
@@ -122,7 +132,9 @@ func (g *generation) receiveHeader(ctx context.Context, l allreduce.Link, tag *a
 }
 
 // receiveWords receives one frame with n words, from word first on.
-func (g *generation) receiveWords(ctx context.Context, l allreduce.Link, due allreduce.Tag, to *engine.Transfer, first, n int) error {
+func (g *generation) receiveWords(
+	ctx context.Context, l allreduce.Link, due allreduce.Tag, to *engine.Transfer, first, n int,
+) error {
 	f, err := l.Recv(ctx)
 	if err != nil {
 		return err

@@ -25,7 +25,9 @@ type stateServer struct {
 }
 
 // FetchState implements the service.
-func (s *stateServer) FetchState(stream grpc.BidiStreamingServer[rpcpb.FetchStateRequest, rpcpb.FetchStateResponse]) error {
+func (s *stateServer) FetchState(
+	stream grpc.BidiStreamingServer[rpcpb.FetchStateRequest, rpcpb.FetchStateResponse],
+) error {
 	return s.agent.links.ServeTransfer(stream, func(ctx context.Context, l allreduce.Link) error {
 		req, tag, err := receiveRequest(ctx, l)
 		if err == nil {
@@ -54,7 +56,9 @@ func receiveRequest(ctx context.Context, l allreduce.Link) (*rpcpb.FetchStateReq
 
 // sendState answers a request with frames that have the request's tag and count from chunk 1. It
 // fails, also in the middle, if the state is at another step than the requested one.
-func (s *stateServer) sendState(ctx context.Context, l allreduce.Link, req *rpcpb.FetchStateRequest, tag allreduce.Tag) error {
+func (s *stateServer) sendState(
+	ctx context.Context, l allreduce.Link, req *rpcpb.FetchStateRequest, tag allreduce.Tag,
+) error {
 	r := s.agent.replicaOf(req.JobId)
 	if r == nil {
 		return errors.New("this worker holds no state of the job")

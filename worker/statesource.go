@@ -53,7 +53,8 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 		return g.replica.LoadState(st)
 	}
 	err = fmt.Errorf("load checkpoint %s: %w", as.ResumeUrl, err)
-	if errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrDenied) || errors.Is(err, checkpoints.ErrRefused) {
+	if errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrDenied) ||
+		errors.Is(err, checkpoints.ErrRefused) {
 		return g.blameSelf(err) // the checkpoint may be good, and another worker may load it
 	}
 	if ctx.Err() == nil {

@@ -135,13 +135,16 @@ func openLink(ctx context.Context, conn *grpc.ClientConn, method string, chooseP
 
 // openStream calls a method of the peer and creates a link from the stream. It also returns the
 // response header, and the memory that both ends share, or nil.
-func openStream(ctx context.Context, conn *grpc.ClientConn, method string, options ...grpc.CallOption) (*link, metadata.MD, *sharedMemory, error) {
+func openStream(
+	ctx context.Context, conn *grpc.ClientConn, method string, options ...grpc.CallOption,
+) (*link, metadata.MD, *sharedMemory, error) {
 	memory, file, name, err := newMemory()
 	if err == nil {
 		defer file.Close() // the peer has opened it by then, or does not use it
 		ctx = metadata.AppendToOutgoingContext(ctx, keyMemory, name.String())
 	}
-	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, append(options, callOptions()...)...)
+	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method,
+		append(options, callOptions()...)...)
 	if err != nil {
 		return nil, nil, nil, err
 	}

@@ -153,7 +153,8 @@ func openSubdir(parent *os.Root, name string) (*os.Root, error) {
 		return nil, err
 	}
 	if opened, err := dir.Stat("."); err != nil || !os.SameFile(entry, opened) {
-		return nil, errors.Join(fmt.Errorf("%w: %s changed while it was opened", checkpoints.ErrUnavailable, name), err, dir.Close())
+		return nil, errors.Join(fmt.Errorf("%w: %s changed while it was opened", checkpoints.ErrUnavailable, name),
+			err, dir.Close())
 	}
 	return dir, nil
 }

@@ -75,7 +75,9 @@ func (s *Store) Put(ctx context.Context, name string, body io.ReadSeeker, size i
 	return nil
 }
 
-func (s *Store) putObject(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
+func (s *Store) putObject(
+	ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool,
+) error {
 	if err := checkRequest(ctx, name); err != nil {
 		return err
 	}
@@ -93,7 +95,9 @@ func (s *Store) putObject(ctx context.Context, name string, body io.ReadSeeker, 
 		if err := atomicfile.RemoveStale(dir, time.Now()); err != nil {
 			return err
 		}
-		return atomicfile.WriteIn(dir, path.Base(name), filePerm, ifAbsent, func(w io.Writer) error { return copyBody(ctx, w, body, size, sum) })
+		return atomicfile.WriteIn(dir, path.Base(name), filePerm, ifAbsent, func(w io.Writer) error {
+			return copyBody(ctx, w, body, size, sum)
+		})
 	}
 	// A concurrent Delete may remove the new directory while it is still empty.
 	err := put()
@@ -118,7 +122,8 @@ func copyBody(ctx context.Context, w io.Writer, body io.ReadSeeker, size int64, 
 		return err
 	}
 	if n != size || sum != nil && !bytes.Equal(hash.Sum(nil), sum) {
-		return fmt.Errorf("%w: the body does not have the announced %d bytes with SHA-256 %x", checkpoints.ErrCorrupt, size, sum)
+		return fmt.Errorf("%w: the body does not have the announced %d bytes with SHA-256 %x",
+			checkpoints.ErrCorrupt, size, sum)
 	}
 	return nil
 }
@@ -231,7 +236,8 @@ func (s *Store) Delete(ctx context.Context, name string) error {
 func (s *Store) deleteObject(ctx context.Context, name string) error {
 	dir, _, err := s.findObject(ctx, name)
 	if err == nil {
-		err = errors.Join(ignoreMissing(dir.Remove(path.Base(name))), atomicfile.SyncRoot(dir), atomicfile.RemoveStale(dir, time.Now()), dir.Close())
+		err = errors.Join(ignoreMissing(dir.Remove(path.Base(name))), atomicfile.SyncRoot(dir),
+			atomicfile.RemoveStale(dir, time.Now()), dir.Close())
 	}
 	if err := ignoreMissing(err); err != nil {
 		return err

@@ -161,7 +161,8 @@ func (s *Store) Put(ctx context.Context, name string, body io.ReadSeeker, size i
 			return fmt.Errorf("%w: read body: %w", checkpoints.ErrUnavailable, err)
 		}
 		if have := sha256.Sum256(content); int64(len(content)) != size || sum != nil && !bytes.Equal(have[:], sum) {
-			return fmt.Errorf("%w: the body has %d bytes and SHA-256 %x, want %d and %x", checkpoints.ErrCorrupt, len(content), have, size, sum)
+			return fmt.Errorf("%w: the body has %d bytes and SHA-256 %x, want %d and %x",
+				checkpoints.ErrCorrupt, len(content), have, size, sum)
 		}
 		if _, ok := s.objects[name]; ok && ifAbsent {
 			return checkpoints.ErrExist

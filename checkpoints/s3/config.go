@@ -110,7 +110,8 @@ func (c Config) serverAddress() (host string, secure bool, err error) {
 		return "s3.amazonaws.com", true, nil
 	}
 	u, err := url.Parse(c.Endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/") != "" {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil ||
+		strings.Trim(u.Path, "/") != "" {
 		return "", false, fmt.Errorf("s3 configuration: the endpoint must be http://host:port or https://host:port, without path and user")
 	}
 	return u.Host, u.Scheme == "https", nil

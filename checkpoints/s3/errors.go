@@ -23,9 +23,11 @@ func wrapError(err error) error {
 	switch {
 	case answer.StatusCode == 0 && answer.Code == "InternalError":
 		// the client cannot read an answer with status 200
-		return fmt.Errorf("%w: the answer is not from an S3 server; check the endpoint and proxies: %w", checkpoints.ErrRefused, err)
+		return fmt.Errorf("%w: the answer is not from an S3 server; check the endpoint and proxies: %w",
+			checkpoints.ErrRefused, err)
 	case answer.StatusCode == http.StatusRequestEntityTooLarge:
-		return fmt.Errorf("%w: a proxy refuses objects of this size; it must let bodies of %d MiB pass (HTTP 413)", checkpoints.ErrRefused, DefaultConfig().PartSize>>20)
+		return fmt.Errorf("%w: a proxy refuses objects of this size; it must let bodies of %d MiB pass (HTTP 413)",
+			checkpoints.ErrRefused, DefaultConfig().PartSize>>20)
 	}
 	return fmt.Errorf("%w: %w (HTTP %d, %s)", errorKind(answer), err, answer.StatusCode, answer.Code)
 }

@@ -23,7 +23,8 @@ func (s *Store) findMissing(ctx context.Context, name string, err error) error {
 	for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: key, Recursive: true, MaxKeys: 1}) {
 		switch {
 		case isDenied(o.Err):
-			return fmt.Errorf("%w, or %w: without s3:ListBucket, the server does not say which", checkpoints.ErrNotExist, wrapError(err))
+			return fmt.Errorf("%w, or %w: without s3:ListBucket, the server does not say which",
+				checkpoints.ErrNotExist, wrapError(err))
 		case o.Err != nil:
 			return o.Err // such as an unknown access key, which the answer to HEAD cannot name
 		case o.Key == key:

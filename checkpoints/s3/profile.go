@@ -48,7 +48,10 @@ func readProfile(getenv func(string) string) (profile, error) {
 	if name == "default" && file.HasSection(name) {
 		section = file.Section(name)
 	}
-	p := profile{name: name, region: section.Key("region").String(), role: cmp.Or(shared.Section(name).Key("role_arn").String(), section.Key("role_arn").String())}
+	p := profile{
+		name: name, region: section.Key("region").String(),
+		role: cmp.Or(shared.Section(name).Key("role_arn").String(), section.Key("role_arn").String()),
+	}
 	if strings.EqualFold(getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
 		return p, nil
 	}

@@ -40,7 +40,9 @@ func (s *Store) Put(ctx context.Context, name string, body io.ReadSeeker, size i
 	return nil
 }
 
-func (s *Store) putObject(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
+func (s *Store) putObject(
+	ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool,
+) error {
 	if err := checkRequest(ctx, name); err != nil {
 		return err
 	}

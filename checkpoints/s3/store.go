@@ -45,7 +45,9 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	}
 	transport := newTransport(c.Stall)
 	options := c.clientOptions(transport, secure)
-	found, err := options.Creds.GetWithContext(&credentials.CredContext{Context: ctx, Client: &http.Client{Timeout: roleTimeout}})
+	found, err := options.Creds.GetWithContext(&credentials.CredContext{
+		Context: ctx, Client: &http.Client{Timeout: roleTimeout},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open s3://%s: %w: find credentials: %w", c.Bucket, checkpoints.ErrDenied, err)
 	}
@@ -57,7 +59,9 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open s3://%s: %w", c.Bucket, wrapError(err))
 	}
-	s := &Store{core: minio.Core{Client: client}, transport: transport, bucket: c.Bucket, partSize: c.PartSize, parallel: c.Parallel}
+	s := &Store{
+		core: minio.Core{Client: client}, transport: transport, bucket: c.Bucket, partSize: c.PartSize, parallel: c.Parallel,
+	}
 	if c.Prefix != "" {
 		s.prefix = c.Prefix + "/"
 	}

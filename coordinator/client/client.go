@@ -145,37 +145,43 @@ func (c *Client) Get(ctx context.Context, id string) (*rpcpb.JobInfo, error) {
 
 // GetCurve returns the present state of a job, and the steps that the leader remembers.
 func (c *Client) GetCurve(ctx context.Context, id string) (*rpcpb.GetJobResponse, error) {
-	return callMethod(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob, &rpcpb.GetJobRequest{Id: id, Curve: true})
+	return callMethod(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob,
+		&rpcpb.GetJobRequest{Id: id, Curve: true})
 }
 
 // Control pauses, resumes or cancels a job. Repeating an action is no error.
 func (c *Client) Control(ctx context.Context, id string, action rpcpb.JobAction) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "control job "+id, rpcpb.CoordinatorServiceClient.ControlJob, &rpcpb.ControlJobRequest{Id: id, Action: action})
+	out, err := callMethod(ctx, c, "control job "+id, rpcpb.CoordinatorServiceClient.ControlJob,
+		&rpcpb.ControlJobRequest{Id: id, Action: action})
 	return out.GetJob(), err
 }
 
 // Retry queues a failed or cancelled job again. The job continues from its newest checkpoint. Other
 // jobs stay as they are.
 func (c *Client) Retry(ctx context.Context, id string) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "retry job "+id, rpcpb.CoordinatorServiceClient.RetryJob, &rpcpb.RetryJobRequest{Id: id})
+	out, err := callMethod(ctx, c, "retry job "+id, rpcpb.CoordinatorServiceClient.RetryJob,
+		&rpcpb.RetryJobRequest{Id: id})
 	return out.GetJob(), err
 }
 
 // Change changes fields of "how" of a job that has not ended, as in "how.priority=5".
 func (c *Client) Change(ctx context.Context, id string, assignments ...string) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "change job "+id, rpcpb.CoordinatorServiceClient.ChangeJob, &rpcpb.ChangeJobRequest{Id: id, Assignments: assignments})
+	out, err := callMethod(ctx, c, "change job "+id, rpcpb.CoordinatorServiceClient.ChangeJob,
+		&rpcpb.ChangeJobRequest{Id: id, Assignments: assignments})
 	return out.GetJob(), err
 }
 
 // SetQueue creates a queue, or replaces the queue with this name.
 func (c *Client) SetQueue(ctx context.Context, q *rpcpb.Queue) error {
-	_, err := callMethod(ctx, c, "set queue "+q.GetName(), rpcpb.CoordinatorServiceClient.ChangeQueue, &rpcpb.ChangeQueueRequest{Queue: q})
+	_, err := callMethod(ctx, c, "set queue "+q.GetName(), rpcpb.CoordinatorServiceClient.ChangeQueue,
+		&rpcpb.ChangeQueueRequest{Queue: q})
 	return err
 }
 
 // DeleteQueue deletes a queue without unfinished jobs.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	_, err := callMethod(ctx, c, "delete queue "+name, rpcpb.CoordinatorServiceClient.ChangeQueue, &rpcpb.ChangeQueueRequest{Queue: &rpcpb.Queue{Name: name}, Delete: true})
+	_, err := callMethod(ctx, c, "delete queue "+name, rpcpb.CoordinatorServiceClient.ChangeQueue,
+		&rpcpb.ChangeQueueRequest{Queue: &rpcpb.Queue{Name: name}, Delete: true})
 	return err
 }
 
@@ -216,14 +222,16 @@ func (c *Client) ClusterAt(ctx context.Context, addr string) (*rpcpb.ClusterResp
 
 // AddCoordinator asks the leader to admit a new node.
 func (c *Client) AddCoordinator(ctx context.Context, id, addr string) error {
-	_, err := callMethod(ctx, c, "add coordinator "+addr, rpcpb.CoordinatorServiceClient.AddCoordinator, &rpcpb.AddCoordinatorRequest{Id: id, Address: addr})
+	_, err := callMethod(ctx, c, "add coordinator "+addr,
+		rpcpb.CoordinatorServiceClient.AddCoordinator, &rpcpb.AddCoordinatorRequest{Id: id, Address: addr})
 	return err
 }
 
 // RemoveCoordinator asks the leader to remove a stopped node. A repeated call returns NotFound if
 // the first call succeeded and its answer was lost.
 func (c *Client) RemoveCoordinator(ctx context.Context, addr string) error {
-	_, err := callMethod(ctx, c, "remove coordinator "+addr, rpcpb.CoordinatorServiceClient.RemoveCoordinator, &rpcpb.RemoveCoordinatorRequest{Address: addr})
+	_, err := callMethod(ctx, c, "remove coordinator "+addr,
+		rpcpb.CoordinatorServiceClient.RemoveCoordinator, &rpcpb.RemoveCoordinatorRequest{Address: addr})
 	return err
 }
 
@@ -235,13 +243,15 @@ func (c *Client) ListTokens(ctx context.Context) ([]*rpcpb.TokenInfo, error) {
 
 // RevokeToken revokes a person's token. The name is for lists, and may be empty.
 func (c *Client) RevokeToken(ctx context.Context, serial, name string) error {
-	_, err := callMethod(ctx, c, "revoke token "+serial, rpcpb.CoordinatorServiceClient.RevokeToken, &rpcpb.RevokeTokenRequest{Serial: serial, Name: name})
+	_, err := callMethod(ctx, c, "revoke token "+serial, rpcpb.CoordinatorServiceClient.RevokeToken,
+		&rpcpb.RevokeTokenRequest{Serial: serial, Name: name})
 	return err
 }
 
 // Drain tells an attached worker to leave its gang after its step and to end.
 func (c *Client) Drain(ctx context.Context, worker string) error {
-	_, err := callMethod(ctx, c, "drain worker "+worker, rpcpb.CoordinatorServiceClient.DrainWorker, &rpcpb.DrainWorkerRequest{Id: worker})
+	_, err := callMethod(ctx, c, "drain worker "+worker, rpcpb.CoordinatorServiceClient.DrainWorker,
+		&rpcpb.DrainWorkerRequest{Id: worker})
 	return err
 }
 
@@ -262,7 +272,9 @@ func (c *Client) connectionTo(addr string) (*grpc.ClientConn, error) {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 		// The default wait of gRPC between attempts is longer than an election.
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: .2, MaxDelay: 500 * time.Millisecond},
+			Backoff: backoff.Config{
+				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: .2, MaxDelay: 500 * time.Millisecond,
+			},
 			MinConnectTimeout: time.Second,
 		}))
 	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)

@@ -176,7 +176,8 @@ func explainError(err error) error {
 		text = "it closed the connection without an answer"
 	case st.Code() == codes.Unavailable && identity.IsRefusal(text):
 		return &answerError{status.New(codes.Unauthenticated, text), text + " (--token-file)"}
-	case st.Code() == codes.Unimplemented && (strings.HasPrefix(text, "unknown method") || strings.HasSuffix(text, "not implemented")):
+	case st.Code() == codes.Unimplemented &&
+		(strings.HasPrefix(text, "unknown method") || strings.HasSuffix(text, "not implemented")):
 		text = "it is of a version that cannot do this: " + text
 	case st.Code() == codes.DeadlineExceeded, text == context.DeadlineExceeded.Error():
 		// The second case is a connection whose handshake was not answered.

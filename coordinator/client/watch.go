@@ -24,8 +24,13 @@ func (c *Client) Watch(ctx context.Context, id string, changed func(*rpcpb.JobIn
 
 // WatchEvery is Watch with a shortest time between two changes. Many who watch a job cost the
 // leader less with a longer one. 0: the leader's own.
-func (c *Client) WatchEvery(ctx context.Context, id string, pause time.Duration, changed func(*rpcpb.JobInfo) error) error {
-	w := watch{c: c, request: &rpcpb.WatchJobRequest{Id: id, PauseMs: int32(pause.Milliseconds())}, changed: changed, search: c.newLeaderSearch()}
+func (c *Client) WatchEvery(
+	ctx context.Context, id string, pause time.Duration, changed func(*rpcpb.JobInfo) error,
+) error {
+	w := watch{
+		c: c, request: &rpcpb.WatchJobRequest{Id: id, PauseMs: int32(pause.Milliseconds())},
+		changed: changed, search: c.newLeaderSearch(),
+	}
 	lost := time.Now()
 	for {
 		addr := w.search.nextAddress()

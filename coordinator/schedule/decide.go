@@ -49,8 +49,13 @@ func Decide(now time.Time, v View, policy Policy) Decision {
 
 func newScheduler(now time.Time, v View, policy Policy) *scheduler {
 	return &scheduler{
-		now: now, v: v, policy: policy, taken: map[string]bool{}, have: map[string]int{}, zoneOfJob: map[string]*zone{}, labelled: map[label][]*zone{}, knowing: map[string][]string{}, preparing: map[string][]string{}, gangs: map[string]gang{}, places: map[string]int{}, shares: map[shareKey]*share{},
-		out: Decision{Asks: map[string]Ask{}, Notes: map[string]string{}, Blamed: map[string][]Culprit{}, Prepares: map[string]Preparation{}, Dismissed: map[string]bool{}},
+		now: now, v: v, policy: policy, taken: map[string]bool{}, have: map[string]int{},
+		zoneOfJob: map[string]*zone{}, labelled: map[label][]*zone{}, knowing: map[string][]string{},
+		preparing: map[string][]string{}, gangs: map[string]gang{}, places: map[string]int{}, shares: map[shareKey]*share{},
+		out: Decision{
+			Asks: map[string]Ask{}, Notes: map[string]string{}, Blamed: map[string][]Culprit{},
+			Prepares: map[string]Preparation{}, Dismissed: map[string]bool{},
+		},
 	}
 }
 
@@ -82,7 +87,8 @@ func (s *scheduler) tendGang(j *logpb.Job) bool {
 	lost := g.gone == len(g.members)
 	switch {
 	case g.left == 0 && !lost:
-		return s.regroupIfLostEarly(j, g) || s.releaseIdleMembers(j, g) || s.askForWish(j) || s.askForLabels(j, g) || s.askForLoan(j)
+		return s.regroupIfLostEarly(j, g) || s.releaseIdleMembers(j, g) || s.askForWish(j) ||
+			s.askForLabels(j, g) || s.askForLoan(j)
 	case !lost && g.left+g.gone < len(g.members) && s.now.Before(g.firstLeft.Add(s.policy.ReportWait)):
 		s.noteReason(j, "a new generation is due; waiting for the reports of all members")
 		if g.fault {
@@ -130,15 +136,19 @@ func (s *scheduler) regroupIfLostEarly(j *logpb.Job, g gang) bool {
 // madeStep reports whether a gang has made a step since it was formed.
 func (s *scheduler) madeStep(j *logpb.Job, g gang) bool {
 	done := s.v.Steps[j.Id]
-	return done.Generation == g.Number && done.Step > g.ResumeStep || j.GetMark().GetGeneration() == g.Number && j.Mark.Step > g.ResumeStep ||
-		slices.ContainsFunc(g.members, func(m member) bool { return m.holding.Generation == g.Number && m.holding.Step > g.ResumeStep })
+	return done.Generation == g.Number && done.Step > g.ResumeStep ||
+		j.GetMark().GetGeneration() == g.Number && j.Mark.Step > g.ResumeStep ||
+		slices.ContainsFunc(g.members, func(m member) bool {
+			return m.holding.Generation == g.Number && m.holding.Step > g.ResumeStep
+		})
 }
 
 // startJob creates the first generation of a queued job, if enough workers are idle.
 func (s *scheduler) startJob(j *logpb.Job) {
 	most, x := s.mostMembers(j), s.shareOf(j)
 	if most < int(j.Demand.MinWorkers) { // other queues do not wait for this one
-		s.noteWaiting(j, "min %d workers with %s, and queue %s has %d of its limit of %d", j.Demand.MinWorkers, j.Demand.Device, x.queue, x.used, x.Limit)
+		s.noteWaiting(j, "min %d workers with %s, and queue %s has %d of its limit of %d",
+			j.Demand.MinWorkers, j.Demand.Device, x.queue, x.used, x.Limit)
 		return
 	}
 	if s.waitsInLine(j) {
@@ -192,7 +202,8 @@ func (s *scheduler) forgetLostWorkers() {
 	}
 	for w := range s.v.State.Workers() {
 		seen, known := s.v.Workers[w.Id]
-		if known && (seen.Attached || s.now.Sub(seen.DetachedAt) < s.policy.ForgetWorker) || s.v.State.GangOf(w.Id) != nil || s.taken[w.Id] {
+		if known && (seen.Attached || s.now.Sub(seen.DetachedAt) < s.policy.ForgetWorker) ||
+			s.v.State.GangOf(w.Id) != nil || s.taken[w.Id] {
 			continue
 		}
 		s.addCommand(&logpb.Command{Command: &logpb.Command_WorkerGone{WorkerGone: &logpb.WorkerGone{WorkerId: w.Id}}})
@@ -222,7 +233,9 @@ func (s *scheduler) createGeneration(j *logpb.Job, g *logpb.Generation, members 
 	if g.RingClear = s.policy.ClearRing && len(members) > 1; g.RingClear {
 		g.Reason += "; gradients between machines are not encrypted (--ring-encryption off)"
 	}
-	g.SplitSegments = !slices.ContainsFunc(members, func(id string) bool { return !s.v.State.Worker(id).GetSplitsSegments() })
+	g.SplitSegments = !slices.ContainsFunc(members, func(id string) bool {
+		return !s.v.State.Worker(id).GetSplitsSegments()
+	})
 	s.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: j.Id, Generation: g}}})
 }
 

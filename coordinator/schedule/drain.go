@@ -45,7 +45,8 @@ func (s *scheduler) storeDrainingState(j *logpb.Job, g gang, others []string) bo
 	if !s.v.Workers[holders[0]].Draining {
 		why = "lack the labels of how.where"
 	}
-	next.Reason = fmt.Sprintf("all workers with the state at step %d %s; storing it on %s", newest, why, joinNames(holders))
+	next.Reason = fmt.Sprintf("all workers with the state at step %d %s; storing it on %s",
+		newest, why, joinNames(holders))
 	s.createGeneration(j, next, nil)
 	return true
 }

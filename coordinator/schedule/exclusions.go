@@ -137,7 +137,9 @@ func (e *Exclusions) RecordStep(now time.Time, job string, members []string) {
 			}
 			e.sick[id][job] = true
 			if n := len(e.sick[id]); n >= 2 {
-				e.exclude(AllJobs, id, Exclusion{Until: now.Add(longPause(n - 1)), Unable: "others have trained jobs that it could not train"})
+				e.exclude(AllJobs, id, Exclusion{
+					Until: now.Add(longPause(n - 1)), Unable: "others have trained jobs that it could not train",
+				})
 			}
 		}
 	}

@@ -14,7 +14,8 @@ func (s *scheduler) growGang(j *logpb.Job) {
 	room := s.mostMembers(j) - len(g.Members)
 	done := s.v.Steps[j.Id]
 	wanted := func(p *pool) bool { return p.device == j.Demand.Device && s.fits(j, p.kind) && s.wouldDelayFirst(j, p) }
-	if j.State != logpb.JobState_JOB_STATE_RUNNING || slices.ContainsFunc(s.zoneOf(j).pools, wanted) || s.now.Before(s.restsUntil(j)) {
+	if j.State != logpb.JobState_JOB_STATE_RUNNING || slices.ContainsFunc(s.zoneOf(j).pools, wanted) ||
+		s.now.Before(s.restsUntil(j)) {
 		return
 	}
 	if done.Generation != g.Number || done.Step <= g.ResumeStep {

@@ -133,7 +133,8 @@ func (s *scheduler) pickMembers(j *logpb.Job, pools []*pool, l *lender, n int) (
 		if len(picked) == n {
 			break
 		}
-		if slices.Contains(pools, s.zoneOf(j).findPool(s.v.State.Worker(id))) && !s.isExcluded(j.Id, id) && !s.isExcluded(AllJobs, id) {
+		if slices.Contains(pools, s.zoneOf(j).findPool(s.v.State.Worker(id))) && !s.isExcluded(j.Id, id) &&
+			!s.isExcluded(AllJobs, id) {
 			picked = append(picked, pick{l, id})
 		}
 	}

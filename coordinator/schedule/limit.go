@@ -12,11 +12,14 @@ import (
 // stores a checkpoint first. It returns false if the job may go on.
 func (s *scheduler) pauseAtLimit(j *logpb.Job) bool {
 	limit := time.Duration(j.Demand.TimeLimitMs) * time.Millisecond
-	running := j.State == logpb.JobState_JOB_STATE_RUNNING && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED && !state.Current(j).StoreOnly
+	running := j.State == logpb.JobState_JOB_STATE_RUNNING &&
+		j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED && !state.Current(j).StoreOnly
 	if limit == 0 || s.v.Trained[j.Id] < limit || !running && j.State != logpb.JobState_JOB_STATE_QUEUED {
 		return false
 	}
-	s.addCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: j.Id, Action: logpb.JobAction_JOB_ACTION_PAUSE,
-		Why: fmt.Sprintf("it has had workers for how.time_limit, %v", limit)}}})
+	s.addCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{
+		JobId: j.Id, Action: logpb.JobAction_JOB_ACTION_PAUSE,
+		Why: fmt.Sprintf("it has had workers for how.time_limit, %v", limit),
+	}}})
 	return true
 }

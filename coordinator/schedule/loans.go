@@ -40,7 +40,9 @@ type loans struct {
 // planLoans decides which gangs give up members. Waiting jobs come first, then gangs with fewer
 // than max members, both in the order of jobs.
 func (s *scheduler) planLoans(jobs []*logpb.Job) {
-	s.loans = loans{from: map[string]*loan{}, helped: map[string][]string{}, claimed: map[*pool]int{}, awaited: map[*pool]bool{}}
+	s.loans = loans{
+		from: map[string]*loan{}, helped: map[string][]string{}, claimed: map[*pool]int{}, awaited: map[*pool]bool{},
+	}
 	s.cutGangs(jobs)
 	if s.settling {
 		return
@@ -80,7 +82,8 @@ func (s *scheduler) countMissing(j *logpb.Job) (least, most int) {
 	have := 0
 	switch {
 	case j.State == logpb.JobState_JOB_STATE_QUEUED:
-	case j.State == logpb.JobState_JOB_STATE_RUNNING && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED && !state.Current(j).StoreOnly:
+	case j.State == logpb.JobState_JOB_STATE_RUNNING && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED &&
+		!state.Current(j).StoreOnly:
 		for _, m := range s.inspectGang(j).members {
 			if !m.gone && !m.draining && s.unableReason(j, m.WorkerId) == "" {
 				have++
@@ -97,7 +100,8 @@ func (s *scheduler) countMissing(j *logpb.Job) (least, most int) {
 
 // countRoom returns how many workers a steady gang can still use.
 func (s *scheduler) countRoom(j *logpb.Job) int {
-	if j.State != logpb.JobState_JOB_STATE_RUNNING || j.Wish != logpb.JobAction_JOB_ACTION_UNSPECIFIED || s.now.Before(s.restsUntil(j)) {
+	if j.State != logpb.JobState_JOB_STATE_RUNNING || j.Wish != logpb.JobAction_JOB_ACTION_UNSPECIFIED ||
+		s.now.Before(s.restsUntil(j)) {
 		return 0
 	}
 	g := state.Current(j)

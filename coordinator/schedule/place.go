@@ -16,11 +16,15 @@ import (
 // joiners.
 func (s *scheduler) newGeneration(j *logpb.Job, survivors, joiners []string, class string) *logpb.Generation {
 	ids := slices.Concat(survivors, joiners)
-	g := &logpb.Generation{Number: state.Current(j).GetNumber() + 1, NumericsClass: class, ResizedMs: state.Current(j).GetResizedMs()}
+	g := &logpb.Generation{
+		Number: state.Current(j).GetNumber() + 1, NumericsClass: class, ResizedMs: state.Current(j).GetResizedMs(),
+	}
 	shards := s.assignShards(j, ids)
 	for r, id := range ids {
 		w := s.v.State.Worker(id)
-		g.Members = append(g.Members, &logpb.Member{WorkerId: id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[r]})
+		g.Members = append(g.Members, &logpb.Member{
+			WorkerId: id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[r],
+		})
 	}
 	slices.SortStableFunc(g.Members, func(a, b *logpb.Member) int {
 		x, y := s.v.State.Worker(a.WorkerId), s.v.State.Worker(b.WorkerId)

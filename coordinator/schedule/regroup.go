@@ -65,7 +65,9 @@ func (s *scheduler) regroupGang(j *logpb.Job, g gang) {
 		return
 	}
 	next.Reason = s.describeRegroup(j, g, next)
-	s.out.Blamed[j.Id] = slices.DeleteFunc(g.findCulprits(failed), func(c Culprit) bool { return s.unableReason(j, c.Worker) != "" })
+	s.out.Blamed[j.Id] = slices.DeleteFunc(g.findCulprits(failed), func(c Culprit) bool {
+		return s.unableReason(j, c.Worker) != ""
+	})
 	s.createGeneration(j, next, slices.Concat(survivors, joiners))
 }
 
@@ -88,7 +90,8 @@ func (s *scheduler) waitForMembers(j *logpb.Job, g gang, survivors, joiners []st
 	case len(survivors) > 0:
 		s.waiting = append(s.waiting, waitingGang{j, survivors, stranded, g})
 	case len(stranded) > 0:
-		reason := fmt.Sprintf("no member can go on with the job, so it is queued again, and other jobs can use %s", joinNames(stranded))
+		reason := fmt.Sprintf("no member can go on with the job, so it is queued again, and other jobs can use %s",
+			joinNames(stranded))
 		if _, _, why := s.findUnable(j); why != "" {
 			reason += "; " + why
 		}

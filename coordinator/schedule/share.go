@@ -102,7 +102,8 @@ func (s *scheduler) isBefore(a, b *logpb.Job) bool {
 	if x, y := s.shareOf(a), s.shareOf(b); x != y {
 		return compareQueues(x, y, a, b) < 0
 	}
-	return a.Demand.Priority > b.Demand.Priority || a.Demand.Priority == b.Demand.Priority && a.SubmittedIndex < b.SubmittedIndex
+	return a.Demand.Priority > b.Demand.Priority ||
+		a.Demand.Priority == b.Demand.Priority && a.SubmittedIndex < b.SubmittedIndex
 }
 
 // mostMembers returns how many members a gang of the job may have.

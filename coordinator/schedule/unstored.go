@@ -42,7 +42,8 @@ func (s *scheduler) keepStateOnOne(j *logpb.Job, g gang) bool {
 	next := s.newGeneration(j, []string{keeper}, nil, j.NumericsClass)
 	s.resumeFromHolders(j, next)
 	next.StoreOnly, next.Restarts = true, g.Restarts
-	next.Reason = fmt.Sprintf("the state at step %d cannot be stored; worker %s waits with it, and the others are free", newest, keeper)
+	next.Reason = fmt.Sprintf("the state at step %d cannot be stored; worker %s waits with it, and the others are free",
+		newest, keeper)
 	s.createGeneration(j, next, nil)
 	return true
 }

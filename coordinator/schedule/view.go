@@ -39,7 +39,11 @@ type Policy struct {
 
 // DefaultPolicy returns the waits that the program uses.
 func DefaultPolicy() Policy {
-	return Policy{WorkerLease: 2 * time.Second, ReportWait: time.Second, HolderTimeout: 10 * time.Second, GrowDelay: 500 * time.Millisecond, YieldDelay: 10 * time.Second, RestTime: 30 * time.Second, ForgetWorker: 10 * time.Minute}
+	return Policy{
+		WorkerLease: 2 * time.Second, ReportWait: time.Second, HolderTimeout: 10 * time.Second,
+		GrowDelay: 500 * time.Millisecond, YieldDelay: 10 * time.Second, RestTime: 30 * time.Second,
+		ForgetWorker: 10 * time.Minute,
+	}
 }
 
 // Validate returns an error that names the field, the value and the allowed range.
@@ -47,7 +51,11 @@ func (p Policy) Validate() error {
 	for _, f := range []struct {
 		name  string
 		value time.Duration
-	}{{"worker lease", p.WorkerLease}, {"report wait", p.ReportWait}, {"holder timeout", p.HolderTimeout}, {"grow delay", p.GrowDelay}, {"yield delay", p.YieldDelay}, {"rest time", p.RestTime}, {"forget worker", p.ForgetWorker}} {
+	}{
+		{"worker lease", p.WorkerLease}, {"report wait", p.ReportWait},
+		{"holder timeout", p.HolderTimeout}, {"grow delay", p.GrowDelay}, {"yield delay", p.YieldDelay},
+		{"rest time", p.RestTime}, {"forget worker", p.ForgetWorker},
+	} {
 		if f.value <= 0 || f.value > 24*time.Hour {
 			return fmt.Errorf("%s %v: want more than 0, at most 24h", f.name, f.value)
 		}

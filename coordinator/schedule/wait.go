@@ -24,7 +24,8 @@ func (s *scheduler) waitForWorkers(j *logpb.Job, have int) (ended bool) {
 			s.failJob(j, "no worker can train this job: "+why)
 			return true
 		case state.Live(j):
-			s.finishJob(j, logpb.JobState_JOB_STATE_QUEUED, "no worker can train this job at present, so it is queued again: "+why)
+			s.finishJob(j, logpb.JobState_JOB_STATE_QUEUED,
+				"no worker can train this job at present, so it is queued again: "+why)
 			return true
 		}
 	}
@@ -124,7 +125,8 @@ func (s *scheduler) describeOtherClasses(j *logpb.Job) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" of numerics class %s, in which the job began; %d idle of %s", j.NumericsClass, idle, strings.Join(others, ", "))
+	return fmt.Sprintf(" of numerics class %s, in which the job began; %d idle of %s",
+		j.NumericsClass, idle, strings.Join(others, ", "))
 }
 
 // canServe reports whether a job could use the worker if no other job needed it.

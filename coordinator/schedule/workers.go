@@ -106,7 +106,8 @@ func (s *scheduler) isFree(w *logpb.Worker) bool {
 
 // isAvailable reports whether any job may use the worker.
 func (s *scheduler) isAvailable(w *logpb.Worker) bool {
-	return s.isPresent(w.Id) && s.isFree(w) && !s.taken[w.Id] && !s.isExcluded(AllJobs, w.Id) && s.v.State.GangOf(w.Id) == nil
+	return s.isPresent(w.Id) && s.isFree(w) && !s.taken[w.Id] && !s.isExcluded(AllJobs, w.Id) &&
+		s.v.State.GangOf(w.Id) == nil
 }
 
 func (s *scheduler) isExcluded(job, id string) bool { return s.now.Before(s.v.Excluded[job][id].Until) }

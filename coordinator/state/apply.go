@@ -43,11 +43,15 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 	case *logpb.Command_JobSubmitted:
 		return s.submitJob(index, ms, c.JobSubmitted)
 	case *logpb.Command_JobControlled:
-		return s.editJob(c.JobControlled.JobId, func(j *logpb.Job, r *Result) error { return controlJob(j, r, ms, c.JobControlled) })
+		return s.editJob(c.JobControlled.JobId, func(j *logpb.Job, r *Result) error {
+			return controlJob(j, r, ms, c.JobControlled)
+		})
 	case *logpb.Command_DataPinned:
 		return s.editJob(c.DataPinned.JobId, func(j *logpb.Job, r *Result) error { return s.pinData(j, r, ms, c.DataPinned) })
 	case *logpb.Command_JobRetried:
-		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, ms, c.JobRetried.Person) })
+		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error {
+			return s.retryJob(j, r, ms, c.JobRetried.Person)
+		})
 	case *logpb.Command_JobChanged:
 		return s.editJob(c.JobChanged.JobId, func(j *logpb.Job, _ *Result) error { return s.changeJob(j, ms, c.JobChanged) })
 	case *logpb.Command_QueueChanged:
@@ -63,23 +67,38 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 			return s.createGeneration(j, index, ms, c.GenerationCreated.Generation)
 		})
 	case *logpb.Command_CheckpointCommitted:
-		return s.editJob(c.CheckpointCommitted.JobId, func(j *logpb.Job, r *Result) error { return commitCheckpoint(j, r, ms, c.CheckpointCommitted) })
+		return s.editJob(c.CheckpointCommitted.JobId, func(j *logpb.Job, r *Result) error {
+			return commitCheckpoint(j, r, ms, c.CheckpointCommitted)
+		})
 	case *logpb.Command_CheckpointRefused:
-		return s.editJob(c.CheckpointRefused.JobId, func(j *logpb.Job, r *Result) error { return refuseCheckpoint(j, r, ms, c.CheckpointRefused) })
+		return s.editJob(c.CheckpointRefused.JobId, func(j *logpb.Job, r *Result) error {
+			return refuseCheckpoint(j, r, ms, c.CheckpointRefused)
+		})
 	case *logpb.Command_ProgressMarked:
-		return s.editJob(c.ProgressMarked.JobId, func(j *logpb.Job, _ *Result) error { return recordProgress(j, c.ProgressMarked.Mark) })
+		return s.editJob(c.ProgressMarked.JobId, func(j *logpb.Job, _ *Result) error {
+			return recordProgress(j, c.ProgressMarked.Mark)
+		})
 	case *logpb.Command_JobFinishing:
-		return s.editJob(c.JobFinishing.JobId, func(j *logpb.Job, r *Result) error { return markFinishing(j, r, ms, c.JobFinishing.Generation) })
+		return s.editJob(c.JobFinishing.JobId, func(j *logpb.Job, r *Result) error {
+			return markFinishing(j, r, ms, c.JobFinishing.Generation)
+		})
 	case *logpb.Command_JobFinished:
 		return s.editJob(c.JobFinished.JobId, func(j *logpb.Job, _ *Result) error { return finishJob(j, ms, c.JobFinished) })
 	case *logpb.Command_JobFailed:
 		return s.editJob(c.JobFailed.JobId, func(j *logpb.Job, r *Result) error { return failJob(j, r, ms, c.JobFailed) })
 	case *logpb.Command_JobEvaluated:
-		return s.editJob(c.JobEvaluated.JobId, func(j *logpb.Job, _ *Result) error { return recordScore(j, ms, c.JobEvaluated) })
+		return s.editJob(c.JobEvaluated.JobId, func(j *logpb.Job, _ *Result) error {
+			return recordScore(j, ms, c.JobEvaluated)
+		})
 	case *logpb.Command_StatesDiffered:
-		return s.editJob(c.StatesDiffered.JobId, func(j *logpb.Job, r *Result) error { return s.recordDispute(j, r, ms, c.StatesDiffered.Dispute) })
+		return s.editJob(c.StatesDiffered.JobId, func(j *logpb.Job, r *Result) error {
+			return s.recordDispute(j, r, ms, c.StatesDiffered.Dispute)
+		})
 	case *logpb.Command_JobNoted:
-		return s.editJob(c.JobNoted.JobId, func(j *logpb.Job, _ *Result) error { addEvent(j, ms, c.JobNoted.Text); return nil })
+		return s.editJob(c.JobNoted.JobId, func(j *logpb.Job, _ *Result) error {
+			addEvent(j, ms, c.JobNoted.Text)
+			return nil
+		})
 	}
 	return Result{}, fmt.Errorf("%w: command of unknown kind %T", ErrInvalid, cmd.GetCommand())
 }
@@ -109,7 +128,8 @@ func (s *State) editJob(id string, change func(*logpb.Job, *Result) error) (Resu
 func (s *State) submitJob(index uint64, ms int64, c *logpb.JobSubmitted) (Result, error) {
 	if old := s.view.JobByKey(c.Key); old != nil {
 		if !repeatsRequest(old, c) && (!hasSpec(old, c.Spec) || !resumesAs(old, c)) {
-			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point", c.Key, ErrExists, old.Id)
+			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",
+				c.Key, ErrExists, old.Id)
 		}
 		if c.Retry {
 			return s.editJob(old.Id, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, ms, c.Owner) })
@@ -120,7 +140,8 @@ func (s *State) submitJob(index uint64, ms int64, c *logpb.JobSubmitted) (Result
 		return Result{}, err
 	}
 	j := &logpb.Job{
-		Id: c.JobId, Key: c.Key, Spec: c.Spec, Demand: proto.CloneOf(c.Demand), ResumeUrl: c.ResumeUrl, ResumeStep: c.ResumeStep,
+		Id: c.JobId, Key: c.Key, Spec: c.Spec, Demand: proto.CloneOf(c.Demand), ResumeUrl: c.ResumeUrl,
+		ResumeStep:     c.ResumeStep,
 		SubmittedIndex: index, SubmittedMs: ms, State: logpb.JobState_JOB_STATE_QUEUED, Reason: "queued",
 		Owner: BoundText(c.Owner), Earlier: lastN(c.Earlier, MaxCheckpoints),
 	}
@@ -153,11 +174,14 @@ func (s *State) checkSubmission(c *logpb.JobSubmitted) error {
 	case len(c.Spec) > MaxSpec:
 		return fmt.Errorf("submit: %w: spec of %d bytes, at most %d are allowed", ErrInvalid, len(c.Spec), MaxSpec)
 	case d.GetMinWorkers() < 1 || d.GetMaxWorkers() < d.GetMinWorkers():
-		return fmt.Errorf("submit: %w: workers %d..%d, want 1 <= min <= max", ErrInvalid, d.GetMinWorkers(), d.GetMaxWorkers())
+		return fmt.Errorf("submit: %w: workers %d..%d, want 1 <= min <= max",
+			ErrInvalid, d.GetMinWorkers(), d.GetMaxWorkers())
 	case d.GetShards() < d.GetMinWorkers():
-		return fmt.Errorf("submit: %w: %d shards for min %d workers, want a shard each", ErrInvalid, d.GetShards(), d.GetMinWorkers())
+		return fmt.Errorf("submit: %w: %d shards for min %d workers, want a shard each",
+			ErrInvalid, d.GetShards(), d.GetMinWorkers())
 	case d.GetSteps() < 0 || d.GetStopAt() < 0 || c.ResumeStep < 0:
-		return fmt.Errorf("submit: %w: steps %d, stop_at %d, resume step %d: want none below 0", ErrInvalid, d.GetSteps(), d.GetStopAt(), c.ResumeStep)
+		return fmt.Errorf("submit: %w: steps %d, stop_at %d, resume step %d: want none below 0",
+			ErrInvalid, d.GetSteps(), d.GetStopAt(), c.ResumeStep)
 	case !s.view.hasQueue(d.GetQueue()):
 		return fmt.Errorf("submit: %w", s.view.missingQueue(d.GetQueue()))
 	case full != nil:
@@ -168,7 +192,8 @@ func (s *State) checkSubmission(c *logpb.JobSubmitted) error {
 
 func (s *State) registerWorker(w *logpb.Worker) (Result, error) {
 	if w.GetId() == "" || w.GetIncarnation() == "" || w.GetDevice() == "" {
-		return Result{}, fmt.Errorf("register worker: %w: id %q, incarnation %q, device %q: want none empty", ErrInvalid, w.GetId(), w.GetIncarnation(), w.GetDevice())
+		return Result{}, fmt.Errorf("register worker: %w: id %q, incarnation %q, device %q: want none empty",
+			ErrInvalid, w.GetId(), w.GetIncarnation(), w.GetDevice())
 	}
 	old := s.view.Worker(w.Id)
 	if proto.Equal(old, w) {

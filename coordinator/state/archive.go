@@ -65,8 +65,11 @@ func (s *State) archiveOldJobs() {
 func archivedJob(j *logpb.Job) *logpb.Job {
 	sum := sha256.Sum256(j.Spec)
 	return &logpb.Job{
-		Id: j.Id, Key: j.Key, SpecSha256: sum[:], ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep, Owner: j.Owner, Request: j.Request,
-		Demand:         &logpb.Demand{Name: j.Demand.Name, JobDigest: j.Demand.JobDigest, Store: j.Demand.Store, Steps: j.Demand.Steps},
+		Id: j.Id, Key: j.Key, SpecSha256: sum[:], ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
+		Owner: j.Owner, Request: j.Request,
+		Demand: &logpb.Demand{
+			Name: j.Demand.Name, JobDigest: j.Demand.JobDigest, Store: j.Demand.Store, Steps: j.Demand.Steps,
+		},
 		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, State: j.State, Reason: j.Reason,
 	}
 }

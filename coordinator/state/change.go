@@ -25,12 +25,15 @@ func (s *State) changeJob(j *logpb.Job, ms int64, c *logpb.JobChanged) error {
 		return fmt.Errorf("change: %w: it is %s", ErrState, describeState(j))
 	case c.Changes != j.Changes:
 		return fmt.Errorf("change: %w: another change came first", ErrStale)
-	case d.GetJobDigest() != j.Demand.JobDigest || d.Shards != j.Demand.Shards || d.Store != j.Demand.Store || d.Device != j.Demand.Device || d.Mixed != j.Demand.Mixed || d.Unpinned != j.Demand.Unpinned:
+	case d.GetJobDigest() != j.Demand.JobDigest || d.Shards != j.Demand.Shards ||
+		d.Store != j.Demand.Store || d.Device != j.Demand.Device || d.Mixed != j.Demand.Mixed ||
+		d.Unpinned != j.Demand.Unpinned:
 		return fmt.Errorf("change: %w: another job digest, store or device", ErrInvalid)
 	case !s.view.hasQueue(d.Queue):
 		return fmt.Errorf("change: %w", s.view.missingQueue(d.Queue))
 	case d.MinWorkers < 1 || d.MaxWorkers < d.MinWorkers || d.Shards < d.MinWorkers || len(c.Spec) > MaxSpec:
-		return fmt.Errorf("change: %w: workers %d..%d of %d shards, spec of %d bytes", ErrInvalid, d.MinWorkers, d.MaxWorkers, d.Shards, len(c.Spec))
+		return fmt.Errorf("change: %w: workers %d..%d of %d shards, spec of %d bytes",
+			ErrInvalid, d.MinWorkers, d.MaxWorkers, d.Shards, len(c.Spec))
 	}
 	j.ChangedSpec, j.Demand, j.Changes = c.Spec, proto.CloneOf(d), j.Changes+1
 	addEvent(j, ms, "changed"+byPerson(c.Person)+": "+c.Text)

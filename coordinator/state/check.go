@@ -79,8 +79,10 @@ func checkJob(j *logpb.Job) (errs []error) {
 	if j.State == logpb.JobState_JOB_STATE_SUCCEEDED && !anyFinal(j) && !IsArchived(j) {
 		bad("succeeded without a final checkpoint")
 	}
-	if len(j.Events) > MaxEvents || len(j.Generations) > MaxGenerations || len(j.Checkpoints) > MaxCheckpoints || len(j.Scores) > MaxScores || len(j.Disputes) > MaxDisputes {
-		bad("%d events, %d generations, %d checkpoints, %d scores, %d disputes", len(j.Events), len(j.Generations), len(j.Checkpoints), len(j.Scores), len(j.Disputes))
+	if len(j.Events) > MaxEvents || len(j.Generations) > MaxGenerations ||
+		len(j.Checkpoints) > MaxCheckpoints || len(j.Scores) > MaxScores || len(j.Disputes) > MaxDisputes {
+		bad("%d events, %d generations, %d checkpoints, %d scores, %d disputes",
+			len(j.Events), len(j.Generations), len(j.Checkpoints), len(j.Scores), len(j.Disputes))
 	}
 	for i := 1; i < len(j.Events); i++ {
 		if j.Events[i].Number != j.Events[i-1].Number+1 {
@@ -110,7 +112,8 @@ func checkGenerations(j *logpb.Job) (errs []error) {
 			errs = append(errs, fmt.Errorf("generation %d: %w", g.Number, err))
 		}
 		if !j.Demand.GetMixed() && g.NumericsClass != j.NumericsClass {
-			errs = append(errs, fmt.Errorf("generation %d is of numerics class %q, the job of %q", g.Number, g.NumericsClass, j.NumericsClass))
+			errs = append(errs, fmt.Errorf("generation %d is of numerics class %q, the job of %q",
+				g.Number, g.NumericsClass, j.NumericsClass))
 		}
 	}
 	return errs

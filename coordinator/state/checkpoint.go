@@ -15,11 +15,13 @@ import (
 func commitCheckpoint(j *logpb.Job, r *Result, ms int64, c *logpb.CheckpointCommitted) error {
 	cp := c.GetCheckpoint()
 	if cp.GetStep() < 0 || cp.GetDirectory() == "" || cp.GetStateDigest() == "" {
-		return fmt.Errorf("commit checkpoint: %w: step %d, directory %q, state digest %q", ErrInvalid, cp.GetStep(), cp.GetDirectory(), cp.GetStateDigest())
+		return fmt.Errorf("commit checkpoint: %w: step %d, directory %q, state digest %q",
+			ErrInvalid, cp.GetStep(), cp.GetDirectory(), cp.GetStateDigest())
 	}
 	at, found := checkpointAt(j, cp.Step)
 	if found && j.Checkpoints[at].StateDigest != cp.StateDigest {
-		return fmt.Errorf("commit checkpoint at step %d: %w: digest %s, committed before with %s", cp.Step, ErrConflict, cp.StateDigest, j.Checkpoints[at].StateDigest)
+		return fmt.Errorf("commit checkpoint at step %d: %w: digest %s, committed before with %s",
+			cp.Step, ErrConflict, cp.StateDigest, j.Checkpoints[at].StateDigest)
 	}
 	// A repeated commit succeeds even if its generation has been replaced or the job has ended: the
 	// equal digest proves that the state is the same.
@@ -47,7 +49,9 @@ func commitCheckpoint(j *logpb.Job, r *Result, ms int64, c *logpb.CheckpointComm
 }
 
 func checkpointAt(j *logpb.Job, step int64) (int, bool) {
-	return slices.BinarySearchFunc(j.Checkpoints, step, func(c *logpb.Checkpoint, step int64) int { return cmp.Compare(c.Step, step) })
+	return slices.BinarySearchFunc(j.Checkpoints, step, func(c *logpb.Checkpoint, step int64) int {
+		return cmp.Compare(c.Step, step)
+	})
 }
 
 // endByCheckpoint ends the job with its final checkpoint. If the gang was asked to store its state

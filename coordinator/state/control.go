@@ -125,7 +125,8 @@ func finishJob(j *logpb.Job, ms int64, c *logpb.JobFinished) error {
 		return fmt.Errorf("finish: %w: state %s, want paused, cancelled or queued", ErrInvalid, StateName(c.State))
 	}
 	if !Live(j) || j.Wish != want {
-		return fmt.Errorf("finish as %s: %w: it is %s and there is no such request", StateName(c.State), ErrState, describeState(j))
+		return fmt.Errorf("finish as %s: %w: it is %s and there is no such request",
+			StateName(c.State), ErrState, describeState(j))
 	}
 	changeState(j, ms, c.State, c.Reason)
 	return nil

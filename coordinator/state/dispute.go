@@ -32,7 +32,8 @@ func (s *State) recordDispute(j *logpb.Job, r *Result, ms int64, d *logpb.Disput
 	first := earlierDispute(j.Disputes, d)
 	j.Disputes = lastN(append(j.Disputes, d), MaxDisputes)
 	if first == nil {
-		addEvent(j, ms, fmt.Sprintf("members disagree about the state at step %d, and it is unknown which state is right: %s", d.Step, d.Text))
+		addEvent(j, ms, fmt.Sprintf("members disagree about the state at step %d, and it is unknown which state is right: %s",
+			d.Step, d.Text))
 		return nil
 	}
 	changeState(j, ms, logpb.JobState_JOB_STATE_FAILED, fmt.Sprintf("members of numerics class %q disagree about the state at step %d a second time: %s; in generation %d %s",
@@ -107,7 +108,8 @@ func checkDisputes(j *logpb.Job) (errs []error) {
 			}
 		}
 		if old := earlierDispute(j.Disputes[:i], d); old != nil && j.State != logpb.JobState_JOB_STATE_FAILED {
-			errs = append(errs, fmt.Errorf("%s after disputes about step %d in generations %d and %d", StateName(j.State), d.Step, old.Generation, d.Generation))
+			errs = append(errs, fmt.Errorf("%s after disputes about step %d in generations %d and %d",
+				StateName(j.State), d.Step, old.Generation, d.Generation))
 		}
 	}
 	return errs

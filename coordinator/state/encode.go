@@ -107,5 +107,6 @@ func (v View) Hash() (string, error) {
 
 func (v View) marshalSnapshot() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&logpb.Snapshot{
-		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()), Revoked: v.revoked, Queues: slices.Collect(v.Queues())})
+		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()),
+		Revoked: v.revoked, Queues: slices.Collect(v.Queues())})
 }

@@ -64,7 +64,8 @@ func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
 		case !Fits(j.Demand, w):
 			return fmt.Errorf("%w: worker %s has device %s, the job wants %s", ErrInvalid, m.WorkerId, w.Device, j.Demand.Device)
 		case !j.Demand.Mixed && w.NumericsClass != g.NumericsClass:
-			return fmt.Errorf("%w: worker %s is of numerics class %q, the gang of %q", ErrInvalid, m.WorkerId, w.NumericsClass, g.NumericsClass)
+			return fmt.Errorf("%w: worker %s is of numerics class %q, the gang of %q",
+				ErrInvalid, m.WorkerId, w.NumericsClass, g.NumericsClass)
 		}
 		if other := s.view.GangOf(m.WorkerId); other != nil && other.Id != j.Id {
 			return fmt.Errorf("%w: worker %s is in the gang of job %s", ErrState, m.WorkerId, other.Id)

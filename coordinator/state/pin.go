@@ -27,11 +27,14 @@ func (s *State) pinData(j *logpb.Job, r *Result, ms int64, c *logpb.DataPinned) 
 	}
 	d := c.GetDemand()
 	if d == nil || d.Unpinned || len(c.Spec) > MaxSpec || c.ResumeStep < 0 {
-		return fmt.Errorf("pin data: %w: want a complete spec of at most %d bytes and a step of at least 0", ErrInvalid, MaxSpec)
+		return fmt.Errorf("pin data: %w: want a complete spec of at most %d bytes and a step of at least 0",
+			ErrInvalid, MaxSpec)
 	}
 	for other := range s.view.Jobs() {
-		if other.Id != j.Id && !Ended(other) && other.Demand.Store == d.Store && other.Demand.JobDigest != d.JobDigest && !other.Demand.Unpinned {
-			return fmt.Errorf("pin data: %w: how.store %s belongs to job %s, which has not ended; want a store for each job", ErrState, d.Store, other.Id)
+		if other.Id != j.Id && !Ended(other) && other.Demand.Store == d.Store &&
+			other.Demand.JobDigest != d.JobDigest && !other.Demand.Unpinned {
+			return fmt.Errorf("pin data: %w: how.store %s belongs to job %s, which has not ended; want a store for each job",
+				ErrState, d.Store, other.Id)
 		}
 	}
 	sum := sha256.Sum256(j.Spec)

@@ -32,7 +32,8 @@ func (v View) missingQueue(name string) error {
 	if len(names) == 0 {
 		return fmt.Errorf("%w: how.queue is %q, but the cluster has no queues; create one with ringleader queue set, or leave the field out", ErrInvalid, name)
 	}
-	return fmt.Errorf("%w: how.queue is %q, which does not exist; allowed: nothing for the default queue, or one of: %s", ErrInvalid, name, strings.Join(names, ", "))
+	return fmt.Errorf("%w: how.queue is %q, which does not exist; allowed: nothing for the default queue, or one of: %s",
+		ErrInvalid, name, strings.Join(names, ", "))
 }
 
 // changeQueue creates, replaces or deletes a queue. A queue with unfinished jobs stays.
@@ -53,7 +54,8 @@ func (s *State) changeQueue(c *logpb.QueueChanged) (Result, error) {
 	}
 	switch {
 	case q.GetName() == "" || len(q.Name) > maxSerial || q.Weight < 1 || q.Weight > 1000:
-		return Result{}, fmt.Errorf("set queue %q: %w: weight %d, want a name and a weight of 1 to 1000", q.GetName(), ErrInvalid, q.GetWeight())
+		return Result{}, fmt.Errorf("set queue %q: %w: weight %d, want a name and a weight of 1 to 1000",
+			q.GetName(), ErrInvalid, q.GetWeight())
 	case old == nil && s.view.queues.length >= MaxQueues:
 		return Result{}, fmt.Errorf("set queue %s: %w: at most %d queues", q.Name, ErrFull, MaxQueues)
 	case !slices.IsSortedFunc(q.Quotas, func(a, b *logpb.Quota) int { return strings.Compare(a.Device, b.Device) }):
@@ -61,10 +63,12 @@ func (s *State) changeQueue(c *logpb.QueueChanged) (Result, error) {
 	}
 	for i, x := range q.Quotas {
 		if x.Device == "" || i > 0 && x.Device == q.Quotas[i-1].Device || x.Guarantee < 0 || x.Limit < 0 {
-			return Result{}, fmt.Errorf("set queue %s: %w: guarantee %d and limit %d of %q", q.Name, ErrInvalid, x.Guarantee, x.Limit, x.Device)
+			return Result{}, fmt.Errorf("set queue %s: %w: guarantee %d and limit %d of %q",
+				q.Name, ErrInvalid, x.Guarantee, x.Limit, x.Device)
 		}
 		if x.Limit > 0 && x.Limit < x.Guarantee {
-			return Result{}, fmt.Errorf("set queue %s: %w: the limit of %d workers with %s is below the guarantee of %d", q.Name, ErrInvalid, x.Limit, x.Device, x.Guarantee)
+			return Result{}, fmt.Errorf("set queue %s: %w: the limit of %d workers with %s is below the guarantee of %d",
+				q.Name, ErrInvalid, x.Limit, x.Device, x.Guarantee)
 		}
 	}
 	s.view.queues = s.view.queues.with(q.Name, proto.CloneOf(q))

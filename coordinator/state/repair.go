@@ -40,8 +40,10 @@ func newBrokenJob(j *logpb.Job, cause error) *logpb.Job {
 	if c := NewestCheckpoint(j); c != nil {
 		reason = fmt.Sprintf("%s: resume from %s; %v", Broken, CheckpointURL(j, c), cause)
 	}
-	failed := &logpb.Job{Id: j.Id, Key: j.Key, Spec: j.Spec, Demand: j.Demand, ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
-		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs}
+	failed := &logpb.Job{
+		Id: j.Id, Key: j.Key, Spec: j.Spec, Demand: j.Demand, ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
+		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs,
+	}
 	if failed.Demand == nil {
 		failed.Demand = &logpb.Demand{}
 	}

@@ -112,5 +112,7 @@ func takeScore(j *logpb.Job, step int64) *float64 {
 }
 
 func scoreAt(j *logpb.Job, step int64) (int, bool) {
-	return slices.BinarySearchFunc(j.Scores, step, func(s *logpb.Score, step int64) int { return cmp.Compare(s.Step, step) })
+	return slices.BinarySearchFunc(j.Scores, step, func(s *logpb.Score, step int64) int {
+		return cmp.Compare(s.Step, step)
+	})
 }

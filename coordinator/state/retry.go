@@ -43,7 +43,8 @@ func (s *State) checkRoom(store string, conflicts func(*logpb.Job) bool) error {
 			continue
 		}
 		if conflicts(j) {
-			return fmt.Errorf("%w: how.store %s belongs to job %s, which has not ended; want a store for each job", ErrState, store, j.Id)
+			return fmt.Errorf("%w: how.store %s belongs to job %s, which has not ended; want a store for each job",
+				ErrState, store, j.Id)
 		}
 		live++
 	}

@@ -23,12 +23,16 @@ const maxChunk = 128
 
 // find returns the chunk and the place in it where the key is or belongs.
 func (t table[K, V]) find(key K) (chunk, at int, found bool) {
-	chunk, found = slices.BinarySearchFunc(t.chunks, key, func(c []entry[K, V], key K) int { return cmp.Compare(c[0].key, key) })
+	chunk, found = slices.BinarySearchFunc(t.chunks, key, func(c []entry[K, V], key K) int {
+		return cmp.Compare(c[0].key, key)
+	})
 	if found || chunk == 0 {
 		return chunk, 0, found
 	}
 	chunk--
-	at, found = slices.BinarySearchFunc(t.chunks[chunk], key, func(e entry[K, V], key K) int { return cmp.Compare(e.key, key) })
+	at, found = slices.BinarySearchFunc(t.chunks[chunk], key, func(e entry[K, V], key K) int {
+		return cmp.Compare(e.key, key)
+	})
 	return chunk, at, found
 }
 

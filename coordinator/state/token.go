@@ -23,12 +23,15 @@ func (s *State) revokeToken(ms int64, c *logpb.TokenRevoked) (Result, error) {
 	if s.view.IsRevoked(c.Serial) {
 		return Result{Duplicate: true}, nil
 	}
-	kept := slices.DeleteFunc(slices.Clone(s.view.revoked), func(t *logpb.TokenRevoked) bool { return ms-t.TimeMs > MaxTokenMs })
+	kept := slices.DeleteFunc(slices.Clone(s.view.revoked), func(t *logpb.TokenRevoked) bool {
+		return ms-t.TimeMs > MaxTokenMs
+	})
 	switch {
 	case c.Serial == "" || len(c.Serial) > maxSerial:
 		return Result{}, fmt.Errorf("revoke token: %w: serial %q, want 1 to %d characters", ErrInvalid, c.Serial, maxSerial)
 	case len(kept) >= MaxRevoked:
-		return Result{}, fmt.Errorf("revoke token: %w: %d tokens are revoked; change the cluster key instead", ErrFull, len(kept))
+		return Result{}, fmt.Errorf("revoke token: %w: %d tokens are revoked; change the cluster key instead",
+			ErrFull, len(kept))
 	}
 	t := proto.CloneOf(c)
 	t.TimeMs, t.Name, t.Person = ms, BoundText(c.Name), BoundText(c.Person)

@@ -38,9 +38,13 @@ func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, er
 			if !isMember(all, d.Address) {
 				state = "unknown"
 			}
-			list = append(list, Coordinator{Address: d.Address, State: state, Error: strings.TrimPrefix(d.Err.Error(), "describe cluster at "+d.Address+": ")})
+			list = append(list, Coordinator{
+				Address: d.Address, State: state, Error: strings.TrimPrefix(d.Err.Error(), "describe cluster at "+d.Address+": "),
+			})
 		} else {
-			list = append(list, Coordinator{Address: d.Address, State: coordinatorState(d.Cluster), Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId})
+			list = append(list, Coordinator{
+				Address: d.Address, State: coordinatorState(d.Cluster), Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId,
+			})
 		}
 	}
 	return list, nil

@@ -75,20 +75,31 @@ type Event struct {
 
 // DescribeJob converts the description that coordinators send.
 func DescribeJob(j *rpcpb.JobInfo) Job {
-	o := Job{ID: j.Id, Name: j.Name, Key: j.Key, Owner: j.Owner, State: StateName(j.State), Reason: j.Reason, JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
-		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec}
+	o := Job{
+		ID: j.Id, Name: j.Name, Key: j.Key, Owner: j.Owner, State: StateName(j.State), Reason: j.Reason,
+		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
+		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
+	}
 	if j.EndedMs != 0 {
 		o.Ended = timeOfMillis(j.EndedMs)
 	}
 	if p := j.Progress; p != nil {
-		o.Progress = &Progress{Generation: p.Generation, Loss: p.Loss, Users: p.Users, Tokens: p.Tokens, UsersPerS: p.UsersPerS, TokensPerS: p.TokensPerS,
-			StepSeconds: p.StepSeconds, ShardSeconds: p.ShardSeconds}
+		o.Progress = &Progress{
+			Generation: p.Generation, Loss: p.Loss, Users: p.Users, Tokens: p.Tokens, UsersPerS: p.UsersPerS,
+			TokensPerS:  p.TokensPerS,
+			StepSeconds: p.StepSeconds, ShardSeconds: p.ShardSeconds,
+		}
 	}
 	for _, g := range j.Generations {
-		o.Generations = append(o.Generations, Generation{Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, Created: timeOfMillis(g.CreatedMs)})
+		o.Generations = append(o.Generations, Generation{
+			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, Created: timeOfMillis(g.CreatedMs),
+		})
 	}
 	for _, c := range j.Checkpoints {
-		o.Checkpoints = append(o.Checkpoints, Checkpoint{Step: c.Step, StateDigest: c.StateDigest, Directory: c.Directory, Generation: c.Generation, Final: c.Final, Score: c.Score})
+		o.Checkpoints = append(o.Checkpoints, Checkpoint{
+			Step: c.Step, StateDigest: c.StateDigest, Directory: c.Directory, Generation: c.Generation,
+			Final: c.Final, Score: c.Score,
+		})
 	}
 	for _, e := range j.Events {
 		o.Events = append(o.Events, Event{timeOfMillis(e.TimeMs), e.Text, e.Number})

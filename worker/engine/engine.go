@@ -71,9 +71,11 @@ func Open(cfg Config) (*Engine, error) { return openWithBuckets(cfg, 0) }
 func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	m := cfg.Source.Model()
 	e := &Engine{
-		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m, size: m.Size(), step: NoState,
-		optimizer: training.NewOptimizer(cfg.What.Optimizer, m.Tensors), bucketSize: bucketSize, shardHashes: make([]int64, cfg.What.Shards),
-		statistics: statistics{tensors: training.Statistics(m.Tensors)},
+		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
+		size: m.Size(), step: NoState,
+		optimizer: training.NewOptimizer(cfg.What.Optimizer, m.Tensors), bucketSize: bucketSize,
+		shardHashes: make([]int64, cfg.What.Shards),
+		statistics:  statistics{tensors: training.Statistics(m.Tensors)},
 	}
 	defer func() {
 		if err != nil {

@@ -109,7 +109,10 @@ func (l *lane) recomputeShard(ctx context.Context, e *Engine, s ringleader.Shard
 // hashShard hashes the gradient on the lane and the numbers that came with it.
 func (l *lane) hashShard(res training.Result) uint64 {
 	loss := math.Float64bits(res.Loss)
-	rest := []uint32{uint32(loss), uint32(loss >> 32), uint32(res.Ledger), uint32(res.Ledger >> 32), uint32(res.Count), uint32(res.Examples), uint32(res.Tokens)}
+	rest := []uint32{
+		uint32(loss), uint32(loss >> 32), uint32(res.Ledger), uint32(res.Ledger >> 32), uint32(res.Count),
+		uint32(res.Examples), uint32(res.Tokens),
+	}
 	return l.ops.Hash(l.grad, 0) + exact.HashWords(rest, uint64(l.grad.N))
 }
 

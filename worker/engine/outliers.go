@@ -86,7 +86,9 @@ func (o *outliers) addCarry(lane, block, element int, carry int32) {
 
 // sumCarries sums the carries over lanes and members. seen has the exponents of the largest
 // elements of all members, and used those of the present pass.
-func (o *outliers) sumCarries(ctx context.Context, group *allreduce.Group, step ringleader.Step, seen, used []int8) error {
+func (o *outliers) sumCarries(
+	ctx context.Context, group *allreduce.Group, step ringleader.Step, seen, used []int8,
+) error {
 	o.blocks = o.blocks[:0]
 	for b, e := range seen {
 		if !o.fit(e, used[b]) {
@@ -115,7 +117,8 @@ func (o *outliers) sumCarries(ctx context.Context, group *allreduce.Group, step 
 		return err
 	}
 	if total := int32(exact.SumInt64(words)); total != 0 {
-		return fmt.Errorf("carries of %d blocks changed on their way: they add up to %08x, want 0", len(o.blocks), uint32(total))
+		return fmt.Errorf("carries of %d blocks changed on their way: they add up to %08x, want 0",
+			len(o.blocks), uint32(total))
 	}
 	o.sum = words[:n]
 	return nil

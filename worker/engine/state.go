@@ -48,10 +48,13 @@ func (e *Engine) LoadState(st *checkpoints.State) error {
 	if err := st.Match(e.namedTensors(make([]float32, e.size))); err != nil {
 		return &training.JobError{Err: err}
 	}
-	return e.installState(flattenTensors(st.Params), flattenTensors(st.Moment1), flattenTensors(st.Moment2), st.Exponents, st.Scalars, st.Step)
+	return e.installState(flattenTensors(st.Params), flattenTensors(st.Moment1),
+		flattenTensors(st.Moment2), st.Exponents, st.Scalars, st.Step)
 }
 
-func (e *Engine) installState(params, m1, m2 []float32, exponents []int8, s checkpoints.Scalars, step ringleader.Step) error {
+func (e *Engine) installState(
+	params, m1, m2 []float32, exponents []int8, s checkpoints.Scalars, step ringleader.Step,
+) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	ops := e.lanes[0].ops
@@ -88,7 +91,8 @@ func (e *Engine) Snapshot(old *checkpoints.State) (*checkpoints.State, error) {
 	}
 	return &checkpoints.State{
 		Job: e.digest, Step: e.step, Exponents: e.exponents.cloneState(), Scalars: e.scalars,
-		Params: copyVector(e.params, old.Params), Moment1: copyVector(e.m1, old.Moment1), Moment2: copyVector(e.m2, old.Moment2),
+		Params: copyVector(e.params, old.Params), Moment1: copyVector(e.m1, old.Moment1),
+		Moment2: copyVector(e.m2, old.Moment2),
 	}, e.copier.Sync()
 }
 
@@ -105,7 +109,9 @@ func wholeVector(ts []checkpoints.Tensor, n int) []float32 {
 func (e *Engine) namedTensors(flat []float32) []checkpoints.Tensor {
 	var ts []checkpoints.Tensor
 	for _, t := range e.model.Tensors {
-		ts = append(ts, checkpoints.Tensor{Name: t.Name, Shape: slices.Clone(t.Shape), Data: flat[t.Offset : t.Offset+t.Len()]})
+		ts = append(ts, checkpoints.Tensor{
+			Name: t.Name, Shape: slices.Clone(t.Shape), Data: flat[t.Offset : t.Offset+t.Len()],
+		})
 	}
 	return ts
 }

@@ -65,7 +65,9 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 var errTooNarrow = errors.New("a gradient is too large for the exponents of its blocks")
 
 // sumGradients makes one pass over the shards: points 1 to 4 of Step.
-func (e *Engine) sumGradients(ctx context.Context, group *allreduce.Group, work *Work, wide bool) (*exact.Trailer, error) {
+func (e *Engine) sumGradients(
+	ctx context.Context, group *allreduce.Group, work *Work, wide bool,
+) (*exact.Trailer, error) {
 	tr := exact.NewTrailer(group.Size(), e.what.Shards, (e.size+e.bucketSize-1)/e.bucketSize)
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
@@ -109,7 +111,9 @@ func (e *Engine) sumGradients(ctx context.Context, group *allreduce.Group, work 
 }
 
 // SumTrailer sums a trailer over the members and checks the result.
-func SumTrailer(ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, tr *exact.Trailer) error {
+func SumTrailer(
+	ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, tr *exact.Trailer,
+) error {
 	if err := tr.Seal(); err != nil {
 		return err
 	}
@@ -121,7 +125,9 @@ func SumTrailer(ctx context.Context, group *allreduce.Group, step ringleader.Ste
 
 // computeWhileSumming computes the shards, and sums finished buckets over members at the same time.
 // It stops early if the group ends.
-func (e *Engine) computeWhileSumming(ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard) error {
+func (e *Engine) computeWhileSumming(
+	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard,
+) error {
 	ctx, end := WhileGroupLives(ctx, group)
 	early := make(chan error, 1)
 	go func() {

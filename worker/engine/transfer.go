@@ -147,5 +147,7 @@ func checkHeader(h *rpcpb.StateHeader, step ringleader.Step, digest ringleader.D
 }
 
 func scalarsOf(h *rpcpb.StateHeader) checkpoints.Scalars {
-	return checkpoints.Scalars{Beta1Power: h.Beta1Power, Beta2Power: h.Beta2Power, Ledger: h.Ledger, Users: h.Users, Tokens: h.Tokens}
+	return checkpoints.Scalars{
+		Beta1Power: h.Beta1Power, Beta2Power: h.Beta2Power, Ledger: h.Ledger, Users: h.Users, Tokens: h.Tokens,
+	}
 }

@@ -35,7 +35,10 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	grad := e.lanes[0].grad
 	e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
 	e.statistics.writeMeans(e.lanes[0], e.params, tr.Users()) // the update hashes them
-	st := training.State{Params: e.params, Moment1: e.m1, Moment2: e.m2, Beta1Power: e.scalars.Beta1Power, Beta2Power: e.scalars.Beta2Power, Hashes: e.hashSums}
+	st := training.State{
+		Params: e.params, Moment1: e.m1, Moment2: e.m2, Beta1Power: e.scalars.Beta1Power,
+		Beta2Power: e.scalars.Beta2Power, Hashes: e.hashSums,
+	}
 	spread := func(n int, do func(l device.Lane, lo, hi int)) {
 		e.spreadOperators(n, func(l *lane, lo, hi int) { do(l.ops, lo, hi) })
 	}

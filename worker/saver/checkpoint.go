@@ -119,7 +119,9 @@ func (s *Saver) writeFiles(cp *checkpoint) error {
 // findStored looks for the same checkpoint in the store, written by an earlier run of the job. If
 // that checkpoint is good, it stays as it is: the job file in it may have another "how". If it is
 // damaged, findStored removes its manifest.
-func (s *Saver) findStored(ctx context.Context, store checkpoints.Store, cp *checkpoint, mine []*checkpoints.Part) (bool, error) {
+func (s *Saver) findStored(
+	ctx context.Context, store checkpoints.Store, cp *checkpoint, mine []*checkpoints.Part,
+) (bool, error) {
 	m, _, err := checkpoints.ReadManifest(ctx, store, cp.dir)
 	switch {
 	case errors.Is(err, checkpoints.ErrNotExist), errors.Is(err, checkpoints.ErrDenied):
@@ -147,8 +149,10 @@ func (s *Saver) findStored(ctx context.Context, store checkpoints.Store, cp *che
 
 // reportParts tells the leader that this member's files are in the store.
 func (s *Saver) reportParts(cp *checkpoint) {
-	m := &rpcpb.PartsWritten{JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(cp.state.Step), StateDigest: cp.digest.String(),
-		Files: filesToProto(cp.files), Final: cp.kind == Final, Pause: cp.kind == Pause}
+	m := &rpcpb.PartsWritten{
+		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(cp.state.Step), StateDigest: cp.digest.String(),
+		Files: filesToProto(cp.files), Final: cp.kind == Final, Pause: cp.kind == Pause,
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cp.reported = time.Now()
@@ -174,7 +178,10 @@ func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 	}); err != nil {
 		return err
 	}
-	info := &rpcpb.CheckpointInfo{Step: m.Step, Directory: cp.dir, StateDigest: cp.digest.String(), ManifestSha256: sum, Generation: m.Generation, Final: cp.kind == Final}
+	info := &rpcpb.CheckpointInfo{
+		Step: m.Step, Directory: cp.dir, StateDigest: cp.digest.String(), ManifestSha256: sum,
+		Generation: m.Generation, Final: cp.kind == Final,
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cp.manifestWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: &rpcpb.ManifestWritten{
@@ -186,7 +193,9 @@ func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 // rewriteFiles removes the manifest of a damaged checkpoint and writes all members' files again,
 // for the next attempt: this member has the whole state. The manifest then lists these files,
 // because the report of another member may have been wrong.
-func (s *Saver) rewriteFiles(ctx context.Context, store checkpoints.Store, cp *checkpoint, manifest *checkpoints.Manifest) error {
+func (s *Saver) rewriteFiles(
+	ctx context.Context, store checkpoints.Store, cp *checkpoint, manifest *checkpoints.Manifest,
+) error {
 	if err := store.Delete(ctx, path.Join(cp.dir, checkpoints.ManifestName)); err != nil {
 		return err
 	}

@@ -104,5 +104,6 @@ func (c *Cleaner) cleanStore(ctx context.Context, task *cleaning, dirs *[]string
 
 // isStoreAway reports whether an error means that the next operation would fail too.
 func isStoreAway(err error) bool {
-	return errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	return errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) ||
+		errors.Is(err, context.Canceled)
 }

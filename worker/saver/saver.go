@@ -100,7 +100,9 @@ func New(ctx context.Context, cfg Config) *Saver {
 		cfg.Observer = ignore{}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &Saver{cfg: cfg, ctx: ctx, cancel: cancel, stopped: make(chan struct{}), queue: make(chan *checkpoint, maxUnderWay)}
+	s := &Saver{
+		cfg: cfg, ctx: ctx, cancel: cancel, stopped: make(chan struct{}), queue: make(chan *checkpoint, maxUnderWay),
+	}
 	go s.run()
 	return s
 }
@@ -118,7 +120,8 @@ func (s *Saver) Close() {
 	select {
 	case <-s.stopped:
 	case <-time.After(closeLimit):
-		s.cfg.Log.Warn("a store does not answer; leaving the generation without waiting for it", "job", s.cfg.Job, "store", s.cfg.Store.URL)
+		s.cfg.Log.Warn("a store does not answer; leaving the generation without waiting for it",
+			"job", s.cfg.Job, "store", s.cfg.Store.URL)
 	}
 }
 

@@ -38,7 +38,9 @@ type limitedStore struct {
 }
 
 // Put implements checkpoints.Store.
-func (s limitedStore) Put(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
+func (s limitedStore) Put(
+	ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
 	return s.Store.Put(ctx, name, body, size, sum, ifAbsent)
