@@ -66,7 +66,7 @@ func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: silence of the leader after which the others elect a new one; choose more for slow networks")
 	c.http.registerFlags(f)
 	f.StringVar(&c.encryption, "ring-encryption", "on", "MODE: on or off: whether workers encrypt the gradients that they send to other machines; all coordinators need the same value. "+
-		"Off is faster, and for networks where only the cluster can listen and send")
+		"Off is for networks where only the cluster can listen and send")
 	addIgnoredInsecure(f)
 	addLogFormat(cmd)
 	registerSupervised(cmd, &c.supervised)

@@ -1,9 +1,9 @@
 """Compares the speed of sums over processes on this machine: `ringleader bench allreduce` and Gloo
 (PyTorch), float32 to float32. The programs run in turn.
 
-  python allreduce.py [--workers 2,3,4] [--mib 1,16,64,256]
+  python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
                       [--codec float32,exact64,exact32,exact16]
-                      [--laps 3] [--rounds 5] [--json FILE]
+                      [--laps 3] [--rounds 7] [--json FILE]
                       [--place "one machine,between machines"]
 
 Sums between machines run in network namespaces that are joined by veth links, so that no memory is
@@ -25,11 +25,11 @@ def arguments():
     p = argparse.ArgumentParser()
     p.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
     p.add_argument("--workers", type=numbers, default=[2, 3, 4])
-    p.add_argument("--mib", type=numbers, default=[1, 16, 64, 256])
+    p.add_argument("--mib", type=numbers, default=[1, 16, 64])
     p.add_argument("--codec", default="float32,exact64,exact32,exact16")
     p.add_argument("--place", type=lambda text: text.split(","), default=["one machine", "between machines"], help="tables to measure")
     p.add_argument("--laps", type=int, default=3)
-    p.add_argument("--rounds", type=int, default=5, help="sums that are timed in each lap")
+    p.add_argument("--rounds", type=int, default=7, help="sums that are timed in each lap")
     p.add_argument("--json", help="where every single result is kept")
     p.add_argument("--render", action="store_true", help="measure nothing, take what --json has")
     p.add_argument("--out", default=str(ROOT / "docs" / "records" / "sums.md"))
