@@ -64,13 +64,22 @@ func TestTorchPrograms(t *testing.T) {
 }
 
 // TestDataSetIsSeeded: a data set with random numbers is the same in each process, although the
-// program imports the libraries after it has got its seed.
+// program imports the libraries after it has got its seed. evaluate draws the same numbers.
 func TestDataSetIsSeeded(t *testing.T) {
-	source := strings.Replace(classifier, ", generator=torch.Generator().manual_seed(0))", ") + shift", 1) +
-		"import numpy\nshift = numpy.random.rand()\n"
+	source := strings.Replace(classifier, ", generator=torch.Generator().manual_seed(0))", ") + shift; drawn.append(x)", 1) + `
+import numpy
+drawn, shift = [], numpy.random.rand() + torch.rand(1)
+
+def evaluate(model, config):
+    return torch.equal(dataset(config).tensors[0], drawn[0])
+`
 	o := optionsFor(torchPython(t), source)
-	if a, b := open(t, o), open(t, o); a.Fingerprint != b.Fingerprint {
+	a, b := open(t, o), open(t, o)
+	if a.Fingerprint != b.Fingerprint {
 		t.Errorf("two processes have the fingerprints %s and %s", a.Fingerprint, b.Fingerprint)
+	}
+	if same, err := a.Evaluate(t.Context(), a.FirstParameters()); err != nil || same[0].Value != 1 {
+		t.Errorf("evaluate gets other examples than dataset: %v, %v", same, err)
 	}
 }
 

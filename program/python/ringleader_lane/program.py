@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from .channel import Message, map_memory
 from .errors import MODULE, Refused
-from .seeds import seed_imports, seed_libraries
+from .seeds import save_generators, seed_imports, seed_libraries
 
 if TYPE_CHECKING:
     from .arrays import ArrayProgram
@@ -38,6 +38,7 @@ class Program:
         with seed_imports(request["seed"]):
             self.module = run_file(self.file, request["source"])
             self.check_functions()
+            self.restore_generators = save_generators(request["seed"])
             self.data = self.open_data()
             seed_libraries(request["seed"])
             self.network = self.open_network()
@@ -108,6 +109,8 @@ class Program:
 
     def evaluate(self) -> Message:
         """Returns the numbers of the program's evaluate."""
+        # With other numbers than dataset had, a random split would hold out trained examples.
+        self.restore_generators()
         numbers = self.network.evaluate(self.config)
         if not isinstance(numbers, dict):
             numbers = {"score": numbers}

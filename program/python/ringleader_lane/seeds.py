@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import random
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -29,6 +29,25 @@ def seed_libraries(seed: int) -> None:
     for name, seed_library in LIBRARIES.items():
         if library := sys.modules.get(name):
             seed_library(library, seed)
+
+
+def save_generators(seed: int) -> Callable[[], None]:
+    """Returns a function that gives the generators their present states again.
+
+    Libraries that are imported later get the seed.
+    """
+    states: list[tuple[Callable[[Any], None], Any]] = [(random.setstate, random.getstate())]
+    if numpy := sys.modules.get("numpy"):
+        states.append((numpy.random.set_state, numpy.random.get_state()))
+    if torch := sys.modules.get("torch"):
+        states.append((torch.set_rng_state, torch.get_rng_state()))
+
+    def restore() -> None:
+        seed_libraries(seed)
+        for set_state, state in states:
+            set_state(state)
+
+    return restore
 
 
 @contextmanager
