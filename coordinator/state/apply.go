@@ -147,6 +147,7 @@ func (s *State) submitJob(index uint64, ms int64, c *logpb.JobSubmitted) (Result
 	}
 	addEvent(j, ms, "submitted"+byPerson(c.Owner))
 	s.archiveOldJobs()
+	s.forgetOldJobs()
 	s.view.putJob(nil, j)
 	return Result{Job: j}, nil
 }
@@ -162,7 +163,7 @@ func resumesAs(old *logpb.Job, c *logpb.JobSubmitted) bool {
 
 func (s *State) checkSubmission(c *logpb.JobSubmitted) error {
 	d := c.GetDemand()
-	full := s.checkRoom(d.GetStore(), func(j *logpb.Job) bool {
+	full := s.checkRoom(d, func(j *logpb.Job) bool {
 		return c.SoleStore && SameStore(j.Demand, d) ||
 			c.OwnStore && j.Demand.Store == d.GetStore() && j.Demand.JobDigest != d.GetJobDigest()
 	})

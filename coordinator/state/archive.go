@@ -25,39 +25,31 @@ func hasSpec(j *logpb.Job, spec []byte) bool {
 // archiveLimit is MaxArchived, except in a test.
 var archiveLimit = MaxArchived
 
-// archiveOldJobs archives the oldest ended jobs above MaxEndedJobs, and forgets the oldest archived
-// jobs above archiveLimit. A job without a key is forgotten instead of archived.
+// archiveOldJobs archives the oldest ended jobs above MaxEndedJobs. A job without a key is
+// forgotten instead.
 func (s *State) archiveOldJobs() {
-	ended, archived := 0, 0
-	for j := range s.view.Jobs() {
-		if IsArchived(j) {
-			archived++
-		} else if Ended(j) {
-			ended++
+	v := &s.view
+	for j := range v.Jobs() {
+		switch {
+		case v.JobCount()-v.unfinished-v.archived <= MaxEndedJobs:
+			return
+		case !Ended(j) || IsArchived(j):
+		case j.Key == "":
+			v.removeJob(j)
+		default:
+			v.putJob(j, archivedJob(j))
 		}
 	}
+}
+
+// forgetOldJobs forgets the oldest archived jobs above archiveLimit.
+func (s *State) forgetOldJobs() {
 	for j := range s.view.Jobs() {
-		if ended <= MaxEndedJobs {
-			break
-		}
-		if !Ended(j) || IsArchived(j) {
-			continue
-		}
-		ended--
-		if j.Key == "" {
-			s.view.removeJob(j)
-			continue
-		}
-		s.view.putJob(j, archivedJob(j))
-		archived++
-	}
-	for j := range s.view.Jobs() {
-		if archived <= archiveLimit {
-			break
+		if s.view.archived <= archiveLimit {
+			return
 		}
 		if IsArchived(j) {
 			s.view.removeJob(j)
-			archived--
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestCheckFindsBrokenInvariants(t *testing.T) {
 		"two ids": func(s *State, j *logpb.Job) {
 			s.view.putJob(nil, &logpb.Job{Id: "a", SubmittedIndex: 99, State: 1, Reason: "r", Demand: newDemand()})
 		},
-		"index": func(s *State, j *logpb.Job) { s.view.gangs = s.view.gangs.without("w1") },
+		"index": func(s *State, j *logpb.Job) { s.view.seats = s.view.seats.without("w1") },
 	} {
 		m := newRunningJob(t)
 		old := m.view.Job("a")

@@ -1,17 +1,49 @@
 package state
 
 import (
-	"slices"
+	"iter"
 
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// index finds jobs without a search. It contains the submitted_index of jobs. The snapshot does not
-// contain the index: newView builds it from the jobs, and Check compares the two.
+// index finds and counts jobs without a search. It names jobs by their submitted_index. The
+// snapshot does not contain the index: newView builds it from the jobs, and Check compares the two.
 type index struct {
-	ids   table[string, uint64] // by job id
-	keys  table[string, uint64] // by idempotency key
-	gangs table[string, uint64] // live jobs, by the id of each member
+	ids    table[string, uint64] // by job id
+	keys   table[string, uint64] // by idempotency key
+	seats  table[string, Seat]   // by the id of each member of a live job's gang
+	stores table[string, int]    // by each of listPlaces: how often unfinished jobs name it
+
+	unfinished, archived int // numbers of jobs
+}
+
+// Seat is the place of a worker in the gang of a live job.
+type Seat struct {
+	Job         uint64 // its submitted_index
+	Incarnation string // the process that is the member
+}
+
+// GangOf returns the live job whose current generation has the worker as a member, or nil.
+func (v View) GangOf(worker string) *logpb.Job {
+	seat, found := v.seats.get(worker)
+	if !found {
+		return nil
+	}
+	j, _ := v.jobs.get(seat.Job)
+	return j
+}
+
+// Seats iterates over the registered workers in order of id. A worker in no gang has the seat nil.
+// Seats takes less time than GangOf for each worker.
+func (v View) Seats() iter.Seq2[*logpb.Worker, *Seat] {
+	return func(yield func(*logpb.Worker, *Seat) bool) {
+		seats := cursor[string, Seat]{chunks: v.seats.chunks}
+		for w := range v.Workers() {
+			if !yield(w, seats.advanceTo(w.Id)) {
+				return
+			}
+		}
+	}
 }
 
 // jobIn returns the job that one of the index's tables has under this key, or nil.
@@ -41,19 +73,24 @@ func (v *View) putJob(old, j *logpb.Job) {
 			v.keys = v.keys.with(j.Key, j.SubmittedIndex)
 		}
 	}
+	if old == nil || Ended(old) || Ended(j) || listPlaces(old.Demand) != listPlaces(j.Demand) {
+		v.countJob(old, -1)
+		v.countJob(j, 1)
+	}
 	if gangNumber(old) == gangNumber(j) {
 		return
 	}
 	v.removeGang(old)
-	var members []string
+	var seats []entry[string, Seat]
 	for _, m := range gangMembers(j) {
-		members = append(members, m.WorkerId)
+		seats = append(seats, entry[string, Seat]{m.WorkerId, Seat{j.SubmittedIndex, m.Incarnation}})
 	}
-	v.gangs = v.gangs.withAll(members, j.SubmittedIndex)
+	v.seats = v.seats.withAll(seats...)
 }
 
 func (v *View) removeJob(j *logpb.Job) {
 	v.removeGang(j)
+	v.countJob(j, -1)
 	v.ids, v.jobs = v.ids.without(j.Id), v.jobs.without(j.SubmittedIndex)
 	if j.Key != "" {
 		v.keys = v.keys.without(j.Key)
@@ -62,16 +99,32 @@ func (v *View) removeJob(j *logpb.Job) {
 
 func (v *View) removeGang(j *logpb.Job) {
 	for _, m := range gangMembers(j) {
-		v.gangs = v.gangs.without(m.WorkerId)
+		v.seats = v.seats.without(m.WorkerId)
+	}
+}
+
+// countJob adds n, which is 1 or -1, to the numbers that include the job. j may be nil.
+func (x *index) countJob(j *logpb.Job, n int) {
+	switch {
+	case j == nil:
+	case IsArchived(j):
+		x.archived += n
+	case !Ended(j):
+		x.unfinished += n
+		for _, place := range listPlaces(j.Demand) {
+			if users, _ := x.stores.get(place); users+n == 0 {
+				x.stores = x.stores.without(place)
+			} else {
+				x.stores = x.stores.with(place, users+n)
+			}
+		}
 	}
 }
 
 // equal reports whether two indexes have the same content.
 func (x index) equal(y index) bool {
-	same := func(a, b table[string, uint64]) bool {
-		return slices.Equal(slices.Concat(a.chunks...), slices.Concat(b.chunks...))
-	}
-	return same(x.ids, y.ids) && same(x.keys, y.keys) && same(x.gangs, y.gangs)
+	return equalTables(x.ids, y.ids) && equalTables(x.keys, y.keys) && equalTables(x.seats, y.seats) &&
+		equalTables(x.stores, y.stores) && x.unfinished == y.unfinished && x.archived == y.archived
 }
 
 // gangMembers returns the members of the job's gang, if the job has one.

@@ -25,7 +25,7 @@ func (s *State) retryJob(j *logpb.Job, r *Result, ms int64, person string) error
 	if !s.view.hasQueue(j.Demand.Queue) {
 		return fmt.Errorf("retry: %w", s.view.missingQueue(j.Demand.Queue))
 	}
-	if err := s.checkRoom(j.Demand.Store, func(other *logpb.Job) bool { return SameStore(other.Demand, j.Demand) }); err != nil {
+	if err := s.checkRoom(j.Demand, func(other *logpb.Job) bool { return SameStore(other.Demand, j.Demand) }); err != nil {
 		return fmt.Errorf("retry: %w", err)
 	}
 	j.EndedMs, j.Disputes = 0, nil // the second dispute about a step would fail the job again
@@ -34,22 +34,23 @@ func (s *State) retryJob(j *logpb.Job, r *Result, ms int64, person string) error
 }
 
 // checkRoom returns an error if a job that has not ended conflicts with a job that is to be queued
-// with this store, or if there are too many jobs. Two jobs in one store would look like one run,
-// and the retention of one would delete the checkpoints of the other.
-func (s *State) checkRoom(store string, conflicts func(*logpb.Job) bool) error {
-	live := 0
-	for j := range s.view.Jobs() {
-		if Ended(j) {
+// with the store of d, or if there are too many jobs. Two jobs in one store would look like one
+// run, and the retention of one would delete the checkpoints of the other. Only jobs that have a
+// place in common can conflict.
+func (s *State) checkRoom(d *logpb.Demand, conflicts func(*logpb.Job) bool) error {
+	for _, place := range listPlaces(d) {
+		if _, used := s.view.stores.get(place); !used {
 			continue
 		}
-		if conflicts(j) {
-			return fmt.Errorf("%w: how.store %s belongs to job %s, which has not ended; want a store for each job",
-				ErrState, store, j.Id)
+		for j := range s.view.Jobs() {
+			if !Ended(j) && conflicts(j) {
+				return fmt.Errorf("%w: how.store %s belongs to job %s, which has not ended; want a store for each job",
+					ErrState, d.GetStore(), j.Id)
+			}
 		}
-		live++
 	}
-	if live >= MaxLiveJobs {
-		return fmt.Errorf("%w: %d jobs have not ended, at most %d are kept", ErrFull, live, MaxLiveJobs)
+	if n := s.view.unfinished; n >= MaxLiveJobs {
+		return fmt.Errorf("%w: %d jobs have not ended, at most %d are kept", ErrFull, n, MaxLiveJobs)
 	}
 	return nil
 }
@@ -57,7 +58,12 @@ func (s *State) checkRoom(store string, conflicts func(*logpb.Job) bool) error {
 // SameStore reports whether two jobs write their checkpoints to the same folder or URL. One of them
 // may name the folder through a symbolic link.
 func SameStore(a, b *logpb.Demand) bool {
+	x, y := listPlaces(a), listPlaces(b)
+	return x[0] == y[0] || x[1] == y[1]
+}
+
+// listPlaces returns the folder or URL of a job's store: as named, and without symbolic links.
+func listPlaces(d *logpb.Demand) [2]string {
 	place := func(url string) string { return strings.TrimRight(strings.TrimPrefix(url, "file://"), "/") }
-	return place(a.GetStore()) == place(b.GetStore()) ||
-		place(cmp.Or(a.GetStorePlace(), a.GetStore())) == place(cmp.Or(b.GetStorePlace(), b.GetStore()))
+	return [2]string{place(d.GetStore()), place(cmp.Or(d.GetStorePlace(), d.GetStore()))}
 }

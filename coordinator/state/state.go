@@ -89,9 +89,6 @@ func (v View) Job(id string) *logpb.Job { return v.jobIn(v.ids, id) }
 // JobByKey returns the job that was submitted under a key, or nil. No job has the empty key.
 func (v View) JobByKey(key string) *logpb.Job { return v.jobIn(v.keys, key) }
 
-// GangOf returns the live job whose current generation has the worker as a member, or nil.
-func (v View) GangOf(worker string) *logpb.Job { return v.jobIn(v.gangs, worker) }
-
 // Worker returns the worker with this id, or nil.
 func (v View) Worker(id string) *logpb.Worker {
 	w, _ := v.workers.get(id)

@@ -20,7 +20,7 @@ type entry[K cmp.Ordered, V any] struct {
 	value V
 }
 
-const maxChunk = 128
+const maxChunk = 64
 
 // find returns the chunk and the place in it where the key is or belongs.
 func (t table[K, V]) find(key K) (chunk, at int, found bool) {
@@ -43,22 +43,21 @@ func (t table[K, V]) get(key K) (value V, found bool) {
 	return t.chunks[chunk][at].value, true
 }
 
-func (t table[K, V]) with(key K, value V) table[K, V] { return t.withAll([]K{key}, value) }
+func (t table[K, V]) with(key K, value V) table[K, V] { return t.withAll(entry[K, V]{key, value}) }
 
-// withAll gives several keys one value. Keys that follow one another in a chunk share its copy.
-func (t table[K, V]) withAll(keys []K, value V) table[K, V] {
+// withAll sets several entries. Keys that follow one another in a chunk share its copy.
+func (t table[K, V]) withAll(entries ...entry[K, V]) table[K, V] {
 	t.chunks = slices.Clone(t.chunks)
 	copied := -1 // the chunk that no other table has
-	for _, key := range keys {
-		e := entry[K, V]{key, value}
+	for _, e := range entries {
 		if t.length == 0 {
 			t = table[K, V]{[][]entry[K, V]{{e}}, 1}
 			continue
 		}
-		chunk, at, found := t.find(key)
+		chunk, at, found := t.find(e.key)
 		c := t.chunks[chunk]
 		if chunk != copied {
-			c, copied = append(make([]entry[K, V], 0, len(c)+min(len(keys), maxChunk)), c...), chunk
+			c, copied = append(make([]entry[K, V], 0, len(c)+min(len(entries), maxChunk)), c...), chunk
 		}
 		if found {
 			c[at] = e
@@ -118,4 +117,30 @@ func (t table[K, V]) values() iter.Seq[V] {
 			}
 		}
 	}
+}
+
+// cursor finds keys of a table in increasing order, without a search.
+type cursor[K cmp.Ordered, V any] struct {
+	chunks [][]entry[K, V] // from the one that may have the next key
+	at     int
+}
+
+// advanceTo returns the value of a key, or nil. The key must be higher than the one before.
+func (c *cursor[K, V]) advanceTo(key K) *V {
+	for ; len(c.chunks) > 0; c.chunks, c.at = c.chunks[1:], 0 {
+		for ; c.at < len(c.chunks[0]); c.at++ {
+			if e := &c.chunks[0][c.at]; e.key == key {
+				c.at++
+				return &e.value
+			} else if e.key > key {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// equalTables reports whether two tables have the same entries.
+func equalTables[K cmp.Ordered, V comparable](a, b table[K, V]) bool {
+	return slices.Equal(slices.Concat(a.chunks...), slices.Concat(b.chunks...))
 }

@@ -25,6 +25,13 @@ func TestTable(t *testing.T) {
 		if have := slices.Collect(got.values()); !slices.Equal(have, values) || got.length != len(want) {
 			t.Fatalf("%d values %v, want %v", got.length, have, values)
 		}
+		walk := cursor[int, int]{chunks: got.chunks}
+		for k := -1; k < 3001; k += 1 + r.IntN(3) {
+			v, found := want[k]
+			if have := walk.advanceTo(k); found != (have != nil) || found && *have != v {
+				t.Fatalf("a cursor finds %v at key %d, want %d, %t", have, k, v, found)
+			}
+		}
 		for i, c := range got.chunks {
 			if len(c) == 0 || len(c) > maxChunk {
 				t.Fatalf("chunk %d of %d has %d entries", i, len(got.chunks), len(c))
@@ -47,10 +54,11 @@ func TestTable(t *testing.T) {
 			slices.Sort(keys) // neighbours share the copy of a chunk
 		}
 		all := maps.Clone(want)
+		var entries []entry[int, int]
 		for _, k := range keys {
-			all[k] = -1
+			all[k], entries = -k, append(entries, entry[int, int]{k, -k})
 		}
-		check(now.withAll(keys, -1), all)
+		check(now.withAll(entries...), all)
 		check(now, want)
 		check(before, then)
 	}
