@@ -3,6 +3,7 @@ package schedule
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
@@ -113,17 +114,17 @@ func (s *scheduler) describeTurn(j *logpb.Job) string {
 }
 
 // noteWaiting notes why a job waits, and its place among the waiting jobs of its queue.
-func (s *scheduler) noteWaiting(j *logpb.Job, format string, args ...any) {
-	text := fmt.Sprintf("waiting: "+format, args...)
-	if j.State == logpb.JobState_JOB_STATE_QUEUED {
-		s.places[j.Demand.Queue]++
-		queue := "the queue"
-		if j.Demand.Queue != "" {
-			queue = "queue " + j.Demand.Queue
+func (s *scheduler) noteWaiting(j *logpb.Job, why string) {
+	place := ""
+	if queue := j.Demand.Queue; j.State == logpb.JobState_JOB_STATE_QUEUED {
+		s.places[queue]++
+		if place = "; " + ordinal(s.places[queue]); queue == "" {
+			place += " in the queue"
+		} else {
+			place += " in queue " + queue
 		}
-		text += fmt.Sprintf("; %s in %s", ordinal(s.places[j.Demand.Queue]), queue)
 	}
-	s.out.Notes[j.Id] = text + s.describeTurn(j)
+	s.out.Notes[j.Id] = "waiting: " + why + place + s.describeTurn(j)
 }
 
 // ordinal returns "1st", "2nd", "3rd", "4th".
@@ -132,5 +133,5 @@ func ordinal(n int) string {
 	if n/10%10 != 1 && n%10 >= 1 && n%10 <= 3 {
 		suffix = []string{"st", "nd", "rd"}[n%10-1]
 	}
-	return fmt.Sprint(n, suffix)
+	return strconv.Itoa(n) + suffix
 }

@@ -12,6 +12,7 @@ import (
 
 type scheduler struct {
 	now     time.Time
+	leased  time.Time // one lease before now
 	v       View
 	policy  Policy
 	out     Decision
@@ -20,12 +21,14 @@ type scheduler struct {
 	waiting []waitingGang   // in the order of their jobs
 	loans   loans           // by which running gangs give up members
 	gangs   map[string]gang // by live job; see inspectGang
-	spare   []member        // memory for the next gang; see recycleGang
+	steady  map[uint64]int  // by submitted_index: members that need no attention; see isIntact
+	lost    []string        // workers in no gang that have been detached for long
 	shares  map[shareKey]*share
+	last    *share // the newest result of shareOf
 
 	all       *zone            // of all workers
 	zones     []*zone          // all comes first
-	zoneOfJob map[string]*zone // by job with a how.where
+	zoneOfJob map[uint64]*zone // by submitted_index of a job with a how.where
 	labelled  map[label][]*zone
 
 	knowing   map[string][]string // by job: free workers that are ready for it or hold its state
@@ -50,9 +53,11 @@ func Decide(now time.Time, v View, policy Policy) Decision {
 
 func newScheduler(now time.Time, v View, policy Policy) *scheduler {
 	return &scheduler{
-		now: now, v: v, policy: policy, taken: map[string]bool{}, have: map[string]int{},
-		zoneOfJob: map[string]*zone{}, labelled: map[label][]*zone{}, knowing: map[string][]string{},
-		preparing: map[string][]string{}, gangs: map[string]gang{}, places: map[string]int{}, shares: map[shareKey]*share{},
+		now: now, leased: now.Add(-policy.WorkerLease), v: v, policy: policy,
+		taken: map[string]bool{}, have: map[string]int{},
+		zoneOfJob: map[uint64]*zone{}, labelled: map[label][]*zone{}, knowing: map[string][]string{},
+		preparing: map[string][]string{}, gangs: map[string]gang{}, steady: map[uint64]int{},
+		places: map[string]int{}, shares: map[shareKey]*share{},
 		out: Decision{
 			Asks: map[string]Ask{}, Notes: map[string]string{}, Blamed: map[string][]Culprit{},
 			Prepares: map[string]Preparation{}, Dismissed: map[string]bool{},
@@ -61,7 +66,7 @@ func newScheduler(now time.Time, v View, policy Policy) *scheduler {
 }
 
 func (s *scheduler) decide() {
-	s.fillPools()
+	s.surveyWorkers()
 	jobs := s.orderJobs()
 	s.planLoans(jobs)
 	var steady []*logpb.Job
@@ -78,18 +83,22 @@ func (s *scheduler) decide() {
 	for _, j := range steady {
 		s.growGang(j)
 	}
-	s.forgetLostWorkers()
+	for _, id := range s.lost {
+		s.addCommand(&logpb.Command{Command: &logpb.Command_WorkerGone{WorkerGone: &logpb.WorkerGone{WorkerId: id}}})
+	}
 }
 
 // tendGang replaces, ends or asks a gang if that is due. It returns false if the gang trains
 // steadily.
 func (s *scheduler) tendGang(j *logpb.Job) bool {
+	if s.isIntact(j) {
+		return s.releaseIdleMembers(j) || s.askForWish(j) || s.askForLoan(j)
+	}
 	g := s.inspectGang(j)
 	lost := g.gone == len(g.members)
 	switch {
 	case g.left == 0 && !lost:
-		defer s.recycleGang(j)
-		return s.regroupIfLostEarly(j, g) || s.releaseIdleMembers(j, g) || s.askForWish(j) ||
+		return s.regroupIfLostEarly(j, g) || s.releaseIdleMembers(j) || s.askForWish(j) ||
 			s.askForLabels(j, g) || s.askForLoan(j)
 	case !lost && g.left+g.gone < len(g.members) && s.now.Before(g.firstLeft.Add(s.policy.ReportWait)):
 		s.noteReason(j, "a new generation is due; waiting for the reports of all members")
@@ -149,8 +158,8 @@ func (s *scheduler) madeStep(j *logpb.Job, g gang) bool {
 func (s *scheduler) startJob(j *logpb.Job) {
 	most, x := s.mostMembers(j), s.shareOf(j)
 	if most < int(j.Demand.MinWorkers) { // other queues do not wait for this one
-		s.noteWaiting(j, "min %d workers with %s, and queue %s has %d of its limit of %d",
-			j.Demand.MinWorkers, j.Demand.Device, x.queue, x.used, x.Limit)
+		s.noteWaiting(j, fmt.Sprintf("min %d workers with %s, and queue %s has %d of its limit of %d",
+			j.Demand.MinWorkers, j.Demand.Device, x.queue, x.used, x.Limit))
 		return
 	}
 	if s.waitsInLine(j) {
@@ -197,21 +206,6 @@ func (s *scheduler) chooseFirstGang(j *logpb.Job) (class string, pools []*pool, 
 	return class, pools, free
 }
 
-// forgetLostWorkers removes workers that have been detached for long and are in no gang.
-func (s *scheduler) forgetLostWorkers() {
-	if s.now.Sub(s.v.Since) < s.policy.ForgetWorker {
-		return
-	}
-	for w := range s.v.State.Workers() {
-		seen, known := s.v.Workers[w.Id]
-		if known && (seen.Attached || s.now.Sub(seen.DetachedAt) < s.policy.ForgetWorker) ||
-			s.v.State.GangOf(w.Id) != nil || s.taken[w.Id] {
-			continue
-		}
-		s.addCommand(&logpb.Command{Command: &logpb.Command_WorkerGone{WorkerGone: &logpb.WorkerGone{WorkerId: w.Id}}})
-	}
-}
-
 func (s *scheduler) addCommand(c *logpb.Command) {
 	c.TimeMs = s.now.UnixMilli()
 	s.out.Commands = append(s.out.Commands, c)
@@ -235,9 +229,6 @@ func (s *scheduler) createGeneration(j *logpb.Job, g *logpb.Generation, members 
 	if g.RingClear = s.policy.ClearRing && len(members) > 1; g.RingClear {
 		g.Reason += "; gradients between machines are not encrypted (--ring-encryption off)"
 	}
-	g.SplitSegments = !slices.ContainsFunc(members, func(id string) bool {
-		return !s.v.State.Worker(id).GetSplitsSegments()
-	})
 	s.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: j.Id, Generation: g}}})
 }
 

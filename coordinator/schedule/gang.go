@@ -49,16 +49,43 @@ func (s *scheduler) inspectGang(j *logpb.Job) gang {
 	return g
 }
 
-// recycleGang gives the memory of an inspected gang to the next one. The garbage collector would
-// delay a decision that allocates for each member of a large cluster.
-func (s *scheduler) recycleGang(j *logpb.Job) {
-	s.spare = s.gangs[j.Id].members
-	delete(s.gangs, j.Id)
+// isSteady reports whether a member needs no attention: its process is present, wants to stay, and
+// has left no generation.
+func (s *scheduler) isSteady(w *logpb.Worker, known *Worker, seat *state.Seat, present bool) bool {
+	z := s.zoneOfJob[seat.Job]
+	return present && !known.Draining && !known.Holding.Left && (z == nil || z.contains(w)) &&
+		w.Incarnation == seat.Incarnation && known.Incarnation == seat.Incarnation
+}
+
+// isIntact reports whether all members of a live job's gang are steady. inspectGang would find
+// nothing in such a gang, and most gangs of a large cluster are intact.
+func (s *scheduler) isIntact(j *logpb.Job) bool {
+	return s.steady[j.SubmittedIndex] == len(state.Current(j).Members)
+}
+
+// listStaying returns the members of a live job's gang that neither are gone nor drain, by rank.
+// whole is false if the gang has lost a member or has had a fault.
+func (s *scheduler) listStaying(j *logpb.Job) (ids []string, whole bool) {
+	members := state.Current(j).Members
+	ids = make([]string, 0, len(members))
+	if s.isIntact(j) {
+		for _, m := range members {
+			ids = append(ids, m.WorkerId)
+		}
+		return ids, true
+	}
+	g := s.inspectGang(j)
+	for _, m := range g.members {
+		if !m.gone && !m.draining {
+			ids = append(ids, m.WorkerId)
+		}
+	}
+	return ids, !g.fault && g.gone == 0
 }
 
 func (s *scheduler) inspectMembers(j *logpb.Job) gang {
 	g := gang{Generation: state.Current(j), blames: map[string]*blame{}}
-	g.members, s.spare = slices.Grow(s.spare[:0], len(g.Generation.Members)), nil
+	g.members = make([]member, 0, len(g.Generation.Members))
 	for _, m := range g.Generation.Members {
 		g.members = append(g.members, s.inspectMember(j, m))
 	}
@@ -108,7 +135,7 @@ func (s *scheduler) inspectMember(j *logpb.Job, lm *logpb.Member) member {
 		}
 	case !w.Attached:
 		m.gone, m.goneSince, m.why = true, w.DetachedAt, "its connection to the leader ended"
-	case s.isSilent(w):
+	case s.isSilent(w.Heard):
 		m.gone, m.goneSince, m.why = true, w.Heard, fmt.Sprintf("not heard for %v", s.policy.WorkerLease)
 	default:
 		m.holding, m.draining = w.Holding, w.Draining || s.lacksLabels(j, registered)
@@ -117,7 +144,8 @@ func (s *scheduler) inspectMember(j *logpb.Job, lm *logpb.Member) member {
 	return m
 }
 
-func (s *scheduler) isSilent(w Worker) bool { return s.now.Sub(w.Heard) > s.policy.WorkerLease }
+// isSilent reports whether the lease of a worker that was last heard at this time has ended.
+func (s *scheduler) isSilent(heard time.Time) bool { return heard.Before(s.leased) }
 
 // addReport adds what a member that has left reports of another worker.
 func (g *gang) addReport(m *member) {

@@ -105,8 +105,12 @@ func (s *scheduler) prepareSpares(j *logpb.Job) {
 			lacking--
 		}
 	}
+	if lacking <= 0 {
+		return
+	}
 	var spares []string
 	for _, p := range s.poolsFor(j) {
+		s.listUnprepared(p)
 		var others []string
 		for len(p.unprepared) > 0 && len(spares) < lacking {
 			id := p.unprepared[0]

@@ -29,19 +29,17 @@ func (s *scheduler) findLenders(jobs []*logpb.Job) {
 		if j.State != logpb.JobState_JOB_STATE_RUNNING || s.loans.from[j.Id] != nil || j.Demand.Priority == top && !queues {
 			continue
 		}
-		g := s.inspectGang(j)
-		l := &lender{job: j, leaving: g.StoreOnly}
-		for _, m := range g.members {
-			if !m.gone && !m.draining && (!s.isExcluded(j.Id, m.WorkerId) || l.leaving) {
-				l.members = append(l.members, m.WorkerId)
-			}
+		members, whole := s.listStaying(j)
+		l := &lender{job: j, members: members, leaving: state.Current(j).StoreOnly}
+		if !l.leaving && len(s.v.Excluded[j.Id]) > 0 {
+			l.members = slices.DeleteFunc(members, func(id string) bool { return s.isExcluded(j.Id, id) })
 		}
 		l.spare = len(l.members)
 		if !l.leaving {
 			l.spare = max(0, l.spare-int(j.Demand.MinWorkers))
 		}
 		switch {
-		case g.fault || g.gone > 0 || j.Wish != logpb.JobAction_JOB_ACTION_UNSPECIFIED || l.spare == 0 && !j.Demand.Pausable:
+		case !whole || j.Wish != logpb.JobAction_JOB_ACTION_UNSPECIFIED || l.spare == 0 && !j.Demand.Pausable:
 		case !l.leaving && s.now.Before(s.restsUntil(j)):
 			s.loans.resting = cmp.Or(s.loans.resting, j)
 		default:

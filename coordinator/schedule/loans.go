@@ -84,8 +84,9 @@ func (s *scheduler) countMissing(j *logpb.Job) (least, most int) {
 	case j.State == logpb.JobState_JOB_STATE_QUEUED:
 	case j.State == logpb.JobState_JOB_STATE_RUNNING && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED &&
 		!state.Current(j).StoreOnly:
-		for _, m := range s.inspectGang(j).members {
-			if !m.gone && !m.draining && s.unableReason(j, m.WorkerId) == "" {
+		members, _ := s.listStaying(j)
+		for _, id := range members {
+			if s.unableReason(j, id) == "" {
 				have++
 			}
 		}

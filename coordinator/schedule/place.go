@@ -20,16 +20,21 @@ func (s *scheduler) newGeneration(j *logpb.Job, survivors, joiners []string, cla
 		Number: state.Current(j).GetNumber() + 1, NumericsClass: class, ResizedMs: state.Current(j).GetResizedMs(),
 	}
 	shards := s.assignShards(j, ids)
-	for r, id := range ids {
-		w := s.v.State.Worker(id)
-		g.Members = append(g.Members, &logpb.Member{
-			WorkerId: id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[r],
-		})
+	workers, order := make([]*logpb.Worker, len(ids)), make([]int, len(ids))
+	for i, id := range ids {
+		workers[i], order[i] = s.v.State.Worker(id), i
 	}
-	slices.SortStableFunc(g.Members, func(a, b *logpb.Member) int {
-		x, y := s.v.State.Worker(a.WorkerId), s.v.State.Worker(b.WorkerId)
+	slices.SortStableFunc(order, func(a, b int) int {
+		x, y := workers[a], workers[b]
 		return cmp.Or(cmp.Compare(x.Label["rack"], y.Label["rack"]), cmp.Compare(x.Host, y.Host))
 	})
+	g.SplitSegments = !slices.ContainsFunc(workers, func(w *logpb.Worker) bool { return !w.SplitsSegments })
+	for _, i := range order {
+		w := workers[i]
+		g.Members = append(g.Members, &logpb.Member{
+			WorkerId: w.Id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[i],
+		})
+	}
 	if j.Demand.Mixed {
 		g.NumericsClass = s.commonClass(ids)
 	}

@@ -12,7 +12,7 @@ import (
 // guarantee and no limit.
 type share struct {
 	*logpb.Quota
-	queue  string
+	shareKey
 	weight int32
 	used   int // members of its gangs, also of those that this decision forms
 	// used, after the jobs that come first in the order of jobs, or after the loans so far
@@ -24,17 +24,21 @@ type shareKey struct{ queue, device string }
 // shareOf returns the share that the job's workers count for.
 func (s *scheduler) shareOf(j *logpb.Job) *share {
 	key := shareKey{j.Demand.Queue, j.Demand.Device}
-	if s.shares[key] == nil {
-		x := &share{queue: j.Demand.Queue, weight: 1, Quota: &logpb.Quota{}}
-		if q := s.v.State.Queue(j.Demand.Queue); q != nil {
-			x.weight = q.Weight
-			if i := slices.IndexFunc(q.Quotas, func(x *logpb.Quota) bool { return x.Device == j.Demand.Device }); i >= 0 {
-				x.Quota = q.Quotas[i]
-			}
-		}
-		s.shares[key] = x
+	if s.last != nil && s.last.shareKey == key {
+		return s.last
 	}
-	return s.shares[key]
+	if s.last = s.shares[key]; s.last != nil {
+		return s.last
+	}
+	x := &share{shareKey: key, weight: 1, Quota: &logpb.Quota{}}
+	if q := s.v.State.Queue(key.queue); q != nil {
+		x.weight = q.Weight
+		if i := slices.IndexFunc(q.Quotas, func(x *logpb.Quota) bool { return x.Device == key.device }); i >= 0 {
+			x.Quota = q.Quotas[i]
+		}
+	}
+	s.shares[key], s.last = x, x
+	return x
 }
 
 // isOwed reports whether the queue has less than its guarantee.

@@ -111,6 +111,7 @@ func (w *world) scheduleUntilQuiet() {
 			}
 		}
 		w.v.State, w.v.Excluded = w.s.View(), w.exclusions.Excluded()
+		w.checkIntactGangs()
 		d := Decide(w.now, w.v, DefaultPolicy())
 		w.printDecision(d)
 		w.dismissed = d.Dismissed

@@ -19,8 +19,9 @@ func (s *scheduler) isUnstored(j *logpb.Job) bool {
 
 // releaseIdleMembers asks a steady gang to leave if its state cannot be stored. keepStateOnOne
 // forms the next generation.
-func (s *scheduler) releaseIdleMembers(j *logpb.Job, g gang) bool {
-	if len(g.members) == 1 || !s.isUnstored(j) {
+func (s *scheduler) releaseIdleMembers(j *logpb.Job) bool {
+	g := state.Current(j)
+	if len(g.Members) == 1 || !s.isUnstored(j) {
 		return false
 	}
 	s.out.Asks[j.Id] = Ask{g.Number, Regroup, "its state cannot be stored, and one worker can wait with the state"}

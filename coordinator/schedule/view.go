@@ -70,7 +70,7 @@ type View struct {
 	Workers map[string]Worker // by id: workers that have attached to this leader
 	// by job: the newest progress that this leader knows
 	Steps map[string]Progress
-	// by job: how long it has had workers
+	// by job with a time limit: how long it has had workers
 	Trained map[string]time.Duration
 	// by job that has nothing left to compute: since when its state cannot be stored
 	Unstored map[string]time.Time

@@ -29,7 +29,7 @@ func (s *scheduler) waitForWorkers(j *logpb.Job, have int) (ended bool) {
 			return true
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.v.Excluded[AllJobs])) {
+	for _, id := range s.listExcluded(AllJobs) {
 		if w := s.v.State.Worker(id); why == "" && w != nil && s.isExcluded(AllJobs, id) && s.canServe(j, w) {
 			why = fmt.Sprintf("worker %s gets no job for a while: %s", id, s.v.Excluded[AllJobs][id].Unable)
 		}
@@ -44,7 +44,7 @@ func (s *scheduler) waitForWorkers(j *logpb.Job, have int) (ended bool) {
 		s.have[j.Id] = have
 		s.reservePools(j, int(j.Demand.MinWorkers))
 	}
-	s.noteWaiting(j, "%d of min %d workers with %s%s", have, j.Demand.MinWorkers, deviceName(j.Demand), why)
+	s.noteWaiting(j, fmt.Sprintf("%d of min %d workers with %s%s", have, j.Demand.MinWorkers, deviceName(j.Demand), why))
 	return false
 }
 
@@ -81,7 +81,7 @@ func (s *scheduler) waitsInLine(j *logpb.Job) bool {
 		}
 	}
 	if first != "" {
-		s.noteWaiting(j, "job %s is first in line for workers with %s", first, j.Demand.Device)
+		s.noteWaiting(j, "job "+first+" is first in line for workers with "+j.Demand.Device)
 	}
 	return first != ""
 }
@@ -91,10 +91,18 @@ func (s *scheduler) hasTrained(j *logpb.Job) bool {
 	return len(j.Checkpoints) > 0 || max(j.GetMark().GetStep(), s.v.Steps[j.Id].Step) > j.ResumeStep
 }
 
+// listExcluded returns the workers that have or had an exclusion from a job or from AllJobs, by id.
+func (s *scheduler) listExcluded(job string) []string {
+	if len(s.v.Excluded[job]) == 0 {
+		return nil // without the allocations of an iterator, since thousands of jobs may wait
+	}
+	return slices.Sorted(maps.Keys(s.v.Excluded[job]))
+}
+
 // findUnable returns how many workers say that they cannot train the job, how many of them have a
 // fault of their own, and the first reason.
 func (s *scheduler) findUnable(j *logpb.Job) (n, ownFaults int, why string) {
-	for _, id := range slices.Sorted(maps.Keys(s.v.Excluded[j.Id])) {
+	for _, id := range s.listExcluded(j.Id) {
 		w, x := s.v.State.Worker(id), s.v.Excluded[j.Id][id]
 		if w == nil || x.Unable == "" || !s.now.Before(x.Until) || !s.canServe(j, w) {
 			continue

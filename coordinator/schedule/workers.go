@@ -22,7 +22,7 @@ type pool struct {
 	registered int
 	alive      int // workers that are present, also those in gangs
 	// workers that any job may use, by id; those that a job took are removed later
-	free  []string
+	free  []*logpb.Worker
 	taken int // of free
 	// the first waiting job that these workers could serve, or empty; later jobs do not get them
 	first    string
@@ -31,7 +31,7 @@ type pool struct {
 	releases []release // see listReleases
 	// the first job that keeps some of these workers because of their labels, or nil
 	keeper *logpb.Job
-	// of free: workers that are ready for no job and prepare for none
+	// of free: workers that are ready for no job and prepare for none; nil until listUnprepared
 	unprepared []string
 }
 
@@ -43,28 +43,28 @@ func (p *pool) firstInLine() string {
 	return p.first
 }
 
-// fillPools sorts the present workers by zone and kind, and notes which free workers know a job.
-func (s *scheduler) fillPools() {
+// surveyWorkers is the one pass of a decision over all workers. It sorts them by zone and kind,
+// counts the steady members of each gang, and finds the lost workers.
+func (s *scheduler) surveyWorkers() {
 	s.findZones()
-	for w := range s.v.State.Workers() {
+	leading := s.now.Sub(s.v.Since)
+	for w, seat := range s.v.State.Seats() {
 		known, seen := s.v.Workers[w.Id]
-		if !seen && s.now.Sub(s.v.Since) <= s.policy.WorkerLease {
-			s.settling = true
-		}
-		present, free := s.isPresent(known), s.isFree(w, known) && s.isUnclaimed(w.Id)
+		s.settling = s.settling || !seen && leading <= s.policy.WorkerLease
+		present := s.isPresent(known)
+		free := seat == nil && s.isFree(w, known) && !s.isExcluded(AllJobs, w.Id)
 		for _, z := range s.zonesWith(w) {
-			s.addPool(z, kindOf(w)).addWorker(w.Id, &known, present, free)
+			s.addPool(z, kindOf(w)).addWorker(w, &known, present, free)
 		}
-		if !free {
-			continue
-		}
-		if job := cmp.Or(known.Asked, known.Prepared); job != "" {
-			s.preparing[job] = append(s.preparing[job], w.Id)
-		}
-		for _, job := range slices.Compact([]string{known.Prepared, known.Holding.Job}) {
-			if job != "" {
-				s.knowing[job] = append(s.knowing[job], w.Id)
+		switch {
+		case free:
+			s.notePreparation(w.Id, &known)
+		case seat != nil:
+			if s.isSteady(w, &known, seat, present) {
+				s.steady[seat.Job]++
 			}
+		case !known.Attached && min(leading, s.now.Sub(known.DetachedAt)) >= s.policy.ForgetWorker:
+			s.lost = append(s.lost, w.Id)
 		}
 	}
 	for _, z := range s.zones {
@@ -74,7 +74,19 @@ func (s *scheduler) fillPools() {
 	}
 }
 
-func (p *pool) addWorker(id string, known *Worker, present, free bool) {
+// notePreparation notes for which jobs a free worker prepares, is ready, or holds a state.
+func (s *scheduler) notePreparation(id string, known *Worker) {
+	if job := cmp.Or(known.Asked, known.Prepared); job != "" {
+		s.preparing[job] = append(s.preparing[job], id)
+	}
+	for _, job := range slices.Compact([]string{known.Prepared, known.Holding.Job}) {
+		if job != "" {
+			s.knowing[job] = append(s.knowing[job], id)
+		}
+	}
+}
+
+func (p *pool) addWorker(w *logpb.Worker, known *Worker, present, free bool) {
 	if !known.Draining {
 		p.registered++
 	}
@@ -82,25 +94,27 @@ func (p *pool) addWorker(id string, known *Worker, present, free bool) {
 		p.alive++
 	}
 	if free {
-		p.free = appendDoubling(p.free, id)
-	}
-	if free && known.Prepared == "" && known.Asked == "" {
-		p.unprepared = appendDoubling(p.unprepared, id)
+		p.free = append(p.free, w)
 	}
 }
 
-// appendDoubling is append for long lists, which append itself enlarges by only a quarter.
-func appendDoubling(ids []string, id string) []string {
-	if len(ids) == cap(ids) {
-		ids = slices.Grow(ids, len(ids)+1)
+// listUnprepared sets p.unprepared, once in a decision.
+func (s *scheduler) listUnprepared(p *pool) {
+	if p.unprepared != nil {
+		return
 	}
-	return append(ids, id)
+	p.unprepared = []string{}
+	for _, w := range p.free {
+		if known := s.v.Workers[w.Id]; known.Prepared == "" && known.Asked == "" {
+			p.unprepared = append(p.unprepared, w.Id)
+		}
+	}
 }
 
 // isPresent reports whether the worker is attached and was heard within its lease.
 func (s *scheduler) isPresent(known Worker) bool {
 	s.looks++
-	return known.Attached && !s.isSilent(known)
+	return known.Attached && !s.isSilent(known.Heard)
 }
 
 // isFree reports whether a worker can begin to train: it is present, its process is the registered
@@ -110,17 +124,17 @@ func (s *scheduler) isFree(w *logpb.Worker, known Worker) bool {
 		known.Incarnation == w.Incarnation && s.isPresent(known)
 }
 
-// isUnclaimed reports whether a worker is in no gang, and is not left out of all jobs.
-func (s *scheduler) isUnclaimed(id string) bool {
-	return !s.taken[id] && !s.isExcluded(AllJobs, id) && s.v.State.GangOf(id) == nil
-}
-
-// isAvailable reports whether any job may use the worker.
+// isAvailable reports whether any job may use the worker: it is free, in no gang, and not left out
+// of all jobs.
 func (s *scheduler) isAvailable(w *logpb.Worker) bool {
-	return s.isFree(w, s.v.Workers[w.Id]) && s.isUnclaimed(w.Id)
+	return s.isFree(w, s.v.Workers[w.Id]) && !s.taken[w.Id] && !s.isExcluded(AllJobs, w.Id) &&
+		s.v.State.GangOf(w.Id) == nil
 }
 
-func (s *scheduler) isExcluded(job, id string) bool { return s.now.Before(s.v.Excluded[job][id].Until) }
+func (s *scheduler) isExcluded(job, id string) bool {
+	x, found := s.v.Excluded[job][id]
+	return found && s.now.Before(x.Until)
+}
 
 // canJoin reports whether a worker could join the job's gang now. The worker must be available, or
 // a new process of a member that the job has lost.
@@ -165,12 +179,12 @@ func (s *scheduler) countFree(j *logpb.Job, pools ...*pool) (n int) {
 func (s *scheduler) pickFree(j *logpb.Job, n int, pools ...*pool) (ids []string) {
 	for _, p := range pools {
 		picked := 0
-		for _, id := range p.free {
+		for _, w := range p.free {
 			if picked == n {
 				break
 			}
-			if !s.taken[id] && !s.isExcluded(j.Id, id) {
-				ids = append(ids, id)
+			if !s.taken[w.Id] && !s.isExcluded(j.Id, w.Id) {
+				ids = append(ids, w.Id)
 				picked++
 			}
 		}
@@ -189,12 +203,12 @@ func (s *scheduler) takeWorker(id string) {
 	for _, z := range s.zonesWith(w) {
 		p := z.poolOf[kindOf(w)]
 		p.taken++
-		for len(p.free) > 0 && s.taken[p.free[0]] { // most jobs take the first ones
+		for len(p.free) > 0 && s.taken[p.free[0].Id] { // most jobs take the first ones
 			p.free = p.free[1:]
 			p.taken--
 		}
 		if p.taken > len(p.free)/4 {
-			p.free = slices.DeleteFunc(p.free, func(id string) bool { return s.taken[id] })
+			p.free = slices.DeleteFunc(p.free, func(w *logpb.Worker) bool { return s.taken[w.Id] })
 			p.taken = 0
 		}
 	}

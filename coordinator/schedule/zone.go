@@ -40,7 +40,7 @@ func (s *scheduler) findZones() {
 			first := label{name, z.where[name]}
 			s.labelled[first] = append(s.labelled[first], z)
 		}
-		s.zoneOfJob[j.Id] = z
+		s.zoneOfJob[j.SubmittedIndex] = z
 	}
 }
 
@@ -49,7 +49,7 @@ func (s *scheduler) zoneOf(j *logpb.Job) *zone {
 	if len(j.Demand.Where) == 0 {
 		return s.all
 	}
-	return s.zoneOfJob[j.Id]
+	return s.zoneOfJob[j.SubmittedIndex]
 }
 
 // zonesWith returns the zones that contain the worker.
@@ -87,11 +87,18 @@ func (z *zone) findPool(w *logpb.Worker) *pool {
 
 // addPool returns the pool of a kind. It creates the pool for the first worker.
 func (s *scheduler) addPool(z *zone, k kind) *pool {
+	if len(z.pools) == 1 && z.pools[0].kind == k {
+		return z.pools[0] // as in most clusters; a comparison is faster than a hash
+	}
 	p := z.poolOf[k]
 	if p == nil {
 		p = &pool{kind: k}
 		if z != s.all {
 			p.whole = s.all.poolOf[k]
+		} else if len(z.pools) == 0 {
+			// A list that grew would allocate five times as much, and the garbage collector delays
+			// a decision by what it allocates.
+			p.free = make([]*logpb.Worker, 0, s.v.State.WorkerCount())
 		}
 		z.poolOf[k] = p
 		z.pools = append(z.pools, p)
@@ -151,9 +158,13 @@ func (s *scheduler) describeZone(j *logpb.Job) (text string) {
 
 // describeLabels returns "rack=a7, room=2", with sorted names.
 func describeLabels(labels map[string]string) string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		parts = append(parts, name+"="+labels[name])
+	names := make([]string, 0, 4)
+	for name := range labels {
+		names = append(names, name)
 	}
-	return strings.Join(parts, ", ")
+	slices.Sort(names)
+	for i, name := range names {
+		names[i] += "=" + labels[name]
+	}
+	return strings.Join(names, ", ")
 }
