@@ -16,7 +16,7 @@ import (
 // leader or a new stream needs no special case.
 func (l *leadership) sendPending() {
 	v := l.c.fsm.View()
-	live := map[string]uint64{} // by live job: its generation
+	live := make(map[string]uint64, v.JobCount()) // by live job: its generation
 	for j := range v.Jobs() {
 		if state.Live(j) {
 			live[j.Id] = state.Current(j).Number
@@ -83,26 +83,26 @@ func newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
 }
 
 func (l *leadership) sendToGang(j *logpb.Job) {
-	g := state.Current(j)
+	g, ask := state.Current(j), l.asks[j.Id]
 	var assign *rpcpb.AttachResponse // the same for all members
 	for rank, m := range g.Members {
-		s, w := l.sessions[m.WorkerId], l.workers[m.WorkerId]
-		if s == nil || w.Incarnation != m.Incarnation {
+		w := l.workers[m.WorkerId]
+		if !w.Attached || w.Incarnation != m.Incarnation {
 			continue
 		}
 		if w.Holding.Job != j.Id || w.Holding.Generation < g.Number {
 			if assign == nil {
 				assign = &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Assign{Assign: l.newAssignment(j, g)}}
 			}
-			s.queueMessage(assign)
+			l.sessions[m.WorkerId].queueMessage(assign)
 			w.Holding, w.Prepared, w.PreparedShards = schedule.Holding{Job: j.Id, Generation: g.Number, Step: -1}, j.Id, nil
 			l.workers[m.WorkerId] = w
 		}
-		if ask, ok := l.asks[j.Id]; ok && ask.Generation == g.Number && !w.Holding.Left {
-			s.sendChange(changeKey{j.Id, g.Number, changeAction(ask.Action)})
+		if ask.Generation == g.Number && !w.Holding.Left {
+			l.sessions[m.WorkerId].sendChange(changeKey{j.Id, g.Number, changeAction(ask.Action)})
 		}
-		if rank == 0 {
-			l.sendWriteManifest(s, j, g)
+		if rank == 0 && l.gathering[j.Id] != nil {
+			l.sendWriteManifest(l.sessions[m.WorkerId], j, g)
 		}
 	}
 }

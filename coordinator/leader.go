@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -213,6 +214,9 @@ func (l *leadership) scheduleJobs() error {
 	for range 8 {
 		l.due = false
 		l.decisions++
+		// Streams first send what the last round has queued. Otherwise Go would interrupt the
+		// decision for them after 10 ms, and the decision would end with an old view.
+		runtime.Gosched()
 		began := time.Now()
 		d := schedule.Decide(l.c.cfg.Now(), l.scheduleView(), l.c.cfg.Policy)
 		l.c.cfg.Decided(time.Since(began))

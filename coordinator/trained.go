@@ -14,9 +14,11 @@ type stopwatch struct {
 	last  time.Time // of the newest measurement
 }
 
-// measureTraining returns how long each job has had workers.
+// measureTraining advances the stopwatches, and returns how long each job with a time limit has had
+// workers.
 func (l *leadership) measureTraining() map[string]time.Duration {
 	now, trained := l.c.cfg.Now(), map[string]time.Duration{}
+	unfinished := 0
 	for j := range l.c.fsm.View().Jobs() {
 		if state.Ended(j) {
 			continue
@@ -30,9 +32,13 @@ func (l *leadership) measureTraining() map[string]time.Duration {
 			w.total += now.Sub(w.last)
 		}
 		w.last = now
-		trained[j.Id] = w.total
+		if unfinished++; j.Demand.TimeLimitMs > 0 {
+			trained[j.Id] = w.total
+		}
 	}
-	maps.DeleteFunc(l.trained, func(job string, _ *stopwatch) bool { _, known := trained[job]; return !known })
+	if len(l.trained) > unfinished {
+		maps.DeleteFunc(l.trained, func(job string, _ *stopwatch) bool { return l.isOver(job) })
+	}
 	return trained
 }
 
