@@ -89,8 +89,9 @@ func exponentsOf(all device.I8, lo, hi int) device.I8 {
 
 func (c *blockFloat[W]) addGradient(l *lane, lo, hi int, counts device.I64) {
 	sum, grad := c.lanes[l.index].Slice(lo, hi), l.grad.Slice(lo, hi)
-	l.ops.RaiseExponents(exponentsOf(c.exponents.seen[l.index], lo, hi), grad)
+	// The conversion comes first: it waits for the memory of sum and gradient at the same time.
 	c.toBlocks(l.ops, sum, grad, exponentsOf(c.exponents.used, lo, hi), c.fraction, counts)
+	l.ops.RaiseExponents(exponentsOf(c.exponents.seen[l.index], lo, hi), grad)
 }
 
 func (c *blockFloat[W]) limits() func(int) float32 {

@@ -31,11 +31,12 @@ type lane struct {
 	added     int        // buckets of the present shard that are in the lane's sum
 	counted   int        // those of them whose counts have been read
 	cleared   int        // buckets of the lane's sum that this pass has begun
+	wiped     []bool     // by place in buckets: grad is 0 there since its shard was added
 	refused   int64      // elements of the shard that could not be added, among the counted buckets
 }
 
 func (e *Engine) openLane(cfg *Config, index int) (*lane, error) {
-	l := &lane{index: index}
+	l := &lane{index: index, wiped: make([]bool, len(e.sum.buckets))}
 	var err error
 	if l.ops, err = e.dev.NewLane(cfg.Heartbeat); err != nil {
 		return nil, err
@@ -66,14 +67,12 @@ func (l *lane) close(dev device.Device) {
 // addShard adds one shard's gradient for the coming update to the lane's sum. If the shard is the
 // lane's last, its finished buckets are released for summing while the rest is computed.
 func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLast func() bool) (shardResult, error) {
-	device.Zero(l.ops, l.grad)
-	device.Zero(l.ops, l.counts)
-	l.added, l.counted, l.refused = 0, 0, 0
+	e.sum.beginShard(l)
 	var res shardResult
 	var err error
 	res.Result, err = l.gradients.Gradient(ctx, e.step, s, func(span int) {
 		if span+1 < e.sum.spans() && isLast() { // the last span still has the statistics
-			e.sum.addSpans(l, span+1, true)
+			e.sum.addEarly(l, span+1)
 		}
 	})
 	if err != nil {
@@ -86,7 +85,7 @@ func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLa
 		return res, err
 	}
 	res.nan, res.overflow = -1, -1
-	if e.sum.addSpans(l, e.sum.spans(), false); !e.sum.isFinite(l) {
+	if e.sum.addRest(l, !isLast()); !e.sum.isFinite(l) {
 		l.findNonFinite(e, &res)
 	}
 	return res, l.ops.Sync()

@@ -87,7 +87,11 @@ func testGradient(n int, step ringleader.Step, s ringleader.Shard) []float32 {
 }
 
 func (g *testGradients) Gradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final) (training.Result, error) {
-	values := testGradient(g.Grad.N, step, s)
+	values, before := testGradient(g.Grad.N, step, s), make([]float32, g.Grad.N)
+	device.Download(g.Lane.Lane, before, g.Grad)
+	if i := slices.IndexFunc(before, func(x float32) bool { return x != 0 }); i >= 0 {
+		return training.Result{}, fmt.Errorf("element %d of the gradient begins as %g, want 0", i, before[i])
+	}
 	for i, span := range g.spans {
 		device.Upload(g.Lane.Lane, g.Grad.Slice(span.Lo, span.Hi), values[span.Lo:span.Hi])
 		final(i)

@@ -58,37 +58,75 @@ func (s *gradientSum) resetLane(l *lane) {
 	clear(s.counted[l.index])
 	s.engine.exponents.dropOutliers(l)
 	l.added, l.counted, l.cleared = 0, 0, 0
+	clear(l.wiped)
+}
+
+// beginShard sets the lane's gradient and counts to 0.
+func (s *gradientSum) beginShard(l *lane) {
+	if slices.Contains(l.wiped, true) {
+		for i, b := range s.buckets {
+			if !l.wiped[i] {
+				device.Zero(l.ops, l.grad.Slice(b.lo, b.hi))
+			}
+		}
+	} else {
+		device.Zero(l.ops, l.grad)
+	}
+	device.Zero(l.ops, l.counts)
+	l.added, l.counted, l.refused = 0, 0, 0
+	clear(l.wiped)
 }
 
 func (s *gradientSum) spans() int { return len(s.completeAfter) - 1 }
 
-// addSpans adds the part of the lane's gradient that the first spans of the model have completed,
-// and skips the part that was added before. If last is set, the lane adds nothing more to these
-// spans in this pass.
-func (s *gradientSum) addSpans(l *lane, spans int, last bool) {
+// addEarly adds the part of the lane's last gradient that the first spans of the model have
+// completed, and skips the part that was added before.
+func (s *gradientSum) addEarly(l *lane, spans int) {
 	complete := s.completeAfter[spans]
 	for ; l.added < complete; l.added++ {
-		s.addBucket(l, l.added)
+		s.addBucket(l, l.added, false)
 	}
-	if last && complete > 0 {
+	if complete > 0 {
 		s.releaseBuckets(l, complete)
 	}
 }
 
-// addBucket adds bucket i of the lane's gradient to the lane's sum. The sum of the pass's first
-// gradient begins with zeros, which are written chunk by chunk, while they are in the cache.
-func (s *gradientSum) addBucket(l *lane, i int) {
+// addRest adds what addEarly has left of the lane's gradient. more says that another shard may
+// follow on the lane.
+func (s *gradientSum) addRest(l *lane, more bool) {
+	wipe := more && s.engine.sharesMemory()
+	for ; l.added < len(s.buckets); l.added++ {
+		s.addBucket(l, l.added, wipe)
+	}
+}
+
+// addBucket adds bucket i of the lane's gradient to the lane's sum. Zeros are written chunk by
+// chunk, while the chunk is in the cache: those with which the sum of the pass's first gradient
+// begins and, with wipe, those of the next gradient. Elements that were not added stay, for
+// addOutliers and findNonFinite.
+func (s *gradientSum) addBucket(l *lane, i int, wipe bool) {
 	b, first, size := s.buckets[i], i >= l.cleared, s.engine.chunkSize()
+	counts := l.counts.Slice(3*i, 3*i+3)
 	for lo := b.lo; lo < b.hi; lo += size {
 		hi := min(lo+size, b.hi)
 		if first {
 			s.clearWords(l, lo, hi)
 		}
-		s.addGradient(l, lo, hi, l.counts.Slice(3*i, 3*i+3))
+		s.addGradient(l, lo, hi, counts)
+		if wipe = wipe && addedAll(l, counts); wipe {
+			device.Zero(l.ops, l.grad.Slice(lo, hi))
+		}
 	}
-	if first {
+	if l.wiped[i] = wipe; first {
 		l.cleared = i + 1
 	}
+}
+
+// addedAll tells whether the counts of a bucket have no element that was not added (waits).
+func addedAll(l *lane, counts device.I64) bool {
+	var refused [2]int64
+	device.Download(l.ops, refused[:], counts.Slice(0, 2))
+	return refused == [2]int64{}
 }
 
 // finishLane says that the lane adds nothing more in this pass.
