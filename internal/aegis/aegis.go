@@ -1,5 +1,5 @@
-// Package aegis encrypts messages with AEGIS-128X2 (draft-irtf-cfrg-aegis-aead), which is made for
-// processors that compute two AES rounds with one instruction.
+// Package aegis encrypts messages with AEGIS-128X2 (draft-irtf-cfrg-aegis-aead), on processors
+// with instructions for AES.
 package aegis
 
 import "crypto/cipher"
@@ -12,11 +12,14 @@ const (
 	tagBytes   = 16
 )
 
+// Available reports whether the processor has the instructions for AEGIS-128X2.
+func Available() bool { return len(listKernels()) > 0 }
+
 // New returns AEGIS-128X2 with nonces and tags of 16 bytes, or nil if the processor lacks the
 // instructions. A nonce must never be used twice with a key.
 func New(key [KeyBytes]byte) cipher.AEAD {
 	if !Available() {
 		return nil
 	}
-	return newAEAD(key)
+	return newAEAD(key, listKernels()[0])
 }

@@ -14,13 +14,24 @@ import (
 
 var errOpen = errors.New("message authentication failed")
 
-// Available reports whether the processor has the instructions for AEGIS-128X2.
-func Available() bool { return C.aegis_available() != 0 }
+// listKernels returns the kernels that the processor can run, the fastest first.
+func listKernels() (kernels []string) {
+	if C.aegis_has_vaes() != 0 {
+		kernels = append(kernels, "vaes")
+	}
+	if C.aegis_has_aesni() != 0 {
+		kernels = append(kernels, "aesni")
+	}
+	return kernels
+}
 
 // aead implements cipher.AEAD.
-type aead struct{ key [KeyBytes]byte }
+type aead struct {
+	key  [KeyBytes]byte
+	vaes bool
+}
 
-func newAEAD(key [KeyBytes]byte) cipher.AEAD { return &aead{key} }
+func newAEAD(key [KeyBytes]byte, kernel string) cipher.AEAD { return &aead{key, kernel == "vaes"} }
 
 // pointerTo returns the address of the first byte, or nil.
 func pointerTo(b []byte) *C.uint8_t { return (*C.uint8_t)(unsafe.SliceData(b)) }
@@ -59,5 +70,10 @@ func (a *aead) crypt(decrypts C.int, nonce, header, dst, src, tag []byte) {
 	if len(nonce) != nonceBytes {
 		panic("aegis: nonce of wrong length")
 	}
-	C.aegis_crypt(decrypts, pointerTo(a.key[:]), pointerTo(nonce), pointerTo(header), C.size_t(len(header)), pointerTo(dst), pointerTo(src), C.size_t(len(src)), pointerTo(tag))
+	key, headed, n := pointerTo(a.key[:]), C.size_t(len(header)), C.size_t(len(src))
+	if a.vaes {
+		C.aegis_crypt_vaes(decrypts, key, pointerTo(nonce), pointerTo(header), headed, pointerTo(dst), pointerTo(src), n, pointerTo(tag))
+	} else {
+		C.aegis_crypt_aesni(decrypts, key, pointerTo(nonce), pointerTo(header), headed, pointerTo(dst), pointerTo(src), n, pointerTo(tag))
+	}
 }

@@ -4,7 +4,6 @@ package aegis
 
 import "crypto/cipher"
 
-// Available reports whether the processor has the instructions for AEGIS-128X2.
-func Available() bool { return false }
+func listKernels() []string { return nil }
 
-func newAEAD([KeyBytes]byte) cipher.AEAD { return nil }
+func newAEAD([KeyBytes]byte, string) cipher.AEAD { return nil }

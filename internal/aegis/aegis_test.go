@@ -2,23 +2,27 @@ package aegis
 
 import (
 	"bytes"
+	"crypto/aes"
 	"crypto/cipher"
 	"encoding/hex"
-	"fmt"
 	"math/rand/v2"
 	"testing"
 )
 
-func open(t testing.TB, key [KeyBytes]byte) cipher.AEAD {
-	a := New(key)
-	if a == nil {
-		t.Skip("this processor computes one AES round with an instruction")
+// forKernels runs a test with each kernel that the processor has.
+func forKernels(t *testing.T, test func(t *testing.T, kernel string)) {
+	if !Available() {
+		t.Skip("this processor has no instructions for AES")
 	}
-	return a
+	for _, kernel := range listKernels() {
+		t.Run(kernel, func(t *testing.T) { test(t, kernel) })
+	}
 }
 
 // TestVectors has the test vectors of the draft.
-func TestVectors(t *testing.T) {
+func TestVectors(t *testing.T) { forKernels(t, testVectors) }
+
+func testVectors(t *testing.T, kernel string) {
 	decode := func(s string) []byte {
 		b, err := hex.DecodeString(s)
 		if err != nil {
@@ -37,7 +41,7 @@ func TestVectors(t *testing.T) {
 		if start, tag := decode(v.start), decode(v.tag); !bytes.HasPrefix(want, start) || !bytes.HasSuffix(want, tag) {
 			t.Errorf("reference of %d bytes: %x, want %x..., tag %x", len(text), want, start, tag)
 		}
-		if got := open(t, key).Seal(nil, nonce[:], text, header); !bytes.Equal(got, want) {
+		if got := newAEAD(key, kernel).Seal(nil, nonce[:], text, header); !bytes.Equal(got, want) {
 			t.Errorf("sealed %d bytes: %x, want %x", len(text), got, want)
 		}
 	}
@@ -45,7 +49,9 @@ func TestVectors(t *testing.T) {
 
 // TestLikeReference compares messages of all lengths up to several updates with the reference, in
 // place and not.
-func TestLikeReference(t *testing.T) {
+func TestLikeReference(t *testing.T) { forKernels(t, testLikeReference) }
+
+func testLikeReference(t *testing.T, kernel string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	fill := func(b []byte) {
 		for i := range b {
@@ -58,7 +64,7 @@ func TestLikeReference(t *testing.T) {
 		for _, b := range [][]byte{key[:], nonce[:], header, text} {
 			fill(b)
 		}
-		a := open(t, key)
+		a := newAEAD(key, kernel)
 		before, want := []byte("before"), reference(key, nonce, header, text)
 		if got := a.Seal(before, nonce[:], text, header); !bytes.Equal(got, append(before, want...)) {
 			t.Fatalf("%d bytes: sealed %x, want %x", n, got, want)
@@ -87,14 +93,23 @@ func TestLikeReference(t *testing.T) {
 	}
 }
 
-func BenchmarkSeal(b *testing.B) {
-	for _, n := range []int{16 << 10, 512 << 10} {
-		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			a := open(b, [KeyBytes]byte{})
-			buffer := make([]byte, n, n+tagBytes)
-			b.SetBytes(int64(n))
+// BenchmarkFrame seals and opens a frame of the ring with each kernel, and with AES-GCM.
+func BenchmarkFrame(b *testing.B) {
+	var key [KeyBytes]byte
+	block, _ := aes.NewCipher(key[:])
+	gcm, _ := cipher.NewGCM(block)
+	ciphers := map[string]cipher.AEAD{"gcm": gcm}
+	for _, kernel := range listKernels() {
+		ciphers[kernel] = newAEAD(key, kernel)
+	}
+	for name, a := range ciphers {
+		b.Run(name, func(b *testing.B) {
+			text, nonce := make([]byte, 512<<10, 512<<10+tagBytes), make([]byte, a.NonceSize())
+			b.SetBytes(2 * int64(len(text)))
 			for b.Loop() {
-				a.Seal(buffer[:0], make([]byte, nonceBytes), buffer, nil)
+				if _, err := a.Open(text[:0], nonce, a.Seal(text[:0], nonce, text, nil), nil); err != nil {
+					b.Fatal(err)
+				}
 			}
 		})
 	}

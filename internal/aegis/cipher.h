@@ -1,51 +1,37 @@
 // AEGIS-128X2 (draft-irtf-cfrg-aegis-aead, section "Parallel Modes"): two states of AEGIS-128L, one
-// in each half of the registers. No branch and no address depends on a key or on data.
-#include "aegis.h"
-
-#include <immintrin.h>
+// in each half of a pair of AES blocks. No branch and no address depends on a key or on data.
+//
+// The file that includes this one defines the type pair, its operations, and KERNEL, the name of
+// the function.
 #include <string.h>
-
-#define TARGET __attribute__((target("avx2,vaes")))
-#define INLINE TARGET static inline __attribute__((always_inline))
 
 enum { BLOCKS = 8 /* of a state */, HALF = 32, RATE = 2 * HALF /* bytes that an update absorbs */ };
 
 static const uint8_t C0[16] = {0x00, 0x01, 0x01, 0x02, 0x03, 0x05, 0x08, 0x0D, 0x15, 0x22, 0x37, 0x59, 0x90, 0xE9, 0x79, 0x62};
 static const uint8_t C1[16] = {0xDB, 0x3D, 0x18, 0x55, 0x6D, 0xC2, 0x2F, 0xF1, 0x20, 0x11, 0x31, 0x42, 0x73, 0xB5, 0x28, 0xDD};
 
-int aegis_available(void)
+INLINE void update(pair v[BLOCKS], pair m0, pair m1)
 {
-	__builtin_cpu_init();
-	return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("vaes");
+	pair last = v[7];
+	v[7] = aes_round(v[6], v[7]);
+	v[6] = aes_round(v[5], v[6]);
+	v[5] = aes_round(v[4], v[5]);
+	v[4] = aes_round(v[3], add(v[4], m1));
+	v[3] = aes_round(v[2], v[3]);
+	v[2] = aes_round(v[1], v[2]);
+	v[1] = aes_round(v[0], v[1]);
+	v[0] = aes_round(last, add(v[0], m0));
 }
 
-INLINE __m256i load(const uint8_t *p) { return _mm256_loadu_si256((const void *)p); }
-INLINE void store(uint8_t *p, __m256i x) { _mm256_storeu_si256((void *)p, x); }
-INLINE __m256i both(const uint8_t *p) { return _mm256_broadcastsi128_si256(_mm_loadu_si128((const void *)p)); }
-INLINE __m256i add(__m256i a, __m256i b) { return _mm256_xor_si256(a, b); }
-
-INLINE void update(__m256i v[BLOCKS], __m256i m0, __m256i m1)
-{
-	__m256i last = v[7];
-	v[7] = _mm256_aesenc_epi128(v[6], v[7]);
-	v[6] = _mm256_aesenc_epi128(v[5], v[6]);
-	v[5] = _mm256_aesenc_epi128(v[4], v[5]);
-	v[4] = _mm256_aesenc_epi128(v[3], add(v[4], m1));
-	v[3] = _mm256_aesenc_epi128(v[2], v[3]);
-	v[2] = _mm256_aesenc_epi128(v[1], v[2]);
-	v[1] = _mm256_aesenc_epi128(v[0], v[1]);
-	v[0] = _mm256_aesenc_epi128(last, add(v[0], m0));
-}
-
-INLINE void absorb(__m256i v[BLOCKS], const uint8_t *p) { update(v, load(p), load(p + HALF)); }
+INLINE void absorb(pair v[BLOCKS], const uint8_t *p) { update(v, load(p), load(p + HALF)); }
 
 // crypt encrypts or decrypts RATE bytes, of which the first n belong to the message and the others
 // are 0.
-INLINE void crypt(int decrypts, __m256i v[BLOCKS], uint8_t *dst, const uint8_t *src, size_t n)
+INLINE void crypt(int decrypts, pair v[BLOCKS], uint8_t *dst, const uint8_t *src, size_t n)
 {
-	__m256i in0 = load(src), in1 = load(src + HALF);
-	__m256i out0 = add(in0, add(add(v[6], v[1]), _mm256_and_si256(v[2], v[3])));
-	__m256i out1 = add(in1, add(add(v[2], v[5]), _mm256_and_si256(v[6], v[7])));
+	pair in0 = load(src), in1 = load(src + HALF);
+	pair out0 = add(in0, add(add(v[6], v[1]), and(v[2], v[3])));
+	pair out1 = add(in1, add(add(v[2], v[5]), and(v[6], v[7])));
 	store(dst, out0);
 	store(dst + HALF, out1);
 	if (!decrypts) {
@@ -58,12 +44,12 @@ INLINE void crypt(int decrypts, __m256i v[BLOCKS], uint8_t *dst, const uint8_t *
 	}
 }
 
-TARGET void aegis_crypt(int decrypts, const uint8_t *key, const uint8_t *nonce, const uint8_t *header, size_t header_bytes, uint8_t *dst, const uint8_t *src,
-	size_t n, uint8_t *tag)
+TARGET AEGIS_KERNEL(KERNEL)
 {
-	const __m256i k = both(key), m = both(nonce), context = _mm256_set_epi64x(0, 0x0101, 0, 0x0100);
-	const __m256i lengths = _mm256_set_epi64x((int64_t)(8 * n), (int64_t)(8 * header_bytes), (int64_t)(8 * n), (int64_t)(8 * header_bytes));
-	__m256i v[BLOCKS] = {add(k, m), both(C1), both(C0), both(C1), add(k, m), add(k, both(C0)), add(k, both(C1)), add(k, both(C0))};
+	const pair k = both(key), m = both(nonce), context = join(_mm_set_epi64x(0, 0x0100), _mm_set_epi64x(0, 0x0101));
+	const __m128i bits = _mm_set_epi64x((int64_t)(8 * n), (int64_t)(8 * header_bytes));
+	const pair lengths = join(bits, bits);
+	pair v[BLOCKS] = {add(k, m), both(C1), both(C0), both(C1), add(k, m), add(k, both(C0)), add(k, both(C1)), add(k, both(C0))};
 	for (int i = 0; i < 10; i++) {
 		v[3] = add(v[3], context), v[7] = add(v[7], context);
 		update(v, m, k);
@@ -87,8 +73,8 @@ TARGET void aegis_crypt(int decrypts, const uint8_t *key, const uint8_t *nonce, 
 		memcpy(dst, rest, n);
 	}
 
-	const __m256i t = add(v[2], lengths);
+	const pair t = add(v[2], lengths);
 	for (int i = 0; i < 7; i++) update(v, t, t);
 	for (int i = 1; i < 7; i++) v[0] = add(v[0], v[i]);
-	_mm_storeu_si128((void *)tag, _mm_xor_si128(_mm256_castsi256_si128(v[0]), _mm256_extracti128_si256(v[0], 1)));
+	_mm_storeu_si128((void *)tag, add_halves(v[0]));
 }
