@@ -7,6 +7,8 @@
 
 enum { BLOCKS = 8 /* of a state */, HALF = 32, RATE = 2 * HALF /* bytes that an update absorbs */ };
 
+enum { AHEAD = 2048 }; // bytes: the distance of prefetches, since frames are larger than a core's cache
+
 static const uint8_t C0[16] = {0x00, 0x01, 0x01, 0x02, 0x03, 0x05, 0x08, 0x0D, 0x15, 0x22, 0x37, 0x59, 0x90, 0xE9, 0x79, 0x62};
 static const uint8_t C1[16] = {0xDB, 0x3D, 0x18, 0x55, 0x6D, 0xC2, 0x2F, 0xF1, 0x20, 0x11, 0x31, 0x42, 0x73, 0xB5, 0x28, 0xDD};
 
@@ -29,6 +31,7 @@ INLINE void absorb(pair v[BLOCKS], const uint8_t *p) { update(v, load(p), load(p
 // are 0.
 INLINE void crypt(int decrypts, pair v[BLOCKS], uint8_t *dst, const uint8_t *src, size_t n)
 {
+	__builtin_prefetch((const void *)((uintptr_t)src + AHEAD)), __builtin_prefetch((const void *)((uintptr_t)dst + AHEAD));
 	pair in0 = load(src), in1 = load(src + HALF);
 	pair out0 = add(in0, add(add(v[6], v[1]), and(v[2], v[3])));
 	pair out1 = add(in1, add(add(v[2], v[5]), and(v[6], v[7])));
