@@ -8,14 +8,6 @@ enum { BLOCK = 256, MIN_EXPONENT = -96, MAX_EXPONENT = 96 };
 
 INLINE int64_t block_end(int64_t lo, int64_t n) { return lo + BLOCK < n ? lo + BLOCK : n; }
 
-// prefetch_block loads the memory that lies a page behind a block with elements of this size. The
-// processor's own prefetcher stops at the end of each page. An address may be invalid.
-enum { LINE = 64, PAGE = 4096 };
-INLINE void prefetch_block(const void *block, size_t size)
-{
-	for (size_t at = 0; at < BLOCK * size; at += LINE) __builtin_prefetch((const void *)((uintptr_t)block + PAGE + at));
-}
-
 INLINE void cpu_raise_exponents_body(cpu_lane *l, uintptr_t exponents, uintptr_t x, int64_t n)
 {
 	(void)l;
@@ -63,7 +55,7 @@ INLINE uint32_t whole_word32(float y, float size, float limit)
 	{                                                                                                                                  \
 		int32_t largest = 0, nan = 0, over = 0;                                                                                        \
 		uint32_t added = 0;                                                                                                            \
-		prefetch_block(p, sizeof *p), prefetch_block(sum, sizeof *sum);                                                                \
+		prefetch_next_page(p, BLOCK * sizeof *p), prefetch_next_page(sum, BLOCK * sizeof *sum);                                        \
 		ELEMENTWISE                                                                                                                    \
 		for (int32_t i = 0; i < n; i++) {                                                                                              \
 			float y = p[i] * scale;                                                                                                    \
@@ -128,7 +120,7 @@ INLINE int float32_suffices(double scale) { return (bits_of_double(scale) & 0xFF
 			float power_of_two = (float)scale, *to = d + lo;                                                                          \
 			const word *p = (const word *)acc + lo;                                                                                    \
 			int32_t length = (int32_t)(block_end(lo, n) - lo);                                                                         \
-			prefetch_block(p, sizeof *p), prefetch_block(to, sizeof *to);                                                              \
+			prefetch_next_page(p, BLOCK * sizeof *p), prefetch_next_page(to, BLOCK * sizeof *to);                                      \
 			if (float32_suffices(scale)) {                                                                                                       \
 				ELEMENTWISE                                                                                                            \
 				for (int32_t i = 0; i < length; i++) to[i] = (float)p[i] * power_of_two;                                               \

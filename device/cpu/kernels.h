@@ -99,6 +99,13 @@ INLINE cpu_mat as_one_row(cpu_mat m)
 	return f;
 }
 
+// prefetch_next_page loads the memory that lies a page behind these bytes. The processor's own
+// prefetcher stops at the end of each page. An address may be invalid.
+INLINE void prefetch_next_page(const void *p, size_t bytes)
+{
+	for (size_t at = 0; at < bytes; at += 64) __builtin_prefetch((const void *)((uintptr_t)p + 4096 + at));
+}
+
 // stream_copy copies with non-temporal stores, which bypass the caches. dst is a multiple of 16.
 // Call stream_fence before another thread reads the copy.
 INLINE void stream_copy(uintptr_t dst, uintptr_t src, size_t bytes)

@@ -52,7 +52,7 @@ static uint64_t NAME(hash)(uintptr_t x, int64_t n, uint64_t first)
 	account a = NAME(open)(first);
 	int64_t i = 0;
 	for (; i + STATE_LINE <= n; i += STATE_LINE) {
-		prefetch_ahead(x + (uintptr_t)i * sizeof(uint32_t));
+		prefetch_next_page((const uint32_t *)x + i, STATE_LINE * sizeof(uint32_t));
 		for (int j = 0; j < STATE_LINE; j += WORDS) NAME(note)(&a, NAME(load)(x + (uintptr_t)(i + j) * sizeof(uint32_t)));
 	}
 	uint64_t sum = NAME(total)(a.sum);

@@ -65,8 +65,10 @@ INLINE double block_norm(const float *x, int64_t n)
 {
 	double lane[NORM_LANES] = {0};
 	int64_t i = 0;
-	for (; i + NORM_LANES <= n; i += NORM_LANES)
+	for (; i + NORM_LANES <= n; i += NORM_LANES) {
+		prefetch_next_page(x + i, NORM_LANES * sizeof *x);
 		for (int j = 0; j < NORM_LANES; j++) lane[j] += (double)x[i + j] * (double)x[i + j];
+	}
 	for (int j = 0; i + j < n; j++) lane[j] += (double)x[i + j] * (double)x[i + j];
 	for (int s = NORM_LANES / 2; s > 0; s /= 2)
 		for (int j = 0; j < s; j++) lane[j] += lane[j + s];
