@@ -77,6 +77,18 @@ func TestLentFrames(t *testing.T) {
 	}
 }
 
+// endedConn refuses writes, like a connection that the peer has closed.
+type endedConn struct{ net.Conn }
+
+func (endedConn) Write([]byte) (int, error) { return 0, net.ErrClosed }
+
+// The peer may end the link as soon as it has the last frame, before send has returned.
+func TestNoWriteFollowsASplicedFrame(t *testing.T) {
+	s, r := clearPair(t)
+	s.raw = endedConn{s.raw}
+	receiveLent(t, r, sendAsync(t.Context(), s, lentFrame(minSplice)), minSplice)
+}
+
 func TestInterruptedLentFrame(t *testing.T) {
 	s, r := clearPair(t)
 	ctx, cancel := context.WithCancel(t.Context())
