@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
@@ -14,11 +15,12 @@ import (
 // Lane computes gradients, one after another, in a process of its own. The process starts with the
 // first gradient. If it dies, another one takes its place.
 type Lane struct {
-	program *Program
-	memory  []*os.File
-	process *process // nil: none
-	early   func(span int)
-	reload  bool // the parameters may have changed since the last gradient
+	program  *Program
+	memory   []*os.File
+	process  *process // nil: none
+	early    func(span int)
+	patience time.Duration // of the present request: see process
+	reload   bool          // the parameters may have changed since the last gradient
 }
 
 // NewLane returns a lane that reads parameters from the memory of one file, and adds gradients to
@@ -63,11 +65,16 @@ func (l *Lane) Gradient(
 ) (Gradient, error) {
 	request := newShardRequest(&l.program.options.What, step, s, indices)
 	request.Early, l.early = early != nil, early
-	request.Load, l.reload = l.reload, false
+	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
 	for attempt := 1; ; attempt++ {
 		var answer Gradient
+		began := time.Now()
 		err := l.ask(ctx, request, &answer)
-		if err == nil || ctx.Err() != nil || l.process != nil {
+		if err == nil {
+			l.program.recordShard(time.Since(began))
+		}
+		// Another process of this machine would not end an endless loop either.
+		if err == nil || ctx.Err() != nil || l.process != nil || l.patience > 0 && time.Since(began) > l.patience {
 			return answer, err
 		}
 		if log := l.program.options.Log; log != nil {
@@ -95,7 +102,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 	}
 	l.process.starting = false
 	if err == nil {
-		l.process.early = l.early
+		l.process.early, l.process.patience = l.early, l.patience
 		err = l.process.call(ctx, request, answer, files...)
 	}
 	if err == nil || errors.As(err, new(*Error)) {

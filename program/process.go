@@ -36,6 +36,9 @@ type process struct {
 
 	early func(span int) // called when a span of the gradient is complete, before the answer
 
+	// patience is how long this call may compute, and waited how long it has; 0: no limit.
+	patience, waited time.Duration
+
 	activity activity
 	at       time.Time // when the process was last busy
 }
@@ -128,6 +131,7 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	defer p.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { p.kill(syscall.SIGKILL) })
 	defer stop()
+	p.waited = 0
 	err := p.send(request, files)
 	var text []byte
 	for err == nil {
@@ -239,8 +243,8 @@ func (r watchedReader) Read(b []byte) (int, error) {
 	}
 }
 
-// watch advances the heartbeat if the process is busy or starting. A process that has been idle for
-// too long gets a signal that makes Python write where it is, and ends.
+// watch advances the heartbeat if the process is busy or starting. It aborts a process that has
+// been idle for too long, or that computes without end.
 func (p *process) watch() error {
 	isBusy := p.activity.isBusy(p.pid)
 	if isBusy {
@@ -253,11 +257,24 @@ func (p *process) watch() error {
 	if p.starting {
 		limit = max(limit, openLimit)
 	}
-	if p.hang == 0 || time.Since(p.at) < limit {
-		return nil
+	if !p.starting {
+		p.waited += watchInterval // unlike the clock, this stands still while the worker is stopped
 	}
+	switch {
+	case p.hang > 0 && time.Since(p.at) >= limit:
+		p.abort()
+		return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
+	case p.patience > 0 && p.waited > p.patience:
+		p.abort()
+		return fmt.Errorf("the program has computed one shard for %v, over %d times as long as any other; "+
+			"end its loop, or raise how.deadlines.hang", p.patience.Round(time.Second), slowShard)
+	}
+	return nil
+}
+
+// abort sends a signal that makes Python write where it is, and ends it.
+func (p *process) abort() {
 	p.kill(syscall.SIGABRT)
 	_ = p.conn.SetReadDeadline(time.Now().Add(time.Second))
 	_, _ = p.conn.Read(make([]byte, 1)) // waits until Python has written
-	return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
 }

@@ -53,6 +53,8 @@ type Description struct {
 	Gradient  string `json:"gradient"`
 	Evaluates bool   `json:"evaluates"` // the program has a function evaluate
 	Embeds    bool   `json:"embeds"`    // it has the functions users and items
+
+	inspection time.Duration // how long the first gradients took
 }
 
 // Tensor is a parameter, or a running statistic.
@@ -70,6 +72,30 @@ type Program struct {
 
 	mu     sync.Mutex // of opener
 	opener *process
+
+	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
+}
+
+// A shard counts as an endless loop if it takes slowShard times as long as the longest one so
+// far, and busyHangs times Options.Hang.
+const (
+	slowShard = 100
+	busyHangs = 60
+)
+
+// findPatience returns how long a shard may compute; 0: no limit.
+func (p *Program) findPatience() time.Duration {
+	if p.options.Hang == 0 {
+		return 0
+	}
+	return max(slowShard*time.Duration(p.longest.Load()), busyHangs*p.options.Hang)
+}
+
+// recordShard records how long a shard has taken.
+func (p *Program) recordShard(took time.Duration) {
+	for old := p.longest.Load(); int64(took) > old && !p.longest.CompareAndSwap(old, int64(took)); {
+		old = p.longest.Load()
+	}
 }
 
 // openLimit is how long a program may wait while it is opened, for example for a download.
@@ -91,6 +117,7 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 		p.options.sequences.close()
 		return nil, err
 	}
+	p.recordShard(p.inspection)
 	return p, nil
 }
 
@@ -144,9 +171,11 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	if err != nil {
 		return d, nil, err
 	}
+	began := time.Now()
 	if err := lane.call(ctx, map[string]any{"op": "inspect", "shards": shards}, &d, file); err != nil {
 		return d, nil, lane.endAfter(ctx, err)
 	}
+	d.inspection = time.Since(began)
 	lane.end()
 	first, err = mapFile(file)
 	return d, first, err

@@ -129,7 +129,7 @@ func TestFailingGradient(t *testing.T) {
 	for name, c := range map[string]struct{ line, want string }{
 		"raises":  {"raise ValueError('too\\nlarge')", "train.py line 11 in gradient: ValueError: too large"},
 		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done"},
-		"leaves":  {"import os; os._exit(3)", "train.py: exit status 3; the program must not end its process (3 attempts)"},
+		"leaves":  {"import os; os._exit(3)", "train.py line 11 in gradient: exit status 3; the program must not end its process (3 attempts)"},
 		"crashes": {"import ctypes; ctypes.string_at(0)", "train.py line 11 in gradient: signal 11: Segmentation fault (3 attempts)"},
 		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; raise how.deadlines.hang if it waits for data (3 attempts"},
 		"memory":  {"np.zeros(1 << 50)", "train.py line 11 in gradient: MemoryError: Unable to allocate 8.00 PiB for an array with shape (1125899906842624,) and data type float64; lower what.examples_per_shard, or --lanes of the worker"},
@@ -147,6 +147,27 @@ func TestFailingGradient(t *testing.T) {
 				t.Errorf("\n got  %v\n want %s", err, c.want)
 			}
 		})
+	}
+}
+
+func TestEndlessLoop(t *testing.T) {
+	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
+	o.Hang = time.Second
+	p := open(t, o)
+	if got := p.findPatience(); got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
+		t.Errorf("a shard may take %v after an inspection of %v", got, p.inspection)
+	}
+	l, params, _ := openLane(t, p)
+	if _, err := l.Gradient(t.Context(), 3, 1, []int{1}, nil); err != nil {
+		t.Fatal(err)
+	}
+	p.options.Hang = time.Second / busyHangs // the lane's process keeps its own
+	p.longest.Store(0)
+	params[0] = 7
+	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
+	const want = "train.py line 11 in gradient: the program has computed one shard for 1s, over 100 times as long as any other; end its loop, or raise how.deadlines.hang"
+	if !errors.As(err, new(*Error)) || err.Error() != want {
+		t.Errorf("\n got  %v\n want %s", err, want)
 	}
 }
 

@@ -95,6 +95,7 @@ def run_lane(program: Program | None, socket: int, crashes: int, parent: int) ->
     prefer_in_shortage()
     keep_memory()
     faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
     assert program is not None
     opened = program
     channel = Channel(socket)
@@ -121,6 +122,18 @@ def run_lane(program: Program | None, socket: int, crashes: int, parent: int) ->
         serve(channel, answer, lambda: opened.file)
     finally:
         os._exit(0)
+
+
+def trace_exits(crashes: int) -> None:
+    """Makes os._exit in this process write where it was called, as a crash does."""
+    plain_exit, lane = os._exit, os.getpid()
+
+    def trace_and_exit(status: int) -> NoReturn:
+        if os.getpid() == lane:
+            faulthandler.dump_traceback(crashes, all_threads=False)
+        plain_exit(status)
+
+    os._exit = trace_and_exit
 
 
 def end_with_parent(parent: int) -> None:
