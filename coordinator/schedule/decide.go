@@ -226,7 +226,8 @@ func (s *scheduler) createGeneration(j *logpb.Job, g *logpb.Generation, members 
 	s.shareOf(j).used += len(g.Members) - countMembers(j)
 	s.formedLimited = s.formedLimited || j.Demand.TimeLimitMs > 0
 	g.Reason += mixedClassesWarning(j, g) + s.loopbackWarning(g)
-	if g.RingClear = s.policy.ClearRing && len(members) > 1; g.RingClear {
+	// A worker that is too old to split segments always encrypts. Its neighbours must, too.
+	if g.RingClear = s.policy.ClearRing && len(members) > 1 && g.SplitSegments; g.RingClear {
 		g.Reason += "; gradients between machines are not encrypted (--ring-encryption off)"
 	}
 	s.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: j.Id, Generation: g}}})

@@ -32,16 +32,21 @@ func TestOnlyBrokenGangsAreInspected(t *testing.T) {
 	}
 }
 
-// A worker of an earlier version cuts no segments, also in a gang that only stores a state.
-func TestSegmentsAreSplitOnlyIfAllMembersCan(t *testing.T) {
+// A worker of an earlier version neither splits segments nor sends gradients in clear.
+func TestRingSuitsItsOldestMember(t *testing.T) {
 	c := newLargeCluster(t, gangSize, 0, 0)
 	j, members := c.v.State.Job("running00000"), []string{"w00000", "w00001"}
-	for _, can := range []bool{true, false} {
-		c.v.State.Worker("w00000").SplitsSegments, c.v.State.Worker("w00001").SplitsSegments = true, can
-		s := newScheduler(c.now, c.v, DefaultPolicy())
-		g := s.newGeneration(j, members, nil, "k")
-		if s.createGeneration(j, g, nil); g.SplitSegments != can {
-			t.Errorf("the second member splits segments: %t; the gang: %t", can, g.SplitSegments)
+	policy := DefaultPolicy()
+	policy.ClearRing = true
+	for _, isNew := range []bool{true, false} {
+		c.v.State.Worker("w00000").SplitsSegments, c.v.State.Worker("w00001").SplitsSegments = true, isNew
+		for _, taken := range [][]string{members, nil} { // a gang that only stores its state takes none
+			s := newScheduler(c.now, c.v, policy)
+			g := s.newGeneration(j, members, nil, "k")
+			s.createGeneration(j, g, taken)
+			if g.SplitSegments != isNew || g.RingClear != (isNew && taken != nil) {
+				t.Errorf("second member is new: %t, taken %v: split %t, clear %t", isNew, taken, g.SplitSegments, g.RingClear)
+			}
 		}
 	}
 }
