@@ -46,7 +46,7 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 		change, err := changeHow(j, req.Assignments)
 		if err != nil {
 			return nil, status.Errorf(codes.InvalidArgument, "change job %s: %s", j.Id,
-				strings.ReplaceAll(err.Error(), "\n", "; "))
+				strings.NewReplacer("\n", "; ", "--set ", "").Replace(err.Error()))
 		}
 		if change.Demand.Queue != j.Demand.Queue {
 			if err := checkQueue(ctx, change.Demand.Queue); err != nil {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -35,7 +36,7 @@ func TestChangeJob(t *testing.T) {
 		}
 		for _, bad := range []struct{ assignment, want string }{
 			{"what.seed=3", `"what.seed" cannot change after the submission; allowed: how.queue`},
-			{"how.store=/x", "cannot change"}, {"how.priority=5000", "how.priority is 5000"}, {"how.time_limit=0", "is 0; want a time"}, {"how.workers.min=9", "want at most how.workers.max"},
+			{"how.store=/x", "cannot change"}, {"how.priority=5000", "how.priority is 5000"}, {"how.time_limit=0", `is "0"; want a time`}, {"how.workers.min=9", "want at most how.workers.max"},
 			{"how.workers.max=0", "want 1 to 4096; how.workers.min is 1"},
 		} {
 			if err := change(bad.assignment); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), bad.want) {
@@ -62,6 +63,17 @@ func TestChangeJob(t *testing.T) {
 		if j := c.waitForState("k", rpcpb.JobState_JOB_STATE_PAUSED); !strings.HasSuffix(j.Reason, "it has had workers for how.time_limit, 1m0s") {
 			t.Errorf("reason %q", j.Reason)
 		}
+		resume := func() error {
+			_, err := c.tool.Control(t.Context(), "k", rpcpb.JobAction_JOB_ACTION_RESUME)
+			return err
+		}
+		if err := resume(); err == nil || !strings.Contains(err.Error(), "how.time_limit=none") {
+			t.Errorf("resumed at the limit with %v, want advice", err)
+		}
+		if err := errors.Join(change("how.time_limit=none"), resume()); err != nil {
+			t.Error(err)
+		}
+		c.waitForState("k", rpcpb.JobState_JOB_STATE_RUNNING)
 		c.checkInvariants()
 	})
 }

@@ -24,6 +24,10 @@ func (s *service) ChangeQueue(ctx context.Context, req *rpcpb.ChangeQueueRequest
 	if !job.IsQueueName(req.GetQueue().GetName()) {
 		return nil, status.Errorf(codes.InvalidArgument, "queue %.100q: want %s", req.GetQueue().GetName(), job.QueueNames)
 	}
+	if name := req.Queue.Name; name == "default" && !req.Delete && s.c.fsm.View().Queue(name) == nil {
+		return nil, status.Error(codes.InvalidArgument,
+			"the default queue, which has the jobs without how.queue, takes no settings; want another name")
+	}
 	if err := s.c.requireLogVersion(ctx); err != nil {
 		return nil, err
 	}

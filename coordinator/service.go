@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -113,11 +114,30 @@ func (s *service) commandOwnJob(
 
 // ControlJob implements the service.
 func (s *service) ControlJob(ctx context.Context, req *rpcpb.ControlJobRequest) (*rpcpb.ControlJobResponse, error) {
+	if err := s.checkResume(ctx, req); err != nil {
+		return nil, err
+	}
 	j, err := s.commandOwnJob(ctx, req.Id, func(id, person string) *logpb.Command {
 		c := &logpb.JobControlled{JobId: id, Action: loggedAction(req.Action), Person: person}
 		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}
 	})
 	return &rpcpb.ControlJobResponse{Job: j}, err
+}
+
+// checkResume refuses to resume a job that has used up its time limit.
+func (s *service) checkResume(ctx context.Context, req *rpcpb.ControlJobRequest) error {
+	if req.Action != rpcpb.JobAction_JOB_ACTION_RESUME {
+		return nil
+	}
+	if _, err := s.confirmLeader(ctx); err != nil {
+		return err
+	}
+	j, err := s.findOwnJob(ctx, req.Id)
+	if err != nil || !schedule.IsPausedAtLimit(j) {
+		return err
+	}
+	return status.Errorf(codes.FailedPrecondition,
+		"%s; first raise the limit, or remove it: ringleader job set %s how.time_limit=none", j.Reason, j.Id)
 }
 
 // RetryJob implements the service.
@@ -222,8 +242,14 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	v := s.c.fsm.View()
 	for w := range v.Workers() {
 		draining, here := attached[w.Id]
-		out.Workers = append(out.Workers, &rpcpb.WorkerInfo{Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device,
-			NumericsClass: w.NumericsClass, JobId: v.GangOf(w.Id).GetId(), Attached: here, Draining: draining, Label: w.Label})
+		info := &rpcpb.WorkerInfo{
+			Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device, NumericsClass: w.NumericsClass,
+			Attached: here, Draining: draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
+		}
+		if j := v.GangOf(w.Id); j != nil {
+			info.JobId, info.RingClear = j.Id, state.Current(j).RingClear
+		}
+		out.Workers = append(out.Workers, info)
 	}
 	return out, nil
 }

@@ -26,7 +26,8 @@ func TestQueues(t *testing.T) {
 		{[]string{"queue", "set", "ads", "--guarantee", "cpu=3", "--limit", "cpu=2"}, 3, "the limit of 2 workers with cpu is below the guarantee of 3"},
 		{[]string{"queue", "set", "ads", "--limit", "gpu=2"}, 3, `device "gpu": allowed: cpu, cuda`},
 		{[]string{"queue", "set", "a b"}, 3, "want 1 to 63 letters"},
-		{[]string{"queue", "delete", "ads"}, 3, "not found"},
+		{[]string{"queue", "set", "default", "--limit", "cpu=1"}, 3, "takes no settings"},
+		{[]string{"queue", "delete", "ads"}, 3, "ringleader: delete queue ads: not found"},
 		{[]string{"queue", "set", "ads", "--limit", "cpu=1", "--weight", "2"}, 0, ""},
 		{[]string{"queue", "set", "ads", "--guarantee", "cpu=1"}, 0, ""},
 		{[]string{"job", "submit", file, "--key", "k", "--set", "how.queue=ads", "--set", "how.workers.min=2"}, 0, "job-"},
@@ -59,6 +60,21 @@ func TestLabels(t *testing.T) {
 	}
 	if out := run("worker", "list"); !strings.Contains(out, "rack=a7,room=2") {
 		t.Errorf("workers:\n%s", out)
+	}
+}
+
+func TestWorkerListShowsEncryption(t *testing.T) {
+	for _, mode := range []string{"on", "off"} {
+		d := startCoordinator(t, "--stores", t.TempDir(), "--ring-encryption", mode)
+		d.startWorker("w0", "cpu")
+		run := func(args ...string) string { t.Helper(); return mustRun(t, append(args, d.flags...)...) }
+		run("job", "submit", writeJob(t, 1), "--wait", "--timeout", "1m") // so the worker is attached
+		if out := run("worker", "list"); !strings.Contains(out, "  "+mode+"  ") {
+			t.Errorf("workers with --ring-encryption %s:\n%s", mode, out)
+		}
+		if out := run("worker", "list", "--json"); !strings.Contains(out, `"ring_encryption": "`+mode+`"`) {
+			t.Errorf("workers with --ring-encryption %s:\n%s", mode, out)
+		}
 	}
 }
 

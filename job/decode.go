@@ -121,15 +121,24 @@ func (d *decoder) decodeField(path string, n *yaml.Node, v reflect.Value) {
 		d.addError(n, &FieldError{path, "is " + describeNode(n) + "; want one value"})
 		return
 	}
-	if err := parseScalar(n.Value, v); err != nil {
+	parse := parseScalar
+	if path == "how.time_limit" {
+		parse = parseTimeLimit
+	}
+	if err := parse(n.Value, v); err != nil {
 		d.addError(n, &FieldError{path, fmt.Sprintf("is %q; want %v", clipText(n.Value), err)})
 		return
 	}
-	if path == "how.time_limit" && v.IsZero() {
-		d.addError(n, &FieldError{path, "is 0; want a time as in 12h, or no such field for no limit"})
-		return
-	}
 	d.given[path] = n.Line
+}
+
+// parseTimeLimit is parseScalar for a time that may be "none". It refuses 0, which could mean no
+// time or no limit.
+func parseTimeLimit(text string, v reflect.Value) error {
+	if v.SetZero(); text != "none" && (parseScalar(text, v) != nil || v.IsZero()) {
+		return errors.New("a time as in 12h, or none")
+	}
+	return nil
 }
 
 // parseScalar converts text and sets v. The error says what is allowed.

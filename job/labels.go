@@ -93,7 +93,7 @@ func (l *Labels) mergeNode(n *yaml.Node) error {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		return fmt.Errorf("is %s; want names and values, as in {rack: a7}, or how.where.rack=a7 in --set", describeNode(n))
+		return fmt.Errorf("is %s; want names and values, as in {rack: a7}, or how.where.rack=a7 in a command", describeNode(n))
 	}
 	values, given := l.Map(), map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {

@@ -153,7 +153,7 @@ func TestParseRefuses(t *testing.T) {
 		{"how.priority=5000", "how.priority is 5000"},
 		{"how.queue=a b", `how.queue is "a b"; want 1 to 63 letters`},
 		{"how.preempt=never", `how.preempt is "never"; allowed: pause`},
-		{"how.time_limit=0", "how.time_limit is 0; want a time as in 12h, or no such field for no limit"},
+		{"how.time_limit=0", `how.time_limit is "0"; want a time as in 12h, or none`},
 		{"how.time_limit=-1h", "how.time_limit is -1h0m0s; want 1s to"},
 		{"name=", "name is \"\""},
 		{"nonsense", "want field=value"},

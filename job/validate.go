@@ -277,7 +277,7 @@ func (c *checker) checkHow(h *How, w *What) {
 		c.checkChoice("how.preempt", h.Preempt, PreemptPause)
 	}
 	if least, most := time.Second, 10*8760*time.Hour; h.TimeLimit != 0 && (h.TimeLimit < Duration(least) || h.TimeLimit > Duration(most)) {
-		c.addError("how.time_limit", "is %s; want %s to %s, or no such field for no limit", h.TimeLimit, least, most)
+		c.addError("how.time_limit", "is %s; want %s to %s, or none", h.TimeLimit, least, most)
 	}
 	c.checkInt("how.max_restarts", int64(h.MaxRestarts), 0, 10_000)
 	c.checkInt("how.stop_at", h.StopAt, 0, maxSteps)

@@ -93,7 +93,7 @@ func jobSet() *cobra.Command {
 The fields are how.queue, how.where, how.priority, how.preempt, how.time_limit,
 how.workers.min, how.workers.max, how.max_restarts, and how.checkpoint.keep, keep_every
 and keep_best.`,
-		Example: "  ringleader job set job-abcdefghij how.priority=5\n  ringleader job set nightly how.workers.max=4 how.where=rack=a7,room=2",
+		Example: "  ringleader job set job-abcdefghij how.priority=5\n  ringleader job set nightly how.workers.max=4 how.where.rack=a7 how.time_limit=none",
 	}, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Change(ctx, args[0], args[1:]...)
 		if err == nil {

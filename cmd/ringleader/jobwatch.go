@@ -78,6 +78,9 @@ func (w *waitFlags) waitForJob(cmd *cobra.Command, cl *client.Client, id string)
 		return judgeJob(last, id)
 	}
 	fate := "continues"
+	if last.GetState() == rpcpb.JobState_JOB_STATE_PAUSED {
+		fate = "stays paused"
+	}
 	if w.cancelOnExit {
 		fate = "is cancelled"
 		last, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)

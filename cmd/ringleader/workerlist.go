@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,8 +25,11 @@ func workerList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return printList(out, asJSON, api.DescribeWorkers(info.Workers), "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tLABELS", func(w api.Worker) string {
-			return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", w.ID, w.State, w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.Labels)
+		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS"
+		return printList(out, asJSON, api.DescribeWorkers(info.Workers), header, func(w api.Worker) string {
+			return strings.Join([]string{
+				w.ID, w.State, w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
+			}, "\t")
 		})
 	})
 }

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
@@ -19,7 +20,18 @@ func (s *scheduler) pauseAtLimit(j *logpb.Job) bool {
 	}
 	s.addCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{
 		JobId: j.Id, Action: logpb.JobAction_JOB_ACTION_PAUSE,
-		Why: fmt.Sprintf("it has had workers for how.time_limit, %v", limit),
+		Why: describeLimit(j),
 	}}})
 	return true
+}
+
+func describeLimit(j *logpb.Job) string {
+	limit := time.Duration(j.Demand.TimeLimitMs) * time.Millisecond
+	return fmt.Sprintf("it has had workers for how.time_limit, %v", limit)
+}
+
+// IsPausedAtLimit reports whether a job was paused by the time limit that it still has. If it were
+// resumed, the next decision would pause it again.
+func IsPausedAtLimit(j *logpb.Job) bool {
+	return j.GetState() == logpb.JobState_JOB_STATE_PAUSED && strings.HasSuffix(j.Reason, describeLimit(j))
 }

@@ -42,11 +42,11 @@ func (s *State) changeQueue(c *logpb.QueueChanged) (Result, error) {
 	old := s.view.Queue(q.GetName())
 	if c.Deleted {
 		if old == nil {
-			return Result{}, fmt.Errorf("delete queue %q: %w", q.GetName(), ErrNotFound)
+			return Result{}, ErrNotFound
 		}
 		for j := range s.view.Jobs() {
 			if !Ended(j) && j.Demand.Queue == q.Name {
-				return Result{}, fmt.Errorf("delete queue %s: %w: job %s has not ended", q.Name, ErrState, j.Id)
+				return Result{}, fmt.Errorf("%w: job %s has not ended", ErrState, j.Id)
 			}
 		}
 		s.view.queues = s.view.queues.without(q.Name)
@@ -54,21 +54,21 @@ func (s *State) changeQueue(c *logpb.QueueChanged) (Result, error) {
 	}
 	switch {
 	case q.GetName() == "" || len(q.Name) > maxSerial || q.Weight < 1 || q.Weight > 1000:
-		return Result{}, fmt.Errorf("set queue %q: %w: weight %d, want a name and a weight of 1 to 1000",
-			q.GetName(), ErrInvalid, q.GetWeight())
+		return Result{}, fmt.Errorf("%w: weight %d, want a name and a weight of 1 to 1000",
+			ErrInvalid, q.GetWeight())
 	case old == nil && s.view.queues.length >= MaxQueues:
-		return Result{}, fmt.Errorf("set queue %s: %w: at most %d queues", q.Name, ErrFull, MaxQueues)
+		return Result{}, fmt.Errorf("%w: at most %d queues", ErrFull, MaxQueues)
 	case !slices.IsSortedFunc(q.Quotas, func(a, b *logpb.Quota) int { return strings.Compare(a.Device, b.Device) }):
-		return Result{}, fmt.Errorf("set queue %s: %w: the devices are not in order", q.Name, ErrInvalid)
+		return Result{}, fmt.Errorf("%w: the devices are not in order", ErrInvalid)
 	}
 	for i, x := range q.Quotas {
 		if x.Device == "" || i > 0 && x.Device == q.Quotas[i-1].Device || x.Guarantee < 0 || x.Limit < 0 {
-			return Result{}, fmt.Errorf("set queue %s: %w: guarantee %d and limit %d of %q",
-				q.Name, ErrInvalid, x.Guarantee, x.Limit, x.Device)
+			return Result{}, fmt.Errorf("%w: guarantee %d and limit %d of %q",
+				ErrInvalid, x.Guarantee, x.Limit, x.Device)
 		}
 		if x.Limit > 0 && x.Limit < x.Guarantee {
-			return Result{}, fmt.Errorf("set queue %s: %w: the limit of %d workers with %s is below the guarantee of %d",
-				q.Name, ErrInvalid, x.Limit, x.Device, x.Guarantee)
+			return Result{}, fmt.Errorf("%w: the limit of %d workers with %s is below the guarantee of %d",
+				ErrInvalid, x.Limit, x.Device, x.Guarantee)
 		}
 	}
 	s.view.queues = s.view.queues.with(q.Name, proto.CloneOf(q))

@@ -15,6 +15,8 @@ type Worker struct {
 	Device        string     `json:"device"`
 	NumericsClass string     `json:"numerics_class"`
 	Labels        job.Labels `json:"labels,omitzero"`
+	// on or off: of the gradients that the worker sends to other machines
+	RingEncryption string `json:"ring_encryption"`
 }
 
 // DescribeWorkers converts the descriptions that coordinators send. The result is not nil.
@@ -22,7 +24,13 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 	list := make([]Worker, 0, len(workers))
 	for _, w := range workers {
 		labels, _ := job.LabelsOf(w.Label) // the coordinators have checked them
-		list = append(list, Worker{w.Id, WorkerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels})
+		encryption := "on"
+		if w.RingClear {
+			encryption = "off"
+		}
+		list = append(list, Worker{
+			w.Id, WorkerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
+		})
 	}
 	return list
 }

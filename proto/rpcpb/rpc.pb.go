@@ -346,6 +346,9 @@ type WorkerInfo struct {
 	Attached      bool                   `protobuf:"varint,7,opt,name=attached,proto3" json:"attached,omitempty"`
 	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                                                    // the worker is leaving and gets no new work
 	Label         map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
+	// The worker's gang sends gradients between machines without encryption. For a worker in no gang:
+	// the coordinators allow that.
+	RingClear     bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -441,6 +444,13 @@ func (x *WorkerInfo) GetLabel() map[string]string {
 		return x.Label
 	}
 	return nil
+}
+
+func (x *WorkerInfo) GetRingClear() bool {
+	if x != nil {
+		return x.RingClear
+	}
+	return false
 }
 
 type DrainWorkerRequest struct {
@@ -1277,7 +1287,7 @@ type Register struct {
 	Device         string                 `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
 	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
 	Holding        *Holding               `protobuf:"bytes,8,opt,name=holding,proto3" json:"holding,omitempty"`                                                                        // absent: the worker is idle
-	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // the worker knows Assign.split_segments
+	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // the worker knows Assign.split_segments and Assign.ring_clear
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -3402,7 +3412,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xd2\x02\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xf1\x02\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3413,7 +3423,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06job_id\x18\x06 \x01(\tR\x05jobId\x12\x1a\n" +
 	"\battached\x18\a \x01(\bR\battached\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12>\n" +
-	"\x05label\x18\t \x03(\v2(.ringleader.rpc.v1.WorkerInfo.LabelEntryR\x05label\x1a8\n" +
+	"\x05label\x18\t \x03(\v2(.ringleader.rpc.v1.WorkerInfo.LabelEntryR\x05label\x12\x1d\n" +
+	"\n" +
+	"ring_clear\x18\n" +
+	" \x01(\bR\tringClear\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
