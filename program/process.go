@@ -266,8 +266,8 @@ func (p *process) watch() error {
 		return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
 	case p.patience > 0 && p.waited > p.patience:
 		p.abort()
-		return fmt.Errorf("the program has computed one shard for %v, over %d times as long as any other; "+
-			"end its loop, or raise how.deadlines.hang", p.patience.Round(time.Second), slowShard)
+		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.hang",
+			p.patience.Round(time.Second))
 	}
 	return nil
 }

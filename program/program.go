@@ -77,10 +77,12 @@ type Program struct {
 }
 
 // A shard counts as an endless loop if it takes slowShard times as long as the longest one so
-// far, and busyHangs times Options.Hang.
+// far, and busyHangs times Options.Hang. The first gradients have no shard to be compared with, and
+// may compile: they get inspectionHangs times Options.Hang.
 const (
-	slowShard = 100
-	busyHangs = 60
+	slowShard       = 100
+	busyHangs       = 60
+	inspectionHangs = 600
 )
 
 // findPatience returns how long a shard may compute; 0: no limit.
@@ -129,7 +131,7 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 	if err != nil {
 		return nil, Description{}, nil, err
 	}
-	d, first, err := opener.open(ctx, &patient)
+	d, first, err := opener.open(ctx, &patient, inspectionHangs*o.Hang)
 	if err != nil {
 		return nil, d, nil, opener.endAfter(ctx, err)
 	}
@@ -137,8 +139,8 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 	return opener, d, first, nil
 }
 
-// open opens the program, and inspects it in a copy of the process.
-func (p *process) open(ctx context.Context, o *Options) (d Description, first []byte, err error) {
+// open opens the program, and inspects it in a copy of the process, for at most patience.
+func (p *process) open(ctx context.Context, o *Options, patience time.Duration) (d Description, first []byte, err error) {
 	w := &o.What.Program
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
@@ -171,6 +173,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	if err != nil {
 		return d, nil, err
 	}
+	lane.patience = patience
 	began := time.Now()
 	if err := lane.call(ctx, map[string]any{"op": "inspect", "shards": shards}, &d, file); err != nil {
 		return d, nil, lane.endAfter(ctx, err)

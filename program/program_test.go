@@ -165,8 +165,17 @@ func TestEndlessLoop(t *testing.T) {
 	p.longest.Store(0)
 	params[0] = 7
 	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
-	const want = "train.py line 11 in gradient: the program has computed one shard for 1s, over 100 times as long as any other; end its loop, or raise how.deadlines.hang"
+	const want = "train.py line 11 in gradient: the program still computes after 1s; end its loop, or raise how.deadlines.hang"
 	if !errors.As(err, new(*Error)) || err.Error() != want {
+		t.Errorf("\n got  %v\n want %s", err, want)
+	}
+}
+
+func TestEndlessFirstGradient(t *testing.T) {
+	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while True: pass\n    error = params"))
+	o.Hang = 2 * time.Second / inspectionHangs
+	const want = "train.py line 11 in gradient: the program still computes after 2s"
+	if _, err := Open(t.Context(), o); !errors.As(err, new(*Error)) || !strings.Contains(err.Error(), want) {
 		t.Errorf("\n got  %v\n want %s", err, want)
 	}
 }
