@@ -68,7 +68,7 @@ func TestWorkerListShowsEncryption(t *testing.T) {
 		d := startCoordinator(t, "--stores", t.TempDir(), "--ring-encryption", mode)
 		d.startWorker("w0", "cpu")
 		run := func(args ...string) string { t.Helper(); return mustRun(t, append(args, d.flags...)...) }
-		run("job", "submit", writeJob(t, 1), "--wait", "--timeout", "1m") // so the worker is attached
+		run("job", "submit", writeJob(t, 1), "--wait", "--timeout", "1m")
 		if out := run("worker", "list"); !strings.Contains(out, "  "+mode+"  ") {
 			t.Errorf("workers with --ring-encryption %s:\n%s", mode, out)
 		}

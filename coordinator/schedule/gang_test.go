@@ -40,7 +40,7 @@ func TestRingSuitsItsOldestMember(t *testing.T) {
 	policy.ClearRing = true
 	for _, isNew := range []bool{true, false} {
 		c.v.State.Worker("w00000").SplitsSegments, c.v.State.Worker("w00001").SplitsSegments = true, isNew
-		for _, taken := range [][]string{members, nil} { // a gang that only stores its state takes none
+		for _, taken := range [][]string{members, nil} { // a storing gang takes none
 			s := newScheduler(c.now, c.v, policy)
 			g := s.newGeneration(j, members, nil, "k")
 			s.createGeneration(j, g, taken)
