@@ -41,11 +41,11 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 			return nil, err
 		}
 		if state.Ended(j) {
-			return nil, status.Errorf(codes.FailedPrecondition, "change job %s: it is %s", j.Id, state.StateName(j.State))
+			return nil, status.Errorf(codes.FailedPrecondition, "it is %s", state.StateName(j.State))
 		}
 		change, err := changeHow(j, req.Assignments)
 		if err != nil {
-			return nil, status.Errorf(codes.InvalidArgument, "change job %s: %s", j.Id,
+			return nil, status.Error(codes.InvalidArgument,
 				strings.NewReplacer("\n", "; ", "--set ", "").Replace(err.Error()))
 		}
 		if change.Demand.Queue != j.Demand.Queue {
