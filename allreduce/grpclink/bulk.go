@@ -19,10 +19,10 @@ const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt
 
 // bulkConn is a connection after the handshake of both ends.
 type bulkConn struct {
-	net.Conn              // as it was accepted or dialled; closes the connection
-	raw      net.Conn     // the socket
-	seal     *sealer      // nil: payloads travel in clear
-	hasher   *frameHasher // of frames in clear; nil: they have a CRC
+	net.Conn          // as it was accepted or dialled; closes the connection
+	raw      net.Conn // the socket
+	seal     *sealer  // nil: payloads travel in clear
+	hashed   bool     // frames in clear have a hash, and no CRC
 	// proves means that the receiving end needs no CRC, because the frames are sealed or hashed.
 	proves bool
 }
@@ -45,8 +45,9 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 		f.SetCRC()
 	}
 	putHeader(b.header[:], f)
-	if b.hasher != nil {
-		b.hasher.putHash(b.header[:], f.Payload)
+	payload := joinBuffers(f.Payload)
+	if b.hashed {
+		putHash(b.header[:], payload)
 	}
 	parts := net.Buffers(b.vector[:0])
 	if len(b.unsent) > 0 {
@@ -54,16 +55,16 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 	}
 	defer interruptAfter(ctx, b.raw.SetWriteDeadline)()
 	switch {
-	case b.splicer != nil && f.Lent && len(parts) == 0 && len(f.Payload) == 1:
-		header, payload := b.splicer.sendFrame(b.header[:], f.Payload[0])
-		if len(header)+len(payload) == 0 {
+	case b.splicer != nil && f.Lent && len(parts) == 0:
+		header, rest := b.splicer.sendFrame(b.header[:], payload)
+		if len(header)+len(rest) == 0 {
 			return nil // an empty write would fail if the peer has ended the link since
 		}
-		parts = append(parts, header, payload)
+		parts = append(parts, header, rest)
 	case b.seal == nil:
-		parts = append(append(parts, b.header[:]), f.Payload...)
+		parts = append(parts, b.header[:], payload)
 	default:
-		sealed, err := b.seal.sealFrame(b.sealed[:0], b.header[:], f.Payload)
+		sealed, err := b.seal.sealFrame(b.sealed[:0], b.header[:], payload)
 		if err != nil {
 			return err
 		}
@@ -79,13 +80,21 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 	return err
 }
 
+// joinBuffers returns a payload in one buffer. The payloads of a ring are in one already.
+func joinBuffers(p allreduce.Payload) []byte {
+	if len(p) == 1 {
+		return p[0]
+	}
+	return slices.Concat(p...)
+}
+
 // close closes the connection. With drop, the system discards lent payloads that it has not sent:
 // their memory may get another content.
 func (b *bulkSender) close(drop bool) {
 	if b.splicer != nil {
 		defer b.splicer.close()
 		if drop {
-			_ = b.splicer.socket.SetLinger(0) // fails only if the socket is closed
+			_ = b.splicer.conn.SetLinger(0) // fails only if the socket is closed
 		}
 	}
 	_ = b.Close() // the peer has been told through the stream, or the link is broken
@@ -106,7 +115,7 @@ type bulkReceiver struct {
 const aheadBytes = 4 << 10
 
 func newBulkReceiver(c *bulkConn) *bulkReceiver {
-	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(c.raw, aheadBytes)}
+	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(newRawReader(c.raw), aheadBytes)}
 }
 
 // receive returns the next frame, which is valid until the next call. A payload with the length of
@@ -141,12 +150,12 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 	}
 	b.headed, b.filled = 0, 0
 	b.frame.Payload = append(b.frame.Payload[:0], payload)
-	if b.hasher != nil {
-		if err := b.hasher.checkHash(b.header[:], b.frame.Payload); err != nil {
+	if b.hashed {
+		if err := checkHash(b.header[:], payload); err != nil {
 			return nil, err
 		}
 	}
-	b.frame.Proved = b.seal != nil || b.hasher != nil
+	b.frame.Proved = b.seal != nil || b.hashed
 	return &b.frame, nil
 }
 

@@ -158,7 +158,7 @@ func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool
 		_ = c.Close() // no frame was sent
 		return nil
 	}
-	b.proves = b.hasher != nil || !clear && len(chosen) == 1
+	b.proves = b.hashed || !clear && len(chosen) == 1
 	sender := &bulkSender{bulkConn: b}
 	if clear {
 		sender.splicer = newSplicer(b.raw)
@@ -179,7 +179,7 @@ func confirmBulk(ctx context.Context, c net.Conn, name []byte, clear bool, ciphe
 
 // newBulkConn finds the socket below TLS, and derives the keys of the frames.
 func newBulkConn(c net.Conn, clear bool, cipher string) (*bulkConn, error) {
-	b := &bulkConn{Conn: c, raw: c}
+	b := &bulkConn{Conn: c, raw: c, hashed: clear && cipher == hashXXH3}
 	if !clear {
 		proved, ok := c.(interface{ ConnectionState() tls.ConnectionState })
 		if !ok {
@@ -187,8 +187,6 @@ func newBulkConn(c net.Conn, clear bool, cipher string) (*bulkConn, error) {
 		}
 		state := proved.ConnectionState()
 		b.seal = &sealer{export: state.ExportKeyingMaterial, cipher: cipher}
-	} else if cipher == hashXXH3 {
-		b.hasher = new(frameHasher)
 	}
 	for {
 		inner, ok := b.raw.(interface{ NetConn() net.Conn })

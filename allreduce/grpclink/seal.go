@@ -97,19 +97,11 @@ func newAEAD(name string, key [keyBytes]byte) (cipher.AEAD, error) {
 func (s *sealer) currentNonce() []byte { return s.nonce[:s.aead.NonceSize()] }
 
 // sealFrame appends header, encrypted payload and tag to dst. The tag proves the header too.
-func (s *sealer) sealFrame(dst, header []byte, payload allreduce.Payload) ([]byte, error) {
+func (s *sealer) sealFrame(dst, header, payload []byte) ([]byte, error) {
 	if err := s.next(); err != nil {
 		return nil, err
 	}
-	dst = append(dst, header...)
-	at := len(dst)
-	if len(payload) == 1 {
-		return s.aead.Seal(dst, s.currentNonce(), payload[0], header), nil
-	}
-	for _, buffer := range payload {
-		dst = append(dst, buffer...)
-	}
-	return s.aead.Seal(dst[:at], s.currentNonce(), dst[at:], header), nil
+	return s.aead.Seal(append(dst, header...), s.currentNonce(), payload, header), nil
 }
 
 // openFrame decrypts a payload with its tag to dst, which is the payload's memory or other memory.

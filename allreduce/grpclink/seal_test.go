@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/metadata"
-
-	"github.com/ringleader-dev/ringleader/allreduce"
 )
 
 // TestCiphers sends frames around a change of keys with each cipher that this processor has.
@@ -23,9 +21,9 @@ func TestCiphers(t *testing.T) {
 				}
 			}
 		}
-		header, text := []byte("header"), []byte("a payload in two buffers")
+		header, text := []byte("header"), []byte("a payload")
 		for range 3 {
-			sealed, err := out.sealFrame(nil, header, allreduce.Payload{text[:5], text[5:]})
+			sealed, err := out.sealFrame(nil, header, text)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -34,7 +32,7 @@ func TestCiphers(t *testing.T) {
 				t.Errorf("%s: opened frame %d: %q, %v", name, in.frames, got, err)
 			}
 		}
-		sealed, err := out.sealFrame(nil, header, allreduce.Payload{text})
+		sealed, err := out.sealFrame(nil, header, text)
 		if err != nil {
 			t.Fatal(err)
 		}

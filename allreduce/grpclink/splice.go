@@ -1,10 +1,11 @@
 package grpclink
 
 import (
-	"io"
+	"errors"
 	"net"
 	"os"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,21 +22,28 @@ const (
 // and splice(2) moves these to the socket. The system reads the pages at any time until the peer
 // has received the payload.
 type splicer struct {
-	out, in *os.File // the ends of the pipe, which is empty between frames
-	socket  *net.TCPConn
-	failed  bool // the pipe may have the rest of a frame
+	pipe            [2]*os.File     // its ends; the pipe is empty between frames
+	out, in, socket syscall.RawConn // of the pipe's ends, and of conn
+	conn            *net.TCPConn
+	failed          bool // the pipe may have the rest of a frame
 }
 
 // newSplicer returns nil if the system has no pipe for it, or if c is no TCP socket.
 func newSplicer(c net.Conn) *splicer {
-	socket, ok := c.(*net.TCPConn)
+	conn, ok := c.(*net.TCPConn)
 	var ends [2]int
 	if !ok || unix.Pipe2(ends[:], unix.O_CLOEXEC) != nil {
 		return nil
 	}
 	// The pipe is a blocking one, so that Go's poller is not woken for it. No call finds it full.
-	s := &splicer{out: os.NewFile(uintptr(ends[0]), "pipe"), in: os.NewFile(uintptr(ends[1]), "pipe"), socket: socket}
-	if _, err := unix.FcntlInt(uintptr(ends[0]), unix.F_SETPIPE_SZ, pipeBytes); err != nil {
+	out, in := os.NewFile(uintptr(ends[0]), "pipe"), os.NewFile(uintptr(ends[1]), "pipe")
+	s := &splicer{pipe: [2]*os.File{out, in}, conn: conn}
+	var errs [4]error
+	_, errs[0] = unix.FcntlInt(uintptr(ends[0]), unix.F_SETPIPE_SZ, pipeBytes)
+	s.out, errs[1] = out.SyscallConn()
+	s.in, errs[2] = in.SyscallConn()
+	s.socket, errs[3] = conn.SyscallConn()
+	if errors.Join(errs[:]...) != nil {
 		s.close()
 		return nil
 	}
@@ -50,7 +58,9 @@ func (s *splicer) sendFrame(header, payload []byte) (restOfHeader, restOfPayload
 		return header, payload
 	}
 	sent := 0
-	queued, err := s.in.Write(header)
+	queued, err := callWhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
+		return unix.RawSyscall(unix.SYS_WRITE, pipe, uintptr(unsafe.Pointer(&header[0])), uintptr(len(header)))
+	})
 	for err == nil && sent < len(header)+len(payload) {
 		var n int
 		if sent == 0 || sent == queued {
@@ -67,46 +77,25 @@ func (s *splicer) sendFrame(header, payload []byte) (restOfHeader, restOfPayload
 }
 
 // fillPipe puts as much of payload into the pipe as fits, and returns the number of bytes.
-func (s *splicer) fillPipe(payload []byte) (n int, err error) {
-	pages := []unix.Iovec{{Base: &payload[0]}}
-	pages[0].SetLen(len(payload))
-	return callWhenWritable(s.in, func(pipe int) (int, error) {
-		return unix.Vmsplice(pipe, pages, unix.SPLICE_F_NONBLOCK)
+func (s *splicer) fillPipe(payload []byte) (int, error) {
+	pages := unix.Iovec{Base: &payload[0]}
+	pages.SetLen(len(payload))
+	return callWhenReady(s.in.Write, func(pipe uintptr) (uintptr, uintptr, unix.Errno) {
+		return unix.RawSyscall6(unix.SYS_VMSPLICE, pipe, uintptr(unsafe.Pointer(&pages)), 1, unix.SPLICE_F_NONBLOCK, 0, 0)
 	})
 }
 
 // drainPipe waits until the socket takes some of the pipe's queued bytes, and returns their number.
-func (s *splicer) drainPipe(queued int) (int, error) {
-	return callWhenWritable(s.out, func(pipe int) (int, error) {
-		return callWhenWritable(s.socket, func(socket int) (int, error) {
-			n, err := unix.Splice(pipe, nil, socket, nil, queued, unix.SPLICE_F_NONBLOCK)
-			return int(n), err
+func (s *splicer) drainPipe(queued int) (n int, err error) {
+	closed := s.out.Control(func(pipe uintptr) {
+		n, err = callWhenReady(s.socket.Write, func(socket uintptr) (uintptr, uintptr, unix.Errno) {
+			return unix.RawSyscall6(unix.SYS_SPLICE, pipe, 0, socket, 0, uintptr(queued), unix.SPLICE_F_NONBLOCK)
 		})
 	})
-}
-
-// callWhenWritable makes a system call that moves bytes, with a descriptor that stays open
-// meanwhile. After EAGAIN it waits for room, until the file's deadline, and calls again.
-func callWhenWritable(file syscall.Conn, call func(fd int) (int, error)) (n int, err error) {
-	raw, err := file.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	if ended := raw.Write(func(fd uintptr) bool {
-		for err = unix.EINTR; err == unix.EINTR; {
-			n, err = call(int(fd))
-		}
-		return err != unix.EAGAIN
-	}); ended != nil {
-		return 0, ended
-	}
-	if n == 0 && err == nil {
-		err = io.ErrNoProgress
-	}
-	return max(n, 0), err
+	return n, errors.Join(closed, err)
 }
 
 // close closes the pipe. Any goroutine may call it.
 func (s *splicer) close() {
-	_, _ = s.in.Close(), s.out.Close() // fails only the second time
+	_, _ = s.pipe[1].Close(), s.pipe[0].Close() // fails only the second time
 }

@@ -122,16 +122,15 @@ func TestChangedLentFrame(t *testing.T) {
 }
 
 func TestHashFindsFlippedBits(t *testing.T) {
-	var h frameHasher
 	frame := lentFrame(2000).Payload[0]
 	header, payload := frame[:bulkHeader], frame[bulkHeader:]
-	h.putHash(header, allreduce.Payload{payload[:7], payload[7:]})
-	if err := h.checkHash(header, allreduce.Payload{payload}); err != nil {
+	putHash(header, payload)
+	if err := checkHash(header, payload); err != nil {
 		t.Fatal(err)
 	}
 	for bit := range 8 * len(frame) {
 		frame[bit/8] ^= 1 << (bit % 8)
-		if h.checkHash(header, allreduce.Payload{payload}) == nil {
+		if checkHash(header, payload) == nil {
 			t.Fatalf("bit %d has flipped unnoticed", bit)
 		}
 		frame[bit/8] ^= 1 << (bit % 8)
