@@ -103,7 +103,7 @@ func openErrors(t *testing.T, python string) func(source string) string {
 	t.Cleanup(func() { opener.end() })
 	return func(source string) string {
 		o := optionsFor(python, source)
-		_, first, err := opener.open(t.Context(), &o, 0)
+		_, first, err := opener.open(t.Context(), &o)
 		if err != nil {
 			return err.Error()
 		}

@@ -19,8 +19,8 @@ type Lane struct {
 	memory   []*os.File
 	process  *process // nil: none
 	early    func(span int)
-	patience time.Duration // of the present request: see process
-	reload   bool          // the parameters may have changed since the last gradient
+	patience patience // of the present request
+	reload   bool     // the parameters may have changed since the last gradient
 }
 
 // NewLane returns a lane that reads parameters from the memory of one file, and adds gradients to
@@ -74,7 +74,7 @@ func (l *Lane) Gradient(
 			l.program.recordShard(time.Since(began))
 		}
 		// Another process of this machine would not end an endless loop either.
-		if err == nil || ctx.Err() != nil || l.process != nil || l.patience > 0 && time.Since(began) > l.patience {
+		if err == nil || ctx.Err() != nil || l.process != nil || l.patience.endsWithin(time.Since(began)) {
 			return answer, err
 		}
 		if log := l.program.options.Log; log != nil {

@@ -36,12 +36,20 @@ type process struct {
 
 	early func(span int) // called when a span of the gradient is complete, before the answer
 
-	// patience is how long this call may compute, and waited how long it has; 0: no limit.
-	patience, waited time.Duration
+	patience patience      // of this call
+	waited   time.Duration // how long this call has computed
 
 	activity activity
 	at       time.Time // when the process was last busy
 }
+
+// patience is how long a call may compute before it counts as an endless loop.
+type patience struct {
+	limit    time.Duration // 0: none
+	deadline string        // the field of how.deadlines that raises the limit
+}
+
+func (p patience) endsWithin(d time.Duration) bool { return p.limit > 0 && d > p.limit }
 
 // newProcess prepares a process. The other one gets there and p.crashes.
 func newProcess(o *Options) (p *process, there *os.File, err error) {
@@ -264,10 +272,10 @@ func (p *process) watch() error {
 	case p.hang > 0 && time.Since(p.at) >= limit:
 		p.abort()
 		return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
-	case p.patience > 0 && p.waited > p.patience:
+	case p.patience.endsWithin(p.waited):
 		p.abort()
-		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.hang",
-			p.patience.Round(time.Second))
+		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.%s",
+			p.patience.limit.Round(time.Second), p.patience.deadline)
 	}
 	return nil
 }

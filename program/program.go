@@ -28,7 +28,10 @@ type Options struct {
 	Python string   // interpreter; empty: python3
 	// Hang is how long a lane may go without using a processor. The program may do so for openLimit
 	// while it is opened.
-	Hang      time.Duration
+	Hang time.Duration
+	// Assemble is the time in which the program should be open. It counts as an endless loop if it
+	// takes slowOpen times as long to be opened, or for its first gradients; 0: no limit.
+	Assemble  time.Duration
 	Heartbeat *atomic.Uint64 // advanced while the program computes; may be nil
 	User      string         // name of the user that runs the program; empty: this process's
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
@@ -77,20 +80,19 @@ type Program struct {
 }
 
 // A shard counts as an endless loop if it takes slowShard times as long as the longest one so
-// far, and busyHangs times Options.Hang. The first gradients have no shard to be compared with, and
-// may compile: they get inspectionHangs times Options.Hang.
+// far, and busyHangs times Options.Hang. Options.Assemble explains slowOpen.
 const (
-	slowShard       = 100
-	busyHangs       = 60
-	inspectionHangs = 600
+	slowShard = 100
+	busyHangs = 60
+	slowOpen  = 30
 )
 
-// findPatience returns how long a shard may compute; 0: no limit.
-func (p *Program) findPatience() time.Duration {
+// findPatience returns how long a shard may compute.
+func (p *Program) findPatience() patience {
 	if p.options.Hang == 0 {
-		return 0
+		return patience{}
 	}
-	return max(slowShard*time.Duration(p.longest.Load()), busyHangs*p.options.Hang)
+	return patience{max(slowShard*time.Duration(p.longest.Load()), busyHangs*p.options.Hang), "hang"}
 }
 
 // recordShard records how long a shard has taken.
@@ -131,16 +133,17 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 	if err != nil {
 		return nil, Description{}, nil, err
 	}
-	d, first, err := opener.open(ctx, &patient, inspectionHangs*o.Hang)
+	d, first, err := opener.open(ctx, &patient)
 	if err != nil {
 		return nil, d, nil, opener.endAfter(ctx, err)
 	}
-	opener.hang = o.Hang
+	opener.hang, opener.patience = o.Hang, patience{}
 	return opener, d, first, nil
 }
 
-// open opens the program, and inspects it in a copy of the process, for at most patience.
-func (p *process) open(ctx context.Context, o *Options, patience time.Duration) (d Description, first []byte, err error) {
+// open opens the program, and inspects it in a copy of the process.
+func (p *process) open(ctx context.Context, o *Options) (d Description, first []byte, err error) {
+	p.patience = patience{slowOpen * o.Assemble, "assemble"}
 	w := &o.What.Program
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
@@ -173,7 +176,7 @@ func (p *process) open(ctx context.Context, o *Options, patience time.Duration) 
 	if err != nil {
 		return d, nil, err
 	}
-	lane.patience = patience
+	lane.patience = p.patience
 	began := time.Now()
 	if err := lane.call(ctx, map[string]any{"op": "inspect", "shards": shards}, &d, file); err != nil {
 		return d, nil, lane.endAfter(ctx, err)

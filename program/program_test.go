@@ -154,7 +154,7 @@ func TestEndlessLoop(t *testing.T) {
 	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
 	o.Hang = time.Second
 	p := open(t, o)
-	if got := p.findPatience(); got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
+	if got := p.findPatience().limit; got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
 		t.Errorf("a shard may take %v after an inspection of %v", got, p.inspection)
 	}
 	l, params, _ := openLane(t, p)
@@ -171,12 +171,18 @@ func TestEndlessLoop(t *testing.T) {
 	}
 }
 
-func TestEndlessFirstGradient(t *testing.T) {
-	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while True: pass\n    error = params"))
-	o.Hang = 2 * time.Second / inspectionHangs
-	const want = "train.py line 11 in gradient: the program still computes after 2s"
-	if _, err := Open(t.Context(), o); !errors.As(err, new(*Error)) || !strings.Contains(err.Error(), want) {
-		t.Errorf("\n got  %v\n want %s", err, want)
+func TestEndlessOpening(t *testing.T) {
+	for line, place := range map[string]string{"    return [np": "5 in dataset", "    error = params": "11 in gradient"} {
+		t.Run(place, func(t *testing.T) {
+			t.Parallel()
+			o := optionsFor(numpyPython(t), replaced(t, line, "    while True: pass\n"+line))
+			o.Assemble = 6 * time.Second / slowOpen // long enough to import NumPy on a busy machine
+			want := "train.py line " + place + ": the program still computes after 6s; " +
+				"end its loop, or raise how.deadlines.assemble"
+			if _, err := Open(t.Context(), o); !errors.As(err, new(*Error)) || !strings.Contains(err.Error(), want) {
+				t.Errorf("\n got  %v\n want %s", err, want)
+			}
+		})
 	}
 }
 

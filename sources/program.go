@@ -20,6 +20,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	}
 	options := program.Options{
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
+		Assemble:  time.Duration(spec.How.Deadlines.Assemble),
 		Heartbeat: host.Heartbeat, User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment, Log: host.Log,
 	}
 	if spec.What.Data == "" {
