@@ -34,9 +34,11 @@ func NewEncoded(w job.What, width int) *Model {
 // EncodedGradient is like Gradient, for a model of NewEncoded and a runner without item vectors.
 // The loss is the sum over users of the mean over tokens of -log softmax of the token's positive
 // among the positive itself and the pool.
-func (r *Runner) EncodedGradient(ctx context.Context, params, grad device.F32, b *EncodedShard, final training.Final) (training.Result, error) {
-	if err := r.checkBuffers(params, grad); err != nil {
-		return training.Result{}, fmt.Errorf("compute gradient: %w", err)
+func (r *Runner) EncodedGradient(
+	ctx context.Context, params, grad device.F32, b *EncodedShard, final training.Final,
+) (training.Result, error) {
+	if err := r.m.checkBuffers(params, grad); err != nil {
+		return training.Result{}, err
 	}
 	r.tokens.readLengths(b.Lengths)
 	r.lossInput.readEncoded(b)
@@ -46,8 +48,8 @@ func (r *Runner) EncodedGradient(ctx context.Context, params, grad device.F32, b
 	r.act.tokens = b.Tokens
 	// without dunit, the loss computes no gradient for them
 	r.act.items = towerActivations{unit: b.Items}
-	p := &pass{r, layers{on: r.lane, params: params, grad: grad, rate: float32(r.m.what.Model.Dropout), seed: r.m.seed, step: b.Step, shard: b.Shard, final: final}}
-	return p.addGradient(ctx, training.Result{Count: len(b.Lengths), Tokens: b.Tokens.Rows})
+	res := training.Result{Count: len(b.Lengths), Tokens: b.Tokens.Rows}
+	return r.addGradient(ctx, params, grad, b.Step, b.Shard, final, res)
 }
 
 // readLengths reads users of whose tokens only the positions are known.

@@ -60,21 +60,20 @@ func (e *Embedder) PlaceInput(host device.Device, params []checkpoints.Tensor, p
 	if p == PlaceDevice {
 		return nil
 	}
-	front, err := e.m.NewEmbedder(host, params, e.vectors)
+	r := e.runner
+	front, err := r.m.NewEmbedder(host, params, r.vectors)
 	if err != nil {
 		return fmt.Errorf("place input on %s: %w", host.Name(), err)
 	}
-	e.useFront(front, e.m.inputOf(p))
+	r.useFront(front, r.m.inputOf(p))
 	return nil
 }
 
-// useFront makes e the owner of front.
-func (e *Embedder) useFront(front *Embedder, done inputProgress) {
-	r := e.runner
+// useFront lets front compute a part of the input. The embedder of r closes front.
+func (r *Runner) useFront(front *Embedder, done inputProgress) {
 	r.front, r.done = front, done
 	r.features.item, r.features.action, r.features.surface = false, false, false
 	r.features.duration = r.features.duration && done.encoded < r.m.inputWidth()
-	e.cleanup = append(e.cleanup, front.Close)
 }
 
 // receiveInput lets the CPU compute its part of the input, and copies the result to the device at
@@ -95,7 +94,8 @@ func (r *Runner) receiveInput(b *dataset.Batch, lo, hi int) error {
 		last = r.act.tokens.Data
 	}
 	n := int(last.Addr-r.arena.addr) + last.Bytes()
-	device.Upload(r.lane, device.I8{Addr: r.arena.addr, N: n}, device.View(f.arena.dev, device.I8{Addr: f.arena.addr, N: n}))
+	computed := device.View(f.arena.dev, device.I8{Addr: f.arena.addr, N: n})
+	device.Upload(r.lane, device.I8{Addr: r.arena.addr, N: n}, computed)
 	if r.done.mapped < r.m.inputWidth() {
 		uploadAll(r.lane, r.tokens.features())
 	}

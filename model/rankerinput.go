@@ -7,6 +7,7 @@ import (
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/ieee"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // rankerInput has the impressions of some requests and the past of their users, on the host and on
@@ -85,7 +86,8 @@ func (in *rankerInput) reset() {
 	in.item, in.pastItem = in.item[:0], in.pastItem[:0]
 	in.interest, in.request, in.row, in.numbers = in.interest[:0], in.request[:0], in.row[:0], in.numbers[:0]
 	in.user, in.requestRow, in.joinedOffset = in.user[:0], in.requestRow[:0], append(in.joinedOffset[:0], 0)
-	in.past, in.pastRequest, in.pastRow, in.pastDuration, in.weights = in.past[:0], in.pastRequest[:0], in.pastRow[:0], in.pastDuration[:0], in.weights[:0]
+	in.past, in.pastRequest, in.pastRow = in.past[:0], in.pastRequest[:0], in.pastRow[:0]
+	in.pastDuration, in.weights = in.pastDuration[:0], in.weights[:0]
 }
 
 // readUserVectors scales the vectors, which have length 1, so that each element has unit variance.
@@ -115,7 +117,8 @@ func (in *rankerInput) addNumbers(b *dataset.RequestBatch, m *Ranker, c *RankerC
 	}
 	if d := m.sizes.user; d > 0 {
 		in.scratch = slices.Grow(in.scratch[:0], d)[:d]
-		in.numbers = append(in.numbers, 4*dotProduct32(b.UserVector[q*d:][:d], c.space.ReadRow(int(b.Item[r]), in.scratch)))
+		item := c.space.ReadRow(int(b.Item[r]), in.scratch)
+		in.numbers = append(in.numbers, 4*scoring.DotProduct(b.UserVector[q*d:][:d], item))
 	}
 }
 
@@ -127,8 +130,11 @@ func (in *rankerInput) userVectors() device.Mat {
 func (in *rankerInput) transfers() []transfer {
 	d := &in.dev
 	return append(in.fused.transfers(),
-		copyTo(&d.item, in.item), copyTo(&d.surface, in.surface), copyTo(&d.interest, in.interest), copyTo(&d.request, in.request), copyTo(&d.row, in.row),
-		copyTo(&d.pastItem, in.pastItem), copyTo(&d.pastAction, in.pastAction), copyTo(&d.past, in.past), copyTo(&d.pastRequest, in.pastRequest), copyTo(&d.pastRow, in.pastRow),
-		copyTo(&d.requestRow, in.requestRow), copyTo(&d.joinedOffset, in.joinedOffset), copyTo(&d.pastAge, in.pastAge), copyTo(&d.pastDuration, in.pastDuration),
+		copyTo(&d.item, in.item), copyTo(&d.surface, in.surface), copyTo(&d.interest, in.interest),
+		copyTo(&d.request, in.request), copyTo(&d.row, in.row),
+		copyTo(&d.pastItem, in.pastItem), copyTo(&d.pastAction, in.pastAction), copyTo(&d.past, in.past),
+		copyTo(&d.pastRequest, in.pastRequest), copyTo(&d.pastRow, in.pastRow),
+		copyTo(&d.requestRow, in.requestRow), copyTo(&d.joinedOffset, in.joinedOffset),
+		copyTo(&d.pastAge, in.pastAge), copyTo(&d.pastDuration, in.pastDuration),
 		copyTo(&d.numbers, in.numbers), copyTo(&d.user, in.user))
 }

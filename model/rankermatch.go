@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/ieee"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // Match counts say how much of a user's past resembles the candidate. Each past action adds to the
@@ -24,7 +25,9 @@ const (
 
 // cosines are the centres of the ranges of the cosine, and their half widths. An action between two
 // centres counts partly for both.
-var cosines = [likenessCount - 2]struct{ centre, width float32 }{{1, .05}, {.9, .2}, {.7, .2}, {.5, .2}, {.3, .2}, {.1, .2}, {-.1, .2}}
+var cosines = [likenessCount - 2]struct{ centre, width float32 }{
+	{1, .05}, {.9, .2}, {.7, .2}, {.5, .2}, {.3, .2}, {.1, .2}, {-.1, .2},
+}
 
 // RankerCatalogue has what the host knows of the items. All runners of a job share it.
 type RankerCatalogue struct {
@@ -44,7 +47,8 @@ func (m *Ranker) NewRankerCatalogue(ctx context.Context, d *dataset.Dataset) (*R
 		return nil, err
 	}
 	if c.interest = interest; len(names) != m.sizes.interests {
-		return nil, fmt.Errorf("read items: they have %d different interests, the data set says %d", len(names), m.sizes.interests)
+		return nil, fmt.Errorf("read items: they have %d different interests, the data set says %d",
+			len(names), m.sizes.interests)
 	}
 	if v, _, ok := meta.Ranking.FindUser(m.what.User); ok {
 		if c.space, err = d.SpaceVectors(ctx, v); err != nil {
@@ -79,7 +83,7 @@ func (m *matcher) readItems(c *RankerCatalogue, items []int32) {
 	m.scratch = slices.Grow(m.scratch[:0], m.dim)[:m.dim]
 	for _, item := range items {
 		v := c.vectors.ReadRow(int(item), m.scratch)
-		scale := 1 / max(float32(math.Sqrt(float64(dotProduct32(v, v)))), 1e-12)
+		scale := 1 / max(float32(math.Sqrt(float64(scoring.DotProduct(v, v)))), 1e-12)
 		for _, x := range v {
 			m.unit = append(m.unit, float32(x*scale))
 		}
@@ -100,7 +104,7 @@ func (m *matcher) countMatches(out []float32, candidate int32, past []int32, wei
 	v := m.vector(candidate)
 	for i, item := range past {
 		w := &weights[i]
-		cosine := dotProduct32(v, m.vector(item))
+		cosine := scoring.DotProduct(v, m.vector(item))
 		for k, r := range cosines {
 			if share := 1 - max(cosine-r.centre, r.centre-cosine)/r.width; share > 0 {
 				add(k, share, w)
@@ -121,22 +125,4 @@ func (m *matcher) countMatches(out []float32, candidate int32, past []int32, wei
 			}
 		}
 	}
-}
-
-// dotProduct32 returns the dot product of two vectors. The products are rounded before they are
-// added, so that the bits are the same on every machine.
-func dotProduct32(a, b []float32) float32 {
-	var s0, s1, s2, s3 float32
-	b = b[:len(a)]
-	i := 0
-	for ; i+4 <= len(a); i += 4 {
-		s0 += float32(a[i] * b[i])
-		s1 += float32(a[i+1] * b[i+1])
-		s2 += float32(a[i+2] * b[i+2])
-		s3 += float32(a[i+3] * b[i+3])
-	}
-	for ; i < len(a); i++ {
-		s0 += float32(a[i] * b[i])
-	}
-	return (s0 + s1) + (s2 + s3)
 }

@@ -17,41 +17,24 @@ import (
 // RankerRunner computes with one lane of a device. One goroutine uses it at a time. It keeps its
 // memory from call to call.
 type RankerRunner struct {
-	m         *Ranker
-	lane      device.Lane
-	catalogue *RankerCatalogue
-	periods   device.F64
-	arena     arena
-	in        rankerInput
-	act       rankerActivations
-	logits    []float32 // R x labels, on the host
-	dlogits   []float32
-	host      vectorMemory
+	*laneMemory // its constants are the periods of ages
+	m           *Ranker
+	catalogue   *RankerCatalogue
+	in          rankerInput
+	act         rankerActivations
+	logits      []float32 // R x labels, on the host
+	dlogits     []float32
 }
 
 // NewRunner reserves the memory of fixed size.
 func (m *Ranker) NewRunner(dev device.Device, lane device.Lane, c *RankerCatalogue) (*RankerRunner, error) {
-	periods, err := device.Alloc[float64](dev, agePeriodCount)
+	memory, err := openLaneMemory(dev, lane, agePeriods())
 	if err != nil {
-		return nil, fmt.Errorf("open runner: %w", err)
+		return nil, err
 	}
-	r := &RankerRunner{m: m, lane: lane, catalogue: c, periods: periods, arena: arena{dev: dev}}
+	r := &RankerRunner{laneMemory: memory, m: m, catalogue: c}
 	r.act.tower.blocks = make([]blockActivations, len(m.net.tower.blocks))
-	device.Upload(lane, periods, agePeriods())
-	if err := lane.Sync(); err != nil {
-		r.Close()
-		return nil, fmt.Errorf("open runner: %w", err)
-	}
 	return r, nil
-}
-
-// Close releases the runner's memory. The lane stays open.
-func (r *RankerRunner) Close() {
-	r.arena.close()
-	if r.periods.Addr != 0 {
-		r.arena.dev.Free(r.periods.Addr)
-	}
-	r.periods = device.F64{}
 }
 
 // rankPass computes logits, and the gradient if grad is not empty.
@@ -61,23 +44,24 @@ type rankPass struct {
 }
 
 // Gradient adds the gradient of a shard's loss to grad. The loss is the sum over all impressions
-// and labels of the cross-entropy. Result.Users is the number of impressions, by which the update
+// and labels of the cross-entropy. Result.Count is the number of impressions, by which the update
 // divides.
-func (r *RankerRunner) Gradient(ctx context.Context, params, grad device.F32, b *dataset.RequestBatch, final training.Final) (training.Result, error) {
-	if params.N != r.m.length || grad.N != r.m.length {
-		return training.Result{}, fmt.Errorf("compute gradient: parameters of %d elements, gradient of %d, want %d", params.N, grad.N, r.m.length)
+func (r *RankerRunner) Gradient(
+	ctx context.Context, params, grad device.F32, b *dataset.RequestBatch, final training.Final,
+) (training.Result, error) {
+	if err := r.m.checkBuffers(params, grad); err != nil {
+		return training.Result{}, err
 	}
 	res := training.Result{Count: len(b.Item), Tokens: len(b.PastItem)}
 	if len(b.Item) == 0 {
 		return res, nil
 	}
-	p := &rankPass{r, layers{on: r.lane, params: params, grad: grad, rate: float32(r.m.what.Dropout), seed: r.m.seed, step: uint64(b.Step), shard: uint64(b.Shard), final: final}}
+	p := &rankPass{r, layers{
+		on: r.lane, params: params, grad: grad, final: final,
+		rate: float32(r.m.what.Dropout), seed: r.m.seed, step: uint64(b.Step), shard: uint64(b.Shard),
+	}}
 	loss, err := p.computeGradient(ctx, b)
-	if err := cmp.Or(p.on.Sync(), err); err != nil {
-		return training.Result{}, fmt.Errorf("compute gradient of step %d, shard %d: %w", b.Step, b.Shard, err)
-	}
-	res.Loss = loss
-	return res, nil
+	return p.finishGradient(res, loss, err)
 }
 
 func (p *rankPass) computeGradient(ctx context.Context, b *dataset.RequestBatch) (float64, error) {
@@ -121,10 +105,10 @@ func (p *rankPass) computeLogits(ctx context.Context, b *dataset.RequestBatch) e
 		return err
 	}
 	uploadAll(p.on, p.in.transfers())
-	items, dev := p.in.items.item, p.arena.dev
-	p.host.uploadRows(dev, p.on, p.act.vectors, p.catalogue.vectors, items)
+	items := p.in.items.item
+	p.uploadRows(p.act.vectors, p.catalogue.vectors, items)
 	if p.m.sizes.user > 0 {
-		p.host.uploadRows(dev, p.on, p.act.space, p.catalogue.space, items[:p.in.candidates])
+		p.uploadRows(p.act.space, p.catalogue.space, items[:p.in.candidates])
 	}
 	if p.m.what.Tower == job.TowerMean {
 		device.Upload(p.on, p.act.tower.shares.Data, p.in.shares(b, p.act.tower.shares))
@@ -166,5 +150,3 @@ func crossEntropy(d, logits []float32, labels []int32) (loss float64) {
 	}
 	return loss
 }
-
-func rootOf(n int) float32 { return float32(math.Sqrt(float64(n))) }

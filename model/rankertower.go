@@ -135,7 +135,7 @@ func (p *rankPass) encodePast() {
 	if p.m.sizes.durations {
 		p.on.Gather(a.tokens.Columns(c.duration, c.age), device.Matrix(in.pastDuration, in.pastDuration.N, 1), in.past)
 	}
-	p.on.EncodeTime(a.tokens.Columns(c.age, c.end), in.pastAge, p.periods, n.age.vec(p.params), logTimeScale)
+	p.on.EncodeTime(a.tokens.Columns(c.age, c.end), in.pastAge, p.constants, n.age.vec(p.params), logTimeScale)
 }
 
 // encodePastBackward adds the gradients of the input map, of the embeddings and of the phases,
@@ -148,5 +148,6 @@ func (p *rankPass) encodePastBackward(dx device.Mat) {
 	p.linearBackward(device.Mat{}, dx, a.tokens, n.tokens)
 	p.on.MatMul(a.dtokens, 1, dx, false, n.tokens.weight.mat(p.params).Columns(c.action, c.end), false, 0)
 	p.on.ScatterAdd(n.action.mat(p.grad), a.dtokens.Columns(0, actionWidth), in.pastAction)
-	p.on.EncodeTimeBackward(n.age.vec(p.grad), a.dtokens.Columns(c.age-c.action, c.end-c.action), in.pastAge, p.periods, n.age.vec(p.params))
+	dage := a.dtokens.Columns(c.age-c.action, c.end-c.action)
+	p.on.EncodeTimeBackward(n.age.vec(p.grad), dage, in.pastAge, p.constants, n.age.vec(p.params))
 }

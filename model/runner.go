@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
@@ -14,20 +15,18 @@ import (
 // lanes may run at the same time. It keeps its memory, on the device and on the host, from call to
 // call.
 type Runner struct {
+	// Its constants are the periods of absolute times, the periods of relative times, and the two
+	// sums of the loss.
+	*laneMemory
 	m       *Model
-	lane    device.Lane
 	vectors dataset.Vectors // on the host
 	logQ    []float32       // by item
 
-	// the periods of absolute times, the periods of relative times, and the two sums of the loss
-	constants device.F64
-	arena     arena
 	items     itemList
 	tokens    tokenInput
 	lossInput lossInput
 	act       activations
 	loss      device.AllAction
-	host      vectorMemory
 	rows      []float32 // rows of a matrix on their way from or to the device
 
 	// front computes a part of the input of Users on the CPU, see PlaceInput. nil: this runner
@@ -42,38 +41,26 @@ type Runner struct {
 // reads only the vectors of the items that it needs. logQ is the log of each item's expected
 // multiplicity in a pool of negatives. It may be nil if loss.logq is off, or if the runner only
 // computes embeddings.
-func (m *Model) NewRunner(dev device.Device, lane device.Lane, vectors dataset.Vectors, logQ []float32) (*Runner, error) {
+func (m *Model) NewRunner(
+	dev device.Device, lane device.Lane, vectors dataset.Vectors, logQ []float32,
+) (*Runner, error) {
 	if vectors.Rows != m.sizes.items || vectors.Cols != m.sizes.vector {
-		return nil, fmt.Errorf("open runner: item vectors %d x %d, want %d x %d", vectors.Rows, vectors.Cols, m.sizes.items, m.sizes.vector)
+		return nil, fmt.Errorf("open runner: item vectors %d x %d, want %d x %d",
+			vectors.Rows, vectors.Cols, m.sizes.items, m.sizes.vector)
 	}
 	if logQ != nil && len(logQ) != m.sizes.items {
 		return nil, fmt.Errorf("open runner: logQ of %d items, want %d", len(logQ), m.sizes.items)
 	}
-	periods := append(absolutePeriods[:], relativePeriods()...)
-	constants, err := device.Alloc[float64](dev, len(periods)+2)
-	if err != nil {
-		return nil, fmt.Errorf("open runner: %w", err)
-	}
-	r := &Runner{m: m, lane: lane, vectors: vectors, logQ: logQ, constants: constants, arena: arena{dev: dev}, features: m.features}
-	r.act.blocks = make([]blockActivations, m.sizes.layers)
 	if m.what.Precision == precisionBFloat16 {
 		lane.SetPrecision(device.BFloat16)
 	}
-	device.Upload(lane, constants, periods)
-	if err := lane.Sync(); err != nil {
-		r.Close()
-		return nil, fmt.Errorf("open runner: %w", err)
+	memory, err := openLaneMemory(dev, lane, slices.Concat(absolutePeriods[:], relativePeriods(), []float64{0, 0}))
+	if err != nil {
+		return nil, err
 	}
+	r := &Runner{laneMemory: memory, m: m, vectors: vectors, logQ: logQ, features: m.features}
+	r.act.blocks = make([]blockActivations, m.sizes.layers)
 	return r, nil
-}
-
-// Close releases the runner's memory. The lane stays open.
-func (r *Runner) Close() {
-	r.arena.close()
-	if r.constants.Addr != 0 {
-		r.arena.dev.Free(r.constants.Addr)
-	}
-	r.constants = device.F64{}
 }
 
 func (r *Runner) timePeriods() (absolute, relative device.F64) {
@@ -91,15 +78,17 @@ func (r *Runner) lossSums() device.F64 { return r.constants.Slice(r.constants.N-
 //
 // Gradient ends early if ctx does, because a shard may take seconds. After an error the content of
 // grad is undefined.
-func (r *Runner) Gradient(ctx context.Context, params, grad device.F32, b *dataset.Batch, final training.Final) (training.Result, error) {
-	if err := r.checkBuffers(params, grad); err != nil {
-		return training.Result{}, fmt.Errorf("compute gradient: %w", err)
+func (r *Runner) Gradient(
+	ctx context.Context, params, grad device.F32, b *dataset.Batch, final training.Final,
+) (res training.Result, err error) {
+	if err := r.m.checkBuffers(params, grad); err != nil {
+		return res, err
 	}
 	mode := r.m.what.Loss.LogQ
 	if mode != logQOff && r.logQ == nil {
-		return training.Result{}, fmt.Errorf("compute gradient: want logQ for what.loss.logq %s, and the runner has none", mode)
+		return res, fmt.Errorf("compute gradient: want logQ for what.loss.logq %s, and the runner has none", mode)
 	}
-	res := training.Result{Tokens: len(b.Item)}
+	res.Tokens = len(b.Item)
 	in := &r.lossInput
 	if res.Count = in.targets.chooseItems(b, r.m); res.Count == 0 {
 		return res, nil
@@ -110,21 +99,24 @@ func (r *Runner) Gradient(ctx context.Context, params, grad device.F32, b *datas
 	if err := r.uploadInput(true); err != nil {
 		return training.Result{}, fmt.Errorf("compute gradient: %w", err)
 	}
-	p := &pass{r, layers{on: r.lane, params: params, grad: grad, rate: float32(r.m.what.Model.Dropout), seed: r.m.seed, step: uint64(b.Step), shard: uint64(b.Shard), final: final}}
-	return p.addGradient(ctx, res)
+	return r.addGradient(ctx, params, grad, uint64(b.Step), uint64(b.Shard), final, res)
 }
 
-func (r *Runner) checkBuffers(params, grad device.F32) error {
-	if params.N != r.m.length || grad.N != r.m.length {
-		return fmt.Errorf("parameters of %d elements, gradient of %d, want %d", params.N, grad.N, r.m.length)
-	}
-	return nil
-}
-
-// addGradient runs the pass and adds the loss to res. An error of the lane is the reason for all
-// others, so it comes first.
-func (p *pass) addGradient(ctx context.Context, res training.Result) (training.Result, error) {
+// addGradient runs a pass on the uploaded input, and adds the loss to res.
+func (r *Runner) addGradient(
+	ctx context.Context, params, grad device.F32, step, shard uint64, final training.Final, res training.Result,
+) (training.Result, error) {
+	p := &pass{r, layers{
+		on: r.lane, params: params, grad: grad, final: final,
+		rate: float32(r.m.what.Model.Dropout), seed: r.m.seed, step: step, shard: shard,
+	}}
 	loss, err := p.computeGradient(ctx)
+	return p.finishGradient(res, loss, err)
+}
+
+// finishGradient waits for the lane, and adds the loss to res. An error of the lane is the reason
+// for all others, so it comes before err, which is that of the pass.
+func (p *layers) finishGradient(res training.Result, loss float64, err error) (training.Result, error) {
 	if err := cmp.Or(p.on.Sync(), err); err != nil {
 		return training.Result{}, fmt.Errorf("compute gradient of step %d, shard %d: %w", p.step, p.shard, err)
 	}

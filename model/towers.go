@@ -20,10 +20,5 @@ type Towers interface {
 	Close() error
 }
 
-var _ Towers = (*Embedder)(nil)
-
-// Dim returns the length of an embedding.
-func (e *Embedder) Dim() int { return e.m.Dim() }
-
 // AllActions is the window of towers that read a user's whole history.
 const AllActions = math.MaxInt32

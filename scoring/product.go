@@ -2,8 +2,9 @@ package scoring
 
 import "gonum.org/v1/gonum/blas/blas32"
 
-// DotProduct adds the products of two vectors in four lanes, in a fixed order. So equal vectors
-// have equal scores at every place.
+// DotProduct adds the products of two vectors in four lanes, in a fixed order, and rounds each
+// product before. So the bits are the same at every place and on every machine. The training of
+// rankers depends on them.
 func DotProduct(a, b []float32) float32 {
 	b = b[:len(a)]
 	var s0, s1, s2, s3 float32
@@ -54,7 +55,8 @@ func (c *Columns) Multiply(users [][]float32, dst [][]float64) {
 				if k >= c.dim/4*4 {
 					lane = 0
 				}
-				blas32.Axpy(x, blas32.Vector{N: n, Inc: 1, Data: c.data[k*c.items+lo:]}, blas32.Vector{N: n, Inc: 1, Data: lanes[lane][:]})
+				column := blas32.Vector{N: n, Inc: 1, Data: c.data[k*c.items+lo:]}
+				blas32.Axpy(x, column, blas32.Vector{N: n, Inc: 1, Data: lanes[lane][:]})
 			}
 			for i := range n {
 				dst[j][lo+i] = float64((lanes[0][i] + lanes[1][i]) + (lanes[2][i] + lanes[3][i]))
