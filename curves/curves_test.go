@@ -145,23 +145,6 @@ func TestEvaluations(t *testing.T) {
 	})
 }
 
-// TestReader: a Reader reads each file once.
-func TestReader(t *testing.T) {
-	faketime.Test(t, func(t *testing.T) {
-		m, r := &member{store: mem.New()}, new(Reader)
-		for g := range ringleader.Generation(3) {
-			m.train(g, true, ringleader.Step(10*g), ringleader.Step(10*g+10))
-			m.Wait()
-			m.store.Inject(nil) // counts calls from here
-			list, err := r.Read(t.Context(), m.store)
-			noError(t, err)
-			if calls := m.store.Ops(); calls != 2 || len(list[0].Steps) != int(10*g+10) {
-				t.Errorf("%d calls for %d steps, want a list and one new file", calls, len(list[0].Steps))
-			}
-		}
-	})
-}
-
 // TestDamage: a damaged file costs its own steps.
 func TestDamage(t *testing.T) {
 	ctx, store := t.Context(), mem.New()

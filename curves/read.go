@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,81 +23,40 @@ const maxFile = 1 << 30
 // also reads files of events that other programs have put there. After damage to a file, Read
 // returns what it could read, and an error that wraps checkpoints.ErrCorrupt.
 func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
-	return new(Reader).Read(ctx, store)
-}
-
-// Reader reads the curves of one run again and again. It reads each file once, since files never
-// change. The zero value is ready, and several goroutines may use it.
-type Reader struct {
-	mu    sync.Mutex
-	files map[string]decoded // by name
-}
-
-// decoded is the content of a file.
-type decoded struct {
-	events []event
-	damage error
-}
-
-// Read is the function Read.
-func (r *Reader) Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
-	objects, err := store.List(ctx, Dir+"/")
+	objects, err := store.List(ctx, dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list curves: %w", err)
 	}
-	r.mu.Lock()
-	known := maps.Clone(r.files)
-	r.mu.Unlock()
-	var names []string
-	for _, o := range objects {
-		if strings.Contains(o.Name, "tfevents") {
-			names = append(names, o.Name)
-		}
-	}
-	files := make([]decoded, len(names))
+	files, damages := make([][]event, len(objects)), make([]error, len(objects))
 	reading, ctx := errgroup.WithContext(ctx)
 	reading.SetLimit(readers)
-	for i, name := range names {
-		reading.Go(func() (err error) {
-			var ok bool
-			if files[i], ok = known[name]; !ok {
-				files[i], err = readFile(ctx, store, name)
+	for i, o := range objects {
+		if !strings.Contains(o.Name, "tfevents") {
+			continue
+		}
+		reading.Go(func() error {
+			file, err := checkpoints.ReadObject(ctx, store, o.Name, maxFile)
+			if err != nil {
+				return err
 			}
-			return err
+			if files[i], err = decodeFile(file); err != nil {
+				damages[i] = fmt.Errorf("%s: %w: %w", o.Name, checkpoints.ErrCorrupt, err)
+			}
+			return nil
 		})
 	}
 	if err := reading.Wait(); err != nil {
 		return nil, fmt.Errorf("read curves: %w", err)
 	}
-	known = make(map[string]decoded, len(names))
-	var damages []error
-	for i, name := range names {
-		known[name] = files[i]
-		damages = append(damages, files[i].damage)
-	}
-	r.mu.Lock()
-	r.files = known
-	r.mu.Unlock()
 	return joinFiles(files), errors.Join(damages...)
-}
-
-func readFile(ctx context.Context, store checkpoints.Store, name string) (d decoded, err error) {
-	file, err := checkpoints.ReadObject(ctx, store, name, maxFile)
-	if err != nil {
-		return d, err
-	}
-	if d.events, err = decodeFile(file); err != nil {
-		d.damage = fmt.Errorf("%s: %w: %w", name, checkpoints.ErrCorrupt, err)
-	}
-	return d, nil
 }
 
 // joinFiles makes curves from the events of files, the oldest file first. Later events replace
 // earlier ones of the same step.
-func joinFiles(files []decoded) []Series {
+func joinFiles(files [][]event) []Series {
 	curves := map[string]*Series{}
-	for _, f := range files {
-		for _, e := range f.events {
+	for _, events := range files {
+		for _, e := range events {
 			if e.start {
 				for _, s := range curves {
 					s.cutFrom(e.step)

@@ -13,8 +13,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// Dir is the directory of the curves in a run's store.
-const Dir = "metrics"
+// dir is the directory of the curves in a run's store.
+const dir = "metrics"
 
 // Rank 0 stores a new file after this time or number of steps, since objects in S3 cannot grow. In
 // a long generation a file has a hundredth of the steps, so that a run of weeks has some hundred
@@ -53,7 +53,8 @@ type Storing struct {
 
 // Store starts to store the steps of a generation. The caller must call End.
 func (r *Recorder) Store(to Target) *Storing {
-	s := &Storing{recorder: r, to: to, nextFile: fileSteps, due: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{})}
+	s := &Storing{recorder: r, to: to, nextFile: fileSteps}
+	s.due, s.end, s.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.before, r.last = r.last, s.done
@@ -168,7 +169,7 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 	if s.found {
 		return nil
 	}
-	files, err := store.List(ctx, Dir+"/")
+	files, err := store.List(ctx, dir+"/")
 	if errors.Is(err, checkpoints.ErrDenied) {
 		s.stored = s.to.Step // unknown; this generation's steps are certainly not there
 	} else if err != nil {
@@ -187,10 +188,10 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 // the order of their names, which begin with a time or, after a clock that was ahead, with a later
 // number.
 func fileName(number int64, g ringleader.Generation, last ringleader.Step) string {
-	return fmt.Sprintf("%s/events.out.tfevents.%010d.generation-%06d.step-%d", Dir, number, g, last)
+	return fmt.Sprintf("%s/events.out.tfevents.%010d.generation-%06d.step-%d", dir, number, g, last)
 }
 
-var namePattern = regexp.MustCompile(`^` + Dir + `/events\.out\.tfevents\.(\d{10})\.generation-\d+\.step-(\d+)$`)
+var namePattern = regexp.MustCompile(`^` + dir + `/events\.out\.tfevents\.(\d{10})\.generation-\d+\.step-(\d+)$`)
 
 // parseName returns the number and the last step in the name of a file.
 func parseName(name string) (number int64, last ringleader.Step, ok bool) {
