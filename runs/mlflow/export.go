@@ -70,7 +70,8 @@ func (s Server) Export(ctx context.Context, r Run) (id string, err error) {
 			return id, err
 		}
 	}
-	return id, s.call(ctx, http.MethodPost, "runs/update", map[string]any{"run_id": id, "status": "FINISHED", "end_time": ended}, nil)
+	update := map[string]any{"run_id": id, "status": "FINISHED", "end_time": ended}
+	return id, s.call(ctx, http.MethodPost, "runs/update", update, nil)
 }
 
 // findExperiment returns the id of an experiment, which it creates if necessary.
@@ -80,11 +81,10 @@ func (s Server) findExperiment(ctx context.Context, name string) (string, error)
 			ID string `json:"experiment_id"`
 		} `json:"experiment"`
 	}
-	lookUp := func() error {
-		return s.call(ctx, http.MethodGet, "experiments/get-by-name", map[string]string{"experiment_name": name}, &found)
-	}
+	byName := map[string]string{"experiment_name": name}
+	lookUp := func() error { return s.call(ctx, http.MethodGet, "experiments/get-by-name", byName, &found) }
 	err := lookUp()
-	if refused := (*Error)(nil); errors.As(err, &refused) && refused.Code == "RESOURCE_DOES_NOT_EXIST" {
+	if refused, ok := errors.AsType[*statusError](err); ok && refused.Code == "RESOURCE_DOES_NOT_EXIST" {
 		if err := s.call(ctx, http.MethodPost, "experiments/create", map[string]string{"name": name}, nil); err != nil {
 			return "", err
 		}
@@ -103,7 +103,8 @@ func (s Server) findRun(ctx context.Context, experiment string, r Run, began int
 	var found struct {
 		Runs []info `json:"runs"`
 	}
-	search := map[string]any{"experiment_ids": []string{experiment}, "filter": fmt.Sprintf("tags.`%s` = '%s'", idTag, r.ID), "max_results": 1}
+	filter := fmt.Sprintf("tags.`%s` = '%s'", idTag, r.ID)
+	search := map[string]any{"experiment_ids": []string{experiment}, "filter": filter, "max_results": 1}
 	if err := s.call(ctx, http.MethodPost, "runs/search", search, &found); err != nil {
 		return "", err
 	}
@@ -120,10 +121,10 @@ func (s Server) findRun(ctx context.Context, experiment string, r Run, began int
 
 // batches cuts the run into calls of runs/log-batch.
 func (r *Run) batches(id string) (list []batch) {
-	for _, chunk := range chunkEntries(r.Parameters) {
+	for chunk := range slices.Chunk(listEntries(r.Parameters), maxParameters) {
 		list = append(list, batch{RunID: id, Parameters: chunk})
 	}
-	for _, chunk := range chunkEntries(r.Tags) {
+	for chunk := range slices.Chunk(listEntries(r.Tags), maxParameters) {
 		list = append(list, batch{RunID: id, Tags: chunk})
 	}
 	var metrics []metric
@@ -142,13 +143,12 @@ func (r *Run) batches(id string) (list []batch) {
 // forbidden matches what names in MLflow must not have.
 var forbidden = regexp.MustCompile(`[^\w\-. /]`)
 
-func chunkEntries(values map[string]string) [][]entry {
-	var all []entry
+func listEntries(values map[string]string) (all []entry) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		value := values[key]
 		all = append(all, entry{forbidden.ReplaceAllString(key, "_"), value[:min(len(value), maxValue)]})
 	}
-	return slices.Collect(slices.Chunk(all, maxParameters))
+	return all
 }
 
 // interval returns the times of the first and the last point, in unix milliseconds.

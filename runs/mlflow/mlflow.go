@@ -1,4 +1,5 @@
-// Package mlflow copies runs to a tracking server of MLflow, over its REST API.
+// Package mlflow copies runs to a tracking server of MLflow, over its REST API. Begin with
+// Server.Export.
 package mlflow
 
 import (
@@ -19,8 +20,6 @@ type Server struct {
 	URL *url.URL // the address that a browser opens; may have a user and a password
 	// Token is sent as a bearer token if it is not empty.
 	Token string
-	// Limit bounds each call; 0: a minute.
-	Limit time.Duration
 }
 
 // Parse checks the URL of a server.
@@ -33,21 +32,24 @@ func Parse(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// Error is an answer with another status than 200.
-type Error struct {
+// statusError is an answer with another status than 200.
+type statusError struct {
 	Call    string // runs/log-batch
 	Status  int
 	Code    string // of MLflow: RESOURCE_DOES_NOT_EXIST
 	Message string
 }
 
-func (e *Error) Error() string {
+func (e *statusError) Error() string {
 	text := fmt.Sprintf("MLflow answered %s with status %d", e.Call, e.Status)
 	if e.Message != "" {
 		text += ": " + e.Message
 	}
 	return text
 }
+
+// callLimit bounds each call.
+const callLimit = time.Minute
 
 // maxAnswer bounds the answers that are read, and maxMessage the part of them in an error.
 const (
@@ -57,11 +59,7 @@ const (
 
 // call sends a request and reads the answer. answer may be nil.
 func (s Server) call(ctx context.Context, method, name string, request, answer any) error {
-	limit := s.Limit
-	if limit == 0 {
-		limit = time.Minute
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -103,8 +101,8 @@ func (s Server) call(ctx context.Context, method, name string, request, answer a
 	return nil
 }
 
-func explainStatus(name string, status int, text []byte) *Error {
-	e := &Error{Call: name, Status: status}
+func explainStatus(name string, status int, text []byte) *statusError {
+	e := &statusError{Call: name, Status: status}
 	var content struct {
 		Code    string `json:"error_code"`
 		Message string `json:"message"`

@@ -123,7 +123,7 @@ func TestExport(t *testing.T) {
 			}
 			break
 		}
-		if refused := (*Error)(nil); !errors.As(err, &refused) || refused.Status != 500 || !strings.HasSuffix(err.Error(), "with status 500: no luck") {
+		if refused := (*statusError)(nil); !errors.As(err, &refused) || refused.Status != 500 || !strings.HasSuffix(err.Error(), "with status 500: no luck") {
 			t.Fatalf("call %d fails: %v", m.failAt, err)
 		}
 	}
