@@ -8,52 +8,34 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
-	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
 // Evaluate implements training.Source. It scores parameters on a sample of the users.
-func (d *dataSet) Evaluate(ctx context.Context, params []checkpoints.Tensor) (_ training.Evaluation, err error) {
-	open, evaluate := d.data.OpenSample, d.evaluateSequences
+func (d *dataSet) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
 	if d.what.Task == job.TaskRank {
-		open, evaluate = d.data.OpenRequestSample, d.evaluateRanking
+		return d.measureAUC(ctx, params)
 	}
-	sample, err := open(ctx)
-	if err != nil {
-		return training.Evaluation{}, err
-	}
-	defer func() { err = errors.Join(err, sample.Close()) }()
-	return evaluate(ctx, sample, params)
+	return d.measureRecall(ctx, evaluation.Options{Params: params, Device: d.device})
 }
 
-// evaluateTowers returns the Recall@10 of a program on the same users.
-func (d *dataSet) evaluateTowers(ctx context.Context, open func(context.Context) (model.Towers, error)) (_ training.Evaluation, err error) {
-	sample, err := d.data.OpenSample(ctx)
-	if err != nil {
-		return training.Evaluation{}, err
+// measureRecall returns Recall@10 of the model that o names. Baselines do not change during
+// training and are left out. One thread computes, because the others train.
+func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e training.Evaluation, err error) {
+	if o.Data, err = d.data.OpenSample(ctx); err != nil {
+		return e, err
 	}
-	defer func() { err = errors.Join(err, sample.Close()) }()
-	return d.measureRecall(ctx, evaluation.Options{Data: sample, OpenTowers: open})
-}
-
-func (d *dataSet) evaluateSequences(ctx context.Context, sample *dataset.Dataset, params []checkpoints.Tensor) (training.Evaluation, error) {
-	return d.measureRecall(ctx, evaluation.Options{Data: sample, Params: params, Device: d.device})
-}
-
-// measureRecall returns Recall@10. Baselines do not change during training and are left out. One
-// thread computes, because the others train.
-func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (training.Evaluation, error) {
+	defer func() { err = errors.Join(err, o.Data.Close()) }()
 	o.Job, o.Threads, o.SkipBaselines, o.TowersOnly = d.what, 1, true, true
 	r, err := evaluation.Run(ctx, o)
 	if err != nil {
-		return training.Evaluation{}, err
+		return e, err
 	}
-	text := fmt.Sprintf("Recall@10 %.4f (%.4f-%.4f), new only %.4f (%.4f-%.4f)", r.RecallAt10, r.Interval[0], r.Interval[1],
-		r.NewOnly.RecallAt10, r.NewOnly.Interval[0], r.NewOnly.Interval[1])
+	text := fmt.Sprintf("Recall@10 %.4f (%.4f-%.4f), new only %.4f (%.4f-%.4f)",
+		r.RecallAt10, r.Interval[0], r.Interval[1], r.NewOnly.RecallAt10, r.NewOnly.Interval[0], r.NewOnly.Interval[1])
 	return training.Evaluation{Text: text, Score: r.RecallAt10, Figures: map[string]float64{
 		curves.Recall:                      r.RecallAt10,
 		curves.Recall + curves.Low:         r.Interval[0],
@@ -64,8 +46,13 @@ func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (trai
 	}}, nil
 }
 
-// evaluateRanking returns the AUC of each label. Their mean is the score.
-func (d *dataSet) evaluateRanking(ctx context.Context, sample *dataset.Dataset, params []checkpoints.Tensor) (e training.Evaluation, err error) {
+// measureAUC returns the AUC of each label of a ranker. Their mean is the score.
+func (d *dataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (e training.Evaluation, err error) {
+	sample, err := d.data.OpenRequestSample(ctx)
+	if err != nil {
+		return e, err
+	}
+	defer func() { err = errors.Join(err, sample.Close()) }()
 	shown, err := ranking.Load(ctx, sample)
 	if err != nil {
 		return e, err

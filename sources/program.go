@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/training"
@@ -20,11 +21,15 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	}
 	options := program.Options{
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
-		Assemble:  time.Duration(spec.How.Deadlines.Assemble),
-		Heartbeat: host.Heartbeat, User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment, Log: host.Log,
+		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log,
+		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment,
 	}
-	if spec.What.Data == "" {
-		return openAlone(ctx, options)
+	if spec.What.Data == "" { // the program has a data set of its own
+		s, err := program.OpenSource(ctx, options)
+		if err != nil {
+			return nil, err // not a nil *program.Source, which would be a Source that is not nil
+		}
+		return s, nil
 	}
 	set, err := o.openDataSet(ctx, spec.What, host)
 	if err != nil {
@@ -40,15 +45,6 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	return &programOnData{s, set}, nil
 }
 
-// openAlone opens a program with a data set of its own.
-func openAlone(ctx context.Context, options program.Options) (training.Source, error) {
-	s, err := program.OpenSource(ctx, options)
-	if err != nil {
-		return nil, err // not a nil *program.Source, which would be a Source that is not nil
-	}
-	return s, nil
-}
-
 // programOnData is a program that trains on a data set of Ringleader.
 type programOnData struct {
 	*program.Source
@@ -60,7 +56,7 @@ func (p *programOnData) Evaluate(ctx context.Context, params []checkpoints.Tenso
 	if p.Evaluates() {
 		return p.Source.Evaluate(ctx, params)
 	}
-	return p.set.evaluateTowers(ctx, backends.TowersOf(p, params))
+	return p.set.measureRecall(ctx, evaluation.Options{OpenTowers: backends.TowersOf(p, params)})
 }
 
 // Close implements training.Source.

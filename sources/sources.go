@@ -1,11 +1,14 @@
 // Package sources opens what computes a job's gradients: the networks of package model on a data
 // set, or a program. It is the only package that knows all implementations of training.Source.
+// Begin with Opener.Open.
 package sources
 
 import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -38,4 +41,35 @@ func (o *Opener) Open(ctx context.Context, spec job.Spec, host training.Host) (t
 		return nil, errors.New("this worker trains only programs on its GPU: " + cuda.ErrBuild.Error())
 	}
 	return o.openData(ctx, spec.What, host)
+}
+
+// pruneInterval is the time between two checks of the cache. Data sets must also disappear from a
+// worker that is idle.
+const pruneInterval = time.Hour
+
+// pruneCache removes data sets that exceed the limit of the cache and are not in use.
+func (o *Opener) pruneCache() {
+	if err := dataset.PruneCache(o.CacheDir, o.CacheLimit, time.Now()); err != nil {
+		o.Log.Warn("cache of data sets", "error", err)
+	}
+}
+
+// StartPruning prunes the cache at once and then regularly, until stop is called.
+func (o *Opener) StartPruning() (stop func()) {
+	var pruning sync.WaitGroup
+	stopping := make(chan struct{})
+	pruning.Go(func() {
+		for {
+			o.pruneCache()
+			select {
+			case <-time.After(pruneInterval):
+			case <-stopping:
+				return
+			}
+		}
+	})
+	return func() {
+		close(stopping)
+		pruning.Wait()
+	}
 }
