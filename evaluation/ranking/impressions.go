@@ -1,4 +1,5 @@
-// Package ranking measures how well a ranker sorts the items that were shown to users.
+// Package ranking measures how well a ranker sorts the items that were shown to users. Load
+// reads the impressions, Impressions.Score scores them, and Impressions.Compare makes the report.
 //
 // # Protocol
 //
@@ -89,7 +90,8 @@ func (p *Impressions) newScores(name string, logits []float32) (*Scores, error) 
 	labels := len(p.Meta.Labels)
 	for i, x := range logits {
 		if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
-			return nil, fmt.Errorf("the score of impression %d, label %s, is %g: want a finite number", i/labels, p.Meta.Labels[i%labels], x)
+			return nil, fmt.Errorf("the score of impression %d, label %s, is %g: want a finite number",
+				i/labels, p.Meta.Labels[i%labels], x)
 		}
 	}
 	return &Scores{Name: name, Logits: logits}, nil
@@ -116,7 +118,8 @@ func (p *Impressions) ReadScores(text string) (*Scores, error) {
 		return nil, err
 	}
 	if want := 4 * len(p.User) * len(p.Meta.Labels); len(raw) != want {
-		return nil, fmt.Errorf("%s has %d bytes: want %d, 4 for each of %d impressions and %d labels", file, len(raw), want, len(p.User), len(p.Meta.Labels))
+		return nil, fmt.Errorf("%s has %d bytes: want %d, 4 for each of %d impressions and %d labels",
+			file, len(raw), want, len(p.User), len(p.Meta.Labels))
 	}
 	logits := make([]float32, len(raw)/4)
 	for i := range logits {

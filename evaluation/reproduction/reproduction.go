@@ -1,6 +1,6 @@
 // Package reproduction compares trainings with the tables of the PinnerFormer paper. It knows the
 // arms of each table and the published values, and decides whether the published order was found
-// again. A caller does the training.
+// again. A caller trains the arms of Tables, and gives their runs to Judge.
 //
 // # What is compared
 //
@@ -87,26 +87,28 @@ var builders = []struct {
 	name  string
 	build func(base *job.What, has Columns) Table
 }{
-	{"objectives", objectivesTable}, {"negatives", negativesTable}, {"features", featuresTable}, {"staleness", stalenessTable}, {"capacity", capacityTable},
+	{"objectives", objectivesTable}, {"negatives", negativesTable}, {"features", featuresTable},
+	{"staleness", stalenessTable}, {"capacity", capacityTable},
 }
 
-// All is the name that stands for all tables.
-const All = "all"
+// allTables is the name that stands for all tables.
+const allTables = "all"
 
-// Names returns the names of the tables, and All.
+// Names returns the names of the tables, and "all".
 func Names() []string {
 	var names []string
 	for _, b := range builders {
 		names = append(names, b.name)
 	}
-	return append(names, All)
+	return append(names, allTables)
 }
 
 // Known checks a name of a table, or several names separated by commas.
 func Known(names string) error {
 	for name := range strings.SplitSeq(names, ",") {
 		if !slices.Contains(Names(), name) {
-			return fmt.Errorf("table %q: allowed: %s, or several separated by commas", name, strings.Join(Names(), ", "))
+			return fmt.Errorf("table %q: allowed: %s, or several separated by commas",
+				name, strings.Join(Names(), ", "))
 		}
 	}
 	return nil
@@ -120,7 +122,7 @@ func Tables(names string, base *job.What, has Columns) ([]Table, error) {
 	wanted := strings.Split(names, ",")
 	var tables []Table
 	for _, b := range builders {
-		if !slices.Contains(wanted, b.name) && !slices.Contains(wanted, All) {
+		if !slices.Contains(wanted, b.name) && !slices.Contains(wanted, allTables) {
 			continue
 		}
 		t := b.build(base, has)
@@ -133,23 +135,17 @@ func Tables(names string, base *job.What, has Columns) ([]Table, error) {
 
 // Only removes all arms except the given ones, and the claims about removed arms.
 func (t *Table) Only(arms []string) error {
+	known := t.armNames()
 	for _, name := range arms {
-		if t.findArm(name) == nil {
-			return fmt.Errorf("arm %q of table %s: allowed: %s", name, t.Name, strings.Join(t.armNames(), ", "))
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("arm %q of table %s: allowed: %s", name, t.Name, strings.Join(known, ", "))
 		}
 	}
 	gone := func(name string) bool { return !slices.Contains(arms, name) }
 	t.Arms = slices.DeleteFunc(t.Arms, func(a Arm) bool { return gone(a.Name) })
-	t.Claims = slices.DeleteFunc(t.Claims, func(c Claim) bool { return slices.ContainsFunc(slices.Concat(c.More, c.Less), gone) })
-	return nil
-}
-
-func (t *Table) findArm(name string) *Arm {
-	for i := range t.Arms {
-		if t.Arms[i].Name == name {
-			return &t.Arms[i]
-		}
-	}
+	t.Claims = slices.DeleteFunc(t.Claims, func(c Claim) bool {
+		return slices.ContainsFunc(slices.Concat(c.More, c.Less), gone)
+	})
 	return nil
 }
 

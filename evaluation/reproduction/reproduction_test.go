@@ -33,10 +33,10 @@ func tables(t *testing.T, name string, w *job.What, has Columns) []Table {
 func TestNames(t *testing.T) {
 	for _, name := range Names() {
 		want := 1
-		if name == All {
+		if name == allTables {
 			want = len(Names()) - 1
 		}
-		if got := tables(t, name, base(t), everything); len(got) != want || name != All && got[0].Name != name {
+		if got := tables(t, name, base(t), everything); len(got) != want || name != allTables && got[0].Name != name {
 			t.Errorf("%s: %d tables", name, len(got))
 		}
 	}
@@ -61,7 +61,7 @@ func TestArms(t *testing.T) {
 	for _, set := range [][]string{nil, {"what.loss.objective=all_action", "what.negatives.in_batch=7", "what.negatives.random=4"},
 		{"what.loss.newest_weight=equal", "what.loss.weights=pairs", "what.loss.horizon_days=3", "what.model.layers=1", "what.model.window=3", "what.model.init=normal"}} {
 		b := base(t, set...)
-		for _, table := range tables(t, All, b, everything) {
+		for _, table := range tables(t, allTables, b, everything) {
 			want := *b
 			about[table.Name](&want)
 			jobs := map[string]string{}
@@ -81,7 +81,7 @@ func TestArms(t *testing.T) {
 			}
 			for _, c := range table.Claims {
 				for _, name := range slices.Concat(c.More, c.Less) {
-					if table.findArm(name) == nil {
+					if !slices.Contains(table.armNames(), name) {
 						t.Errorf("%s: claim %q is about %s, which is no arm", table.Name, c.Text, name)
 					}
 				}
