@@ -3,6 +3,7 @@ package scoring
 import (
 	"cmp"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 
@@ -39,15 +40,16 @@ type NextWindow struct {
 	row     []int32   // by item of the catalogue: its row, or -1
 }
 
-// FitNextWindow fits the model to the actions up to a time. All training users must be loaded.
-func FitNextWindow(d *dataset.Dataset, atMS int64) (*NextWindow, error) {
+// fitNextWindow fits the model to the actions up to a time. All training users must be loaded.
+func fitNextWindow(d *dataset.Dataset, atMS int64) (*NextWindow, error) {
 	n := &NextWindow{}
-	n.selectItems(d, atMS)
+	n.Items, n.row = selectItems(d, atMS, mostItems)
 	size := len(n.Items)
 	if size == 0 {
 		return n, nil
 	}
-	f := &windowFit{model: n, gram: mat.NewSymDense(size, nil), cross: mat.NewDense(size, size, nil), targets: make([]float64, len(n.row))}
+	f := &windowFit{model: n, targets: make([]float64, len(n.row))}
+	f.gram, f.cross = mat.NewSymDense(size, nil), mat.NewDense(size, size, nil)
 	m := d.Meta()
 	windowMS := m.EvalEndMS() - m.CutMS
 	for range fitWindows {
@@ -57,27 +59,48 @@ func FitNextWindow(d *dataset.Dataset, atMS int64) (*NextWindow, error) {
 	return n, f.solve()
 }
 
-// selectItems selects the items that most users have.
-func (n *NextWindow) selectItems(d *dataset.Dataset, atMS int64) {
+// selectItems returns the items that most users have up to a time, at most most of them, ascending,
+// and for each item of the catalogue its place among them, or -1.
+func selectItems(d *dataset.Dataset, atMS int64, most int) (items, row []int32) {
 	positive, count := d.Meta().Positive, make([]int, d.Meta().Items)
 	user, lastUser := 0, make([]int, len(count)) // by item: the last user who has the item
 	for q := range trainingUsers(d) {
 		user++
-		for i, item := range q.Item {
-			if q.TimeMS[i] > atMS {
-				break
-			}
-			if positive[q.Action[i]] && lastUser[item] != user {
+		for _, item := range positivesOf(&q, positive, 0, atMS) {
+			if lastUser[item] != user {
 				lastUser[item] = user
 				count[item]++
 			}
 		}
 	}
-	n.Items, n.row = SelectMostCommon(count, mostItems)
+	row = make([]int32, len(count))
+	for i, c := range count {
+		if row[i] = -1; c > 0 {
+			items = append(items, int32(i))
+		}
+	}
+	slices.SortStableFunc(items, func(a, b int32) int { return cmp.Compare(count[b], count[a]) })
+	items = slices.Clip(items[:min(most, len(items))])
+	slices.Sort(items)
+	for r, item := range items {
+		row[item] = int32(r)
+	}
+	return items, row
+}
+
+// positivesOf yields the index and the item of a user's positives from an index on, up to a time.
+func positivesOf(q *dataset.Sequence, positive []bool, from int, untilMS int64) iter.Seq2[int, int32] {
+	return func(yield func(int, int32) bool) {
+		for i := from; i < len(q.Item) && q.TimeMS[i] <= untilMS; i++ {
+			if positive[q.Action[i]] && !yield(i, q.Item[i]) {
+				return
+			}
+		}
+	}
 }
 
 // trainingUsers yields the actions of the training users, or of a regular sample of them.
-func trainingUsers(d *dataset.Dataset) func(yield func(dataset.Sequence) bool) {
+func trainingUsers(d *dataset.Dataset) iter.Seq[dataset.Sequence] {
 	return func(yield func(dataset.Sequence) bool) {
 		for u := 0; u < d.Users(); u += 1 + d.Users()/mostUsers {
 			if !d.Heldout(u) && !yield(d.User(u)) {
@@ -104,13 +127,8 @@ func (f *windowFit) addWindow(d *dataset.Dataset, fromMS, untilMS int64) {
 	var later []int32
 	for q := range trainingUsers(d) {
 		later = later[:0]
-		for i, item := range slices.Backward(q.Item) {
-			if q.TimeMS[i] <= fromMS {
-				break
-			}
-			if q.TimeMS[i] <= untilMS && positive[q.Action[i]] {
-				later = append(later, item)
-			}
+		for _, item := range positivesOf(&q, positive, q.Past(fromMS+1), untilMS) {
+			later = append(later, item)
 		}
 		if len(later) > 0 {
 			f.addUser(summarizeHistory(&q, positive, fromMS), later)
@@ -183,13 +201,8 @@ type pastItem struct {
 // summarizeHistory returns the distinct items of a user's positives up to a time, ascending.
 func summarizeHistory(q *dataset.Sequence, positive []bool, atMS int64) []pastItem {
 	var actions []uint64 // pairs of item and index, to sort by item and then by time
-	for i, item := range q.Item {
-		if q.TimeMS[i] > atMS {
-			break
-		}
-		if positive[q.Action[i]] {
-			actions = append(actions, uint64(item)<<32|uint64(i))
-		}
+	for i, item := range positivesOf(q, positive, 0, atMS) {
+		actions = append(actions, uint64(item)<<32|uint64(i))
 	}
 	slices.Sort(actions)
 	var distinct []pastItem
@@ -230,22 +243,4 @@ func Decay(ageMS int64, halfLifeDays float64) float64 {
 		return 1
 	}
 	return math.Exp2(-float64(ageMS) / (halfLifeDays * dayMS))
-}
-
-// SelectMostCommon returns the items with the highest counts above 0, at most most of them,
-// ascending, and for each item of the catalogue its place among them, or -1.
-func SelectMostCommon(count []int, most int) (items, row []int32) {
-	row = make([]int32, len(count))
-	for i, c := range count {
-		if row[i] = -1; c > 0 {
-			items = append(items, int32(i))
-		}
-	}
-	slices.SortStableFunc(items, func(a, b int32) int { return cmp.Compare(count[b], count[a]) })
-	items = slices.Clip(items[:min(most, len(items))])
-	slices.Sort(items)
-	for r, item := range items {
-		row[item] = int32(r)
-	}
-	return items, row
 }

@@ -34,14 +34,8 @@ type Related struct {
 
 // FitRelated fits the model to the actions up to a time. All training users must be loaded.
 func FitRelated(d *dataset.Dataset, atMS int64) (*Related, error) {
-	positive, count := d.Meta().Positive, make([]int, d.Meta().Items)
-	for q := range trainingUsers(d) {
-		for _, item := range listDistinct(&q, positive, atMS) {
-			count[item]++
-		}
-	}
-	r := &Related{}
-	r.Items, r.row = SelectMostCommon(count, MostRelated)
+	r, positive := &Related{}, d.Meta().Positive
+	r.Items, r.row = selectItems(d, atMS, MostRelated)
 	size := len(r.Items)
 	if size == 0 {
 		return r, nil
@@ -53,12 +47,13 @@ func FitRelated(d *dataset.Dataset, atMS int64) (*Related, error) {
 	var rows []int32
 	for q := range trainingUsers(d) {
 		rows = rows[:0]
-		for _, item := range listDistinct(&q, positive, atMS) {
+		for _, item := range positivesOf(&q, positive, 0, atMS) {
 			if row := r.row[item]; row >= 0 {
 				rows = append(rows, row)
 			}
 		}
-		addPairs(gram, rows)
+		slices.Sort(rows)
+		addPairs(gram, slices.Compact(rows))
 	}
 	return r, r.solve(gram)
 }
@@ -82,20 +77,6 @@ func (r *Related) solve(gram *mat.SymDense) error {
 		}
 	}
 	return nil
-}
-
-// listDistinct lists the items of the user's positives up to a time, ascending.
-func listDistinct(q *dataset.Sequence, positive []bool, atMS int64) (items []int32) {
-	for i, item := range q.Item {
-		if q.TimeMS[i] > atMS {
-			break
-		}
-		if positive[q.Action[i]] {
-			items = append(items, item)
-		}
-	}
-	slices.Sort(items)
-	return slices.Compact(items)
 }
 
 // addPairs adds 1 to the upper triangle for each pair of the ascending rows.

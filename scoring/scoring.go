@@ -12,6 +12,8 @@
 // If users do not return to items, the terms leave out all items of the user's history. A list of
 // new items has weights of its own, because what tells repeats apart says little about new items.
 // Only this list uses r.
+//
+// Begin with NewCatalogue. A catalogue makes a Prediction for a user, which adds the terms.
 package scoring
 
 import (
@@ -23,8 +25,8 @@ import (
 )
 
 const (
-	// TrendDays is the number of days whose positives make an item popular.
-	TrendDays = 7
+	// trendDays is the number of days whose positives make an item popular.
+	trendDays = 7
 	// HalfLifeDays is the half-life of a positive's weight in the histories of NextWindow.
 	HalfLifeDays = 90
 
@@ -61,7 +63,7 @@ type Catalogue struct {
 // NewCatalogue computes a catalogue from the actions of the training users up to a time. All
 // training users must be loaded.
 func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
-	n, err := FitNextWindow(d, atMS)
+	n, err := fitNextWindow(d, atMS)
 	if err != nil {
 		return nil, err
 	}
@@ -125,10 +127,8 @@ func countTrends(d *dataset.Dataset, atMS int64) []float64 {
 			continue
 		}
 		q := d.User(u)
-		for i := len(q.Item) - 1; i >= 0 && q.TimeMS[i] > atMS-TrendDays*dayMS; i-- {
-			if q.TimeMS[i] <= atMS && m.Positive[q.Action[i]] {
-				trends[q.Item[i]]++
-			}
+		for _, item := range positivesOf(&q, m.Positive, q.Past(atMS-trendDays*dayMS+1), atMS) {
+			trends[item]++
 		}
 	}
 	for i, n := range trends {

@@ -63,7 +63,7 @@ func newData(t *testing.T) *dataset.Dataset {
 func TestFitNextWindow(t *testing.T) {
 	d := newData(t)
 	m := d.Meta()
-	n, err := FitNextWindow(d, m.CutMS)
+	n, err := fitNextWindow(d, m.CutMS)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestCatalogueOfThePast(t *testing.T) {
 	for u := range d.Users() {
 		q := d.User(u)
 		for i, item := range q.Item {
-			if age := m.CutMS - q.TimeMS[i]; !d.Heldout(u) && m.Positive[q.Action[i]] && age >= 0 && age < TrendDays*dayMS {
+			if age := m.CutMS - q.TimeMS[i]; !d.Heldout(u) && m.Positive[q.Action[i]] && age >= 0 && age < trendDays*dayMS {
 				count[item]++
 			}
 		}
