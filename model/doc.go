@@ -1,5 +1,7 @@
-// Package model is PinnerFormer with the exact dense all-action loss, written once against
-// device.Device. network.go has the forward and the backward pass.
+// Package model has the networks that come with Ringleader, written once against device.Device. A
+// Model is PinnerFormer with the exact dense all-action loss; begin with network.go, which has its
+// forward and backward pass. A Ranker sorts the items that a Model finds, see rankernetwork.go.
+// Runners train them. OpenTowers and Ranker.NewScorer compute with a checkpoint.
 //
 // # The network
 //

@@ -55,7 +55,7 @@ func ParsePlacement(name string) (Placement, error) {
 }
 
 // PlaceInput lets host, a CPU, compute a part of the input in later calls of Users. params are
-// those of NewEmbedder. Call PlaceInput before Beside.
+// those of NewEmbedder. Call it before Beside.
 func (e *Embedder) PlaceInput(host device.Device, params []checkpoints.Tensor, p Placement) error {
 	if p == PlaceDevice {
 		return nil

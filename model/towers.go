@@ -2,9 +2,15 @@ package model
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
+	"slices"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Towers computes embeddings of users and items with the parameters of a checkpoint. Embeddings
@@ -20,5 +26,108 @@ type Towers interface {
 	Close() error
 }
 
-// AllActions is the window of towers that read a user's whole history.
+// TowerOptions name a trained network of users and items.
+type TowerOptions struct {
+	Data *dataset.Dataset
+	// Program opens the towers of a job with a program. It is nil for the other jobs, which need
+	// the remaining fields.
+	Program func(ctx context.Context) (Towers, error)
+
+	Job       job.What
+	Params    []checkpoints.Tensor // in the order of Tensors
+	Device    device.Device
+	Host      device.Device // a CPU that computes a part of each user's input; may be nil
+	Placement Placement     // the part of Host
+}
+
+// TowerSet has the towers of a trained network, of this package or of a program.
+type TowerSet struct {
+	Towers []Towers // one for each goroutine
+	Dim    int      // length of an embedding
+	Window int      // number of a user's actions that the towers read
+	Notes  []string // see Model.Notes
+
+	data     *dataset.Dataset
+	openMore func(ctx context.Context) (Towers, error)
+}
+
+// AllActions is the window of a program, which reads a user's whole history.
 const AllActions = math.MaxInt32
+
+// OpenTowers opens towers for one goroutine. Close the set before the device.
+func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
+	if o.Program != nil {
+		s := &TowerSet{Window: AllActions, data: o.Data, openMore: o.Program}
+		if err := s.Grow(ctx, 1); err != nil {
+			return nil, err
+		}
+		s.Dim = s.Towers[0].Dim()
+		return s, nil
+	}
+	if o.Device == nil {
+		return nil, errors.New("no device")
+	}
+	m, err := New(o.Job, o.Data.Meta())
+	if err != nil {
+		return nil, err
+	}
+	first, err := m.NewEmbedder(o.Device, o.Params, o.Data.Vectors())
+	if err != nil {
+		return nil, err
+	}
+	if o.Host != nil {
+		if err := first.PlaceInput(o.Host, o.Params, o.Placement); err != nil {
+			return nil, errors.Join(err, first.Close())
+		}
+	}
+	return &TowerSet{
+		Towers: []Towers{first}, Dim: m.Dim(), Window: o.Job.Model.Window, Notes: m.Notes(), data: o.Data,
+		openMore: func(context.Context) (Towers, error) { return first.Beside() },
+	}, nil
+}
+
+// Grow opens more towers, until the set has towers for n goroutines.
+func (s *TowerSet) Grow(ctx context.Context, n int) error {
+	for len(s.Towers) < n {
+		t, err := s.openMore(ctx)
+		if err != nil {
+			return err
+		}
+		s.Towers = append(s.Towers, t)
+	}
+	return nil
+}
+
+// EmbedItems returns the embeddings of the whole catalogue: items x Dim. It uses the first towers.
+func (s *TowerSet) EmbedItems(ctx context.Context) ([]float32, error) {
+	out := make([]float32, s.data.Meta().Items*s.Dim)
+	return out, s.Towers[0].Items(ctx, out)
+}
+
+// EmbedUsers returns the embedding of each users[k] with the actions up to endMS[k]: users x Dim.
+// It gives atATime users at a time to the first towers.
+func (s *TowerSet) EmbedUsers(ctx context.Context, users []int32, endMS []int64, atATime int) ([]float32, error) {
+	out := make([]float32, len(users)*s.Dim)
+	var b dataset.Batch
+	for lo := 0; lo < len(users); lo += atATime {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		hi := min(lo+atATime, len(users))
+		if err := s.data.Windows(&b, s.Window, users[lo:hi], endMS[lo:hi]); err != nil {
+			return nil, fmt.Errorf("embed users: %w", err)
+		}
+		if err := s.Towers[0].Users(&b, out[lo*s.Dim:hi*s.Dim]); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// Close closes all towers. The first ones come last, because they own the parameters.
+func (s *TowerSet) Close() (err error) {
+	for _, t := range slices.Backward(s.Towers) {
+		err = errors.Join(err, t.Close())
+	}
+	return err
+}

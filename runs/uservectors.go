@@ -21,7 +21,9 @@ const statesAtATime = 256
 // AddUserVectors embeds the user of each ranking request of a local data set with the model of a
 // checkpoint, and writes a copy of the data set with these vectors. An embedding has the actions
 // before the day of the request (UTC), as a daily job would make it.
-func AddUserVectors(ctx context.Context, opener backends.Opener, checkpointURL, dataURL, out, name string, warn io.Writer) (meta dataset.Meta, err error) {
+func AddUserVectors(
+	ctx context.Context, opener backends.Opener, checkpointURL, dataURL, out, name string, warn io.Writer,
+) (meta dataset.Meta, err error) {
 	from, err := backends.LocalPath(dataURL)
 	if err != nil {
 		return meta, exitcode.With(exitcode.Usage, fmt.Errorf("data %s: %w", dataURL, err))
@@ -31,7 +33,8 @@ func AddUserVectors(ctx context.Context, opener backends.Opener, checkpointURL, 
 		return meta, err
 	}
 	if c.Job.What.HasProgram() {
-		return meta, exitcode.With(exitcode.Input, fmt.Errorf("--checkpoint %s: its network is a program; want a model of Ringleader", checkpointURL))
+		return meta, exitcode.With(exitcode.Input,
+			fmt.Errorf("--checkpoint %s: its network is a program; want a model of Ringleader", checkpointURL))
 	}
 	data, closeData, err := opener.OpenData(ctx, dataURL)
 	if err != nil {
@@ -39,35 +42,34 @@ func AddUserVectors(ctx context.Context, opener backends.Opener, checkpointURL, 
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
 	if meta = data.Meta(); meta.Ranking == nil {
-		return meta, exitcode.With(exitcode.Input, fmt.Errorf("data %s: it has no ranking requests; import it with --requests", dataURL))
-	}
-	m, err := model.New(c.Job.What, meta)
-	if err != nil {
-		return meta, err
+		return meta, exitcode.With(exitcode.Input,
+			fmt.Errorf("data %s: it has no ranking requests; import it with --requests", dataURL))
 	}
 	dev, err := cpu.Open(cpu.Options{})
 	if err != nil {
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	e, err := m.NewEmbedder(dev, c.State.Params, data.Vectors())
+	towers, err := model.OpenTowers(ctx, model.TowerOptions{
+		Data: data, Job: c.Job.What, Params: c.State.Params, Device: dev,
+	})
 	if err != nil {
 		return meta, err
 	}
-	defer func() { err = errors.Join(err, e.Close()) }()
-	users, err := embedRequests(ctx, data, e, c.Job.What.Model.Window, m.Dim())
+	defer func() { err = errors.Join(err, towers.Close()) }()
+	users, err := embedRequests(ctx, data, towers)
 	if err != nil {
 		return meta, err
 	}
-	items := dataset.Vectors{Rows: meta.Items, Cols: m.Dim(), Data: make([]float32, meta.Items*m.Dim())}
-	if err := e.Items(ctx, items.Data); err != nil {
+	items := dataset.Vectors{Rows: meta.Items, Cols: towers.Dim}
+	if items.Data, err = towers.EmbedItems(ctx); err != nil {
 		return meta, err
 	}
 	return dataset.AddUserVectors(ctx, data, from, out, name, users, items)
 }
 
 // embedRequests returns an embedding for each request. Requests of one user and day share it.
-func embedRequests(ctx context.Context, data *dataset.Dataset, e *model.Embedder, window, dim int) (dataset.Vectors, error) {
+func embedRequests(ctx context.Context, data *dataset.Dataset, towers *model.TowerSet) (dataset.Vectors, error) {
 	if err := data.LoadAll(ctx); err != nil {
 		return dataset.Vectors{}, err
 	}
@@ -84,21 +86,11 @@ func embedRequests(ctx context.Context, data *dataset.Dataset, e *model.Embedder
 		}
 		state = append(state, int32(len(users)-1))
 	}
-	embeddings := dataset.Vectors{Rows: len(users), Cols: dim, Data: make([]float32, len(users)*dim)}
-	var b dataset.Batch
-	for lo := 0; lo < len(users); lo += statesAtATime {
-		if err := ctx.Err(); err != nil {
-			return embeddings, err
-		}
-		hi := min(lo+statesAtATime, len(users))
-		if err := data.Windows(&b, window, users[lo:hi], ends[lo:hi]); err != nil {
-			return embeddings, err
-		}
-		if err := e.Users(&b, embeddings.Data[lo*dim:hi*dim]); err != nil {
-			return embeddings, err
-		}
+	embeddings := dataset.Vectors{Rows: len(users), Cols: towers.Dim}
+	if embeddings.Data, err = towers.EmbedUsers(ctx, users, ends, statesAtATime); err != nil {
+		return dataset.Vectors{}, err
 	}
-	out := dataset.Vectors{Rows: len(requests), Cols: dim}
+	out := dataset.Vectors{Rows: len(requests), Cols: towers.Dim}
 	for _, s := range state {
 		out.Data = append(out.Data, embeddings.Row(int(s))...)
 	}
