@@ -3,6 +3,7 @@ package evaluation
 import (
 	"context"
 	"math"
+	"slices"
 
 	"gonum.org/v1/gonum/floats"
 
@@ -11,16 +12,14 @@ import (
 )
 
 // baselineNames lists the baselines in the order of the report's table.
-var baselineNames = []string{"popular", "popular_28d", "popular_7d", "item_knn", "ease_decayed_90d", "own_repeats", "own_decayed_45d", "tifu_knn"}
+var baselineNames = []string{
+	"popular", "popular_28d", "popular_7d", "item_knn", "ease_decayed_90d", "own_repeats", "own_decayed_45d",
+	"tifu_knn",
+}
 
 // towersName names the model's own scores without terms, which the report shows beside the
 // baselines.
 const towersName = "towers_alone"
-
-type baseline struct {
-	name   string
-	scorer scorer
-}
 
 const (
 	dayMS = 24 * 60 * 60 * 1000
@@ -33,14 +32,9 @@ const (
 
 // newBaselines builds the baselines from the actions of the training users up to the cut. Only
 // tifu_knn reads earlier actions of held-out users as well, to choose its setting.
-func newBaselines(ctx context.Context, o *Options, p *population) ([]baseline, error) {
+func newBaselines(ctx context.Context, o *Options, p *population) (map[string]scorer, error) {
 	t := collectTraining(o.Data, p.meta.CutMS)
-	ever, days28, days7 := t.countSince(math.Inf(1)), t.countSince(28), t.countSince(7)
-	tie := scaleCounts(days28, tieScale)
-	own := ownHistory{p: p, tie: tie}
-	decayed := own
-	decayed.halfLife = ownHalfLifeDays
-	ofUser := t.listDistinct()
+	tie := scaleCounts(t.countSince(28), tieScale)
 	related, err := scoring.FitRelated(o.Data, p.meta.CutMS)
 	if err != nil {
 		return nil, err
@@ -49,15 +43,15 @@ func newBaselines(ctx context.Context, o *Options, p *population) ([]baseline, e
 	if err != nil {
 		return nil, err
 	}
-	return []baseline{
-		{"popular", sameForAll(ever)},
-		{"popular_28d", sameForAll(days28)},
-		{"popular_7d", sameForAll(addVectors(days7, tie))},
-		{"item_knn", newKNN(p, ofUser, tie)},
-		{"ease_decayed_90d", ease{p, tie, related}},
-		{"own_repeats", own},
-		{"own_decayed_45d", decayed},
-		{"tifu_knn", tifu},
+	return map[string]scorer{
+		"popular":          scoreAlike(t.countSince(math.Inf(1))),
+		"popular_28d":      scoreAlike(t.countSince(28)),
+		"popular_7d":       scoreAlike(addVectors(t.countSince(7), tie)),
+		"item_knn":         newKNN(p, t, tie).scoreItems,
+		"ease_decayed_90d": scoreRelated(p, tie, related),
+		"own_repeats":      scoreOwn(p, tie, 0),
+		"own_decayed_45d":  scoreOwn(p, tie, ownHalfLifeDays),
+		"tifu_knn":         tifu.scoreItems,
 	}, nil
 }
 
@@ -98,11 +92,7 @@ func (t *training) countSince(days float64) []float64 {
 
 // scaleCounts maps counts to [0, scale).
 func scaleCounts(counts []float64, scale float64) []float64 {
-	most := 0.0
-	for _, c := range counts {
-		most = max(most, c)
-	}
-	s := make([]float64, len(counts))
+	s, most := make([]float64, len(counts)), slices.Max(counts)
 	for i, c := range counts {
 		s[i] = scale * c / (1 + most)
 	}
@@ -111,32 +101,34 @@ func scaleCounts(counts []float64, scale float64) []float64 {
 
 func addVectors(a, b []float64) []float64 { return floats.AddTo(make([]float64, len(a)), a, b) }
 
-// sameForAll gives all users the same scores.
-type sameForAll []float64
-
-func (s sameForAll) scoreRows(_ []int, dst [][]float64) error {
-	for _, d := range dst {
-		copy(d, s)
-	}
-	return nil
-}
-
-// ownHistory scores an item by its positives in the user's own history. A positive counts 1, or
-// half as much after every halfLife days.
-type ownHistory struct {
-	p        *population
-	tie      []float64
-	halfLife float64 // days; 0 means that positives keep their weight
-}
-
-func (o ownHistory) scoreRows(which []int, dst [][]float64) error {
-	for j, k := range which {
-		copy(dst[j], o.tie)
-		m := &o.p.members[k]
-		items, times := o.p.pastPositives(m)
-		for i, item := range items {
-			dst[j][item] += scoring.Decay(m.endMS-times[i], o.halfLife)
+// scoreAlike gives all users the same scores.
+func scoreAlike(scores []float64) scorer {
+	return func(_ int, dst [][]float64) {
+		for _, d := range dst {
+			copy(d, scores)
 		}
 	}
-	return nil
+}
+
+// scoreOwn scores an item by its positives in the user's own history. A positive counts 1, or half
+// as much after every halfLife days unless halfLife is 0.
+func scoreOwn(p *population, tie []float64, halfLife float64) scorer {
+	return func(first int, dst [][]float64) {
+		for j, scores := range dst {
+			copy(scores, tie)
+			items, times := p.pastPositives(first + j)
+			for i, item := range items {
+				scores[item] += scoring.Decay(p.members[first+j].endMS-times[i], halfLife)
+			}
+		}
+	}
+}
+
+// scoreRelated scores items by EASE. Items outside of its matrix have only the tie-break.
+func scoreRelated(p *population, tie []float64, r *scoring.Related) scorer {
+	return func(first int, dst [][]float64) {
+		for j, scores := range dst {
+			floats.AddTo(scores, tie, r.Predict(p.readActions(first+j), p.meta.Positive, p.members[first+j].endMS))
+		}
+	}
 }

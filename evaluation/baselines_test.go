@@ -2,7 +2,9 @@ package evaluation
 
 import (
 	"encoding/json"
+	"maps"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -14,28 +16,20 @@ func newScorers(t *testing.T, d *dataset.Dataset, p *population) map[string]scor
 	t.Helper()
 	bs, err := newBaselines(t.Context(), &Options{Data: d, Protocol: Window, MinHistory: 3, Threads: 1}, p)
 	check(t, err)
-	m := map[string]scorer{}
-	for i, b := range bs {
-		if b.name != baselineNames[i] {
-			t.Errorf("baseline %d is %s, the table's is %s", i, b.name, baselineNames[i])
-		}
-		m[b.name] = b.scorer
+	if got := slices.Sorted(maps.Keys(bs)); !slices.Equal(got, slices.Sorted(slices.Values(baselineNames))) {
+		t.Errorf("baselines %v, the table has %v", got, baselineNames)
 	}
-	return m
+	return bs
 }
 
-func score(t *testing.T, s scorer, items int, which ...int) [][]float64 {
+// score returns the scores of some members that follow one another.
+func score(t *testing.T, s scorer, items int, members ...int) [][]float64 {
 	t.Helper()
-	dst := make([][]float64, len(which))
+	dst := make([][]float64, len(members))
 	for j := range dst {
-		dst[j] = make([]float64, items)
-		for i := range dst[j] {
-			dst[j][i] = math.NaN() // old content of the buffer
-		}
+		dst[j] = slices.Repeat([]float64{math.NaN()}, items) // old content of the buffer
 	}
-	if err := s.scoreRows(which, dst); err != nil {
-		t.Fatal(err)
-	}
+	s(members[0], dst)
 	return dst
 }
 
@@ -61,7 +55,9 @@ func TestBaselinesByHand(t *testing.T) {
 	wantNear(t, "popular", score(t, s["popular"], 5, 0)[0], []float64{3, 3, 1, 1, 0}, 0)
 	wantNear(t, "popular_28d", score(t, s["popular_28d"], 5, 0)[0], []float64{1, 3, 1, 1, 0}, 0)
 	wantNear(t, "popular_7d", score(t, s["popular_7d"], 5, 0)[0], []float64{0, 2, 1, 1, 0}, tieScale)
-	wantNear(t, "own_repeats", score(t, s["own_repeats"], 5, 1, 0)[1], []float64{2, 1, 0, 0, 0}, tieScale)
+	two := score(t, s["own_repeats"], 5, 0, 1)
+	wantNear(t, "own_repeats", two[0], []float64{2, 1, 0, 0, 0}, tieScale)
+	wantNear(t, "own_repeats", two[1], []float64{1, 2, 0, 0, 0}, tieScale)
 	wantNear(t, "own_decayed_45d", score(t, s["own_decayed_45d"], 5, 1)[0], []float64{math.Pow(.5, 27./45), math.Pow(.5, 6./45) + math.Pow(.5, 5./45), 0, 0, 0}, tieScale)
 	// Items 0 and 1 have the same two users: cosine 1. Member 1 has both.
 	wantNear(t, "item_knn", score(t, s["item_knn"], 5, 1)[0], []float64{1, 1, 0, 0, 0}, tieScale)

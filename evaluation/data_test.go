@@ -86,17 +86,16 @@ func check(t *testing.T, err error) {
 // tableScorer reads the scores of each row from a table.
 type tableScorer [][]float64
 
-func (s tableScorer) scoreRows(which []int, dst [][]float64) error {
-	for j, k := range which {
-		copy(dst[j], s[k])
+func (s tableScorer) scoreItems(first int, dst [][]float64) {
+	for j := range dst {
+		copy(dst[j], s[first+j])
 	}
-	return nil
 }
 
 // evaluateScorer returns the figures of a scorer.
-func evaluateScorer(t *testing.T, p *population, s scorer, threads int) Result {
+func evaluateScorer(t *testing.T, p *population, s tableScorer, threads int) Result {
 	t.Helper()
-	r, err := rankCatalogue(t.Context(), p, s, threads)
+	r, err := rankCatalogue(t.Context(), p, s.scoreItems, threads)
 	check(t, err)
 	return p.summarizeRanking(r)
 }

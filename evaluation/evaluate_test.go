@@ -231,15 +231,15 @@ func TestPopulationIsThinnedEvenly(t *testing.T) {
 func TestEvaluateRefusesBadScores(t *testing.T) {
 	p := newPopulation(newSyntheticDataset(t, synth.Options{Users: 30}), 5, Window)
 	for _, x := range []float64{math.NaN(), math.Inf(1), math.Inf(-1)} {
-		scores := make(sameForAll, p.items)
+		scores := make([]float64, p.items)
 		scores[7] = x
-		if _, err := rankCatalogue(t.Context(), p, scores, 2); err == nil || !strings.Contains(err.Error(), "score of item 7") {
+		if _, err := rankCatalogue(t.Context(), p, scoreAlike(scores), 2); err == nil || !strings.Contains(err.Error(), "score of item 7") {
 			t.Errorf("%g: %v", x, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := rankCatalogue(ctx, p, make(sameForAll, p.items), 2); !errors.Is(err, context.Canceled) {
+	if _, err := rankCatalogue(ctx, p, scoreAlike(make([]float64, p.items)), 2); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }

@@ -1,5 +1,5 @@
 // Package evaluation measures how well a model predicts the next actions of users, and compares it
-// with simple baselines.
+// with simple baselines. Begin with Run.
 //
 // # Protocol
 //
@@ -113,79 +113,67 @@ const (
 )
 
 // Run evaluates a model and, on the same users, the baselines.
-func Run(ctx context.Context, o Options) (*Report, error) {
-	r, err := runEvaluation(ctx, &o)
-	if err != nil {
-		return nil, fmt.Errorf("evaluate: %w", err)
-	}
-	return r, nil
-}
-
-func runEvaluation(ctx context.Context, o *Options) (_ *Report, err error) {
-	p, err := preparePopulation(o)
+func Run(ctx context.Context, o Options) (_ *Report, err error) {
+	defer wrapError(&err, "evaluate")
+	p, err := preparePopulation(&o)
 	if err != nil {
 		return nil, err
 	}
-	e, err := openEmbedder(ctx, o)
+	e, err := openEmbedder(ctx, &o)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, e.close()) }()
-	v, err := e.embedMembers(ctx, p)
-	if err != nil {
-		return nil, err
-	}
+	defer func() { err = errors.Join(err, e.Close()) }()
 	if !o.TowersOnly {
-		if err := e.setTerms(ctx, o); err != nil {
+		if err := e.setTerms(ctx, &o); err != nil {
 			return nil, err
 		}
 	}
-	model, towers, err := e.rankMembers(ctx, p, v, o.Threads)
+	towers := newRanking(len(p.members))
+	model, err := e.rankMembers(ctx, p, o.Threads, towers)
 	if err != nil {
 		return nil, err
 	}
-	r := newReport(o)
-	r.Notes = e.notes
-	r.Result = p.summarizeRanking(model)
+	r := newReport(&o)
+	r.Notes, r.Result = e.Notes, p.summarizeRanking(model)
 	if e.terms != nil {
 		r.Protocol += withTerms
 	}
 	if !o.SkipBaselines {
-		if r.Baselines, err = evaluateBaselines(ctx, o, p, model); err != nil {
+		if r.Baselines, err = evaluateBaselines(ctx, &o, p, model); err != nil {
 			return nil, err
 		}
 		if e.terms != nil {
-			r.Terms = &e.terms.Terms
+			r.Terms = e.terms
 			r.Baselines[towersName] = p.compareRanking(towers, model)
 			r.Protocol += towersAlone
 		}
 		if p.items > scoring.MostRelated {
-			r.Notes = append(r.Notes, fmt.Sprintf("the baseline ease_decayed_90d knows only the %d most popular of the %d items", scoring.MostRelated, p.items))
+			const note = "the baseline ease_decayed_90d knows only the %d most popular of the %d items"
+			r.Notes = append(r.Notes, fmt.Sprintf(note, scoring.MostRelated, p.items))
 		}
 	}
-	rankings, err := rankAllStale(ctx, o, p, e)
-	if err != nil {
+	if err := r.addStaleness(ctx, &o, p, e, model); err != nil {
 		return nil, err
-	}
-	r.Staleness = compareStaleness(rankings, model)
-	if o.PerUser {
-		rankings[Once] = model
-		r.PerUser = listUserRecalls(rankings)
 	}
 	return r, nil
 }
 
 // Baselines evaluates only the baselines. It needs no model in the options.
-func Baselines(ctx context.Context, o Options) (map[string]Result, error) {
+func Baselines(ctx context.Context, o Options) (_ map[string]Result, err error) {
+	defer wrapError(&err, "evaluate baselines")
 	p, err := preparePopulation(&o)
 	if err != nil {
-		return nil, fmt.Errorf("evaluate baselines: %w", err)
+		return nil, err
 	}
-	all, err := evaluateBaselines(ctx, &o, p, nil)
-	if err != nil {
-		return nil, fmt.Errorf("evaluate baselines: %w", err)
+	return evaluateBaselines(ctx, &o, p, nil)
+}
+
+// wrapError puts the action in front of an error.
+func wrapError(err *error, action string) {
+	if *err != nil {
+		*err = fmt.Errorf("%s: %w", action, *err)
 	}
-	return all, nil
 }
 
 func preparePopulation(o *Options) (*population, error) {
@@ -194,16 +182,15 @@ func preparePopulation(o *Options) (*population, error) {
 	}
 	p := newPopulation(o.Data, o.MinHistory, o.Protocol)
 	p.limitMembers(o.CoverageUsers)
-	if p.evaluated == 0 && o.Protocol == LastItem {
-		m := o.Data.Meta()
-		return nil, fmt.Errorf("data set %s has no user to evaluate: of %d users, hold-out %g, no held-out user has %d actions before the last positive", m.Name, m.Users, m.Holdout, o.MinHistory)
+	if p.evaluated > 0 {
+		return p, nil
 	}
-	if p.evaluated == 0 {
-		m := o.Data.Meta()
-		return nil, fmt.Errorf("data set %s has no user to evaluate: of %d users, hold-out %g, no held-out user has %d actions up to the cut and a positive in the %g days after it",
-			m.Name, m.Users, m.Holdout, o.MinHistory, m.EvalDays)
+	when := fmt.Sprintf("up to the cut and a positive in the %g days after it", p.meta.EvalDays)
+	if o.Protocol == LastItem {
+		when = "before the last positive"
 	}
-	return p, nil
+	return nil, fmt.Errorf("data set %s has no user to evaluate: of %d users, hold-out %g, "+
+		"no held-out user has %d actions %s", p.meta.Name, p.meta.Users, p.meta.Holdout, o.MinHistory, when)
 }
 
 // setDefaults checks the options and fills in the defaults.
@@ -212,18 +199,20 @@ func (o *Options) setDefaults() error {
 		return errors.New("no data set")
 	}
 	if o.MinHistory < 0 || o.Threads < 0 || o.CoverageUsers < 0 {
-		return fmt.Errorf("min history %d, threads %d, coverage users %d: want none negative", o.MinHistory, o.Threads, o.CoverageUsers)
+		return fmt.Errorf("min history %d, threads %d, coverage users %d: want none negative",
+			o.MinHistory, o.Threads, o.CoverageUsers)
 	}
 	var err error
 	if o.Protocol, err = ParseProtocol(string(o.Protocol)); err != nil {
 		return err
 	}
 	if o.Protocol == LastItem && slices.ContainsFunc(o.Staleness, func(s Staleness) bool { return s != Once }) {
-		return fmt.Errorf("staleness %q with protocol %s: want only once, because there is one target", o.Staleness, LastItem)
+		return fmt.Errorf("staleness %q with protocol %s: want only once, because there is one target",
+			o.Staleness, LastItem)
 	}
 	for _, s := range o.Staleness {
-		if !slices.Contains(allStaleness, s) {
-			return unknownStaleness(string(s))
+		if err := s.check(); err != nil {
+			return err
 		}
 	}
 	o.MinHistory = cmp.Or(o.MinHistory, dataset.MinHistory)
@@ -239,12 +228,12 @@ func evaluateBaselines(ctx context.Context, o *Options, p *population, model *ra
 		return nil, err
 	}
 	all := map[string]Result{}
-	for _, b := range baselines {
-		r, err := rankCatalogue(ctx, p, b.scorer, o.Threads)
+	for _, name := range baselineNames {
+		r, err := rankCatalogue(ctx, p, baselines[name], o.Threads)
 		if err != nil {
-			return nil, fmt.Errorf("baseline %s: %w", b.name, err)
+			return nil, fmt.Errorf("baseline %s: %w", name, err)
 		}
-		all[b.name] = p.compareRanking(r, model)
+		all[name] = p.compareRanking(r, model)
 	}
 	return all, nil
 }

@@ -14,45 +14,31 @@ var pageHTML string
 type page struct {
 	*Report
 	RecallPlots, StalenessPlots []plot
-	Rows                        []tableRow
-	StalenessRows               []staleRow
+	Rows, StalenessRows         []tableRow
 	LossCurve                   *curve // nil if the losses are not known
 }
 
+// tableRow has the figures of the model, of a baseline, or of the model with a staleness.
 type tableRow struct {
 	Name             string
 	All              Figures
 	New              NewFigures
-	AllLead, NewLead *Difference // nil for the model itself
-	Strong           bool
-}
-
-type staleRow struct {
-	Name             string
-	All, New         Recall
-	AllLead, NewLead *Difference // nil for once
+	AllLead, NewLead *Difference // nil in the first row, with which the others are compared
+	Strong           bool        // the row is of the model
 }
 
 // HTML writes the report as one page without scripts and external resources. The same report gives
 // the same bytes.
 func (r *Report) HTML(w io.Writer) error {
 	t, err := template.New("report").Funcs(template.FuncMap{
-		"digits": formatFigure, "interval": formatInterval, "signed": formatSignedInterval, "verdict": describeDifference, "entropy": formatEntropy,
+		"digits": formatFigure, "interval": formatInterval, "signed": formatSignedInterval,
+		"verdict": describeDifference, "entropy": formatEntropy,
 	}).Parse(pageHTML)
 	if err != nil {
 		return fmt.Errorf("write evaluation: %w", err)
 	}
 	p := page{Report: r, Rows: r.tableRows(), StalenessRows: r.stalenessRows(), LossCurve: newCurve(r.Losses)}
-	p.RecallPlots = twoPlots(len(p.Rows), func(i int) (all, newOnly length) {
-		row := &p.Rows[i]
-		return length{row.Name, row.All.Recall, row.Strong}, length{row.Name, row.New.Recall, row.Strong}
-	})
-	if len(p.StalenessRows) > 0 {
-		p.StalenessPlots = twoPlots(len(p.StalenessRows), func(i int) (all, newOnly length) {
-			row := &p.StalenessRows[i]
-			return length{row.Name, row.All, true}, length{row.Name, row.New, true}
-		})
-	}
+	p.RecallPlots, p.StalenessPlots = twoPlots(p.Rows), twoPlots(p.StalenessRows)
 	if err := t.Execute(w, &p); err != nil {
 		return fmt.Errorf("write evaluation: %w", err)
 	}
@@ -60,12 +46,14 @@ func (r *Report) HTML(w io.Writer) error {
 }
 
 // twoPlots plots all targets and new targets side by side, each with its own scale.
-func twoPlots(n int, at func(i int) (all, newOnly length)) []plot {
-	all, newOnly := make([]length, n), make([]length, n)
-	for i := range n {
-		all[i], newOnly[i] = at(i)
+func twoPlots(rows []tableRow) []plot {
+	if len(rows) == 0 {
+		return nil
 	}
-	return []plot{newPlot("Recall@10, all targets", all), newPlot("Recall@10, new only", newOnly)}
+	return []plot{
+		newPlot("Recall@10, all targets", rows, func(r tableRow) Recall { return r.All.Recall }),
+		newPlot("Recall@10, new only", rows, func(r tableRow) Recall { return r.New.Recall }),
+	}
 }
 
 func (r *Report) tableRows() []tableRow {
@@ -82,14 +70,17 @@ func (r *Report) tableRows() []tableRow {
 }
 
 // stalenessRows returns the rows of the staleness table, or none if only Once was evaluated.
-func (r *Report) stalenessRows() []staleRow {
+func (r *Report) stalenessRows() []tableRow {
 	if len(r.Staleness) == 0 {
 		return nil
 	}
-	rows := []staleRow{{Name: string(Once), All: r.Recall, New: r.NewOnly.Recall}}
+	rows := []tableRow{{Name: string(Once), All: r.Figures, New: r.NewOnly, Strong: true}}
 	for _, s := range allStaleness {
 		if x, ok := r.Staleness[s]; ok {
-			rows = append(rows, staleRow{string(s), x.Recall, x.NewOnly, &x.MinusOnce.Difference, &x.MinusOnce.NewOnly})
+			row := tableRow{Name: string(s), Strong: true}
+			row.All.Recall, row.AllLead = x.Recall, &x.MinusOnce.Difference
+			row.New.Recall, row.NewLead = x.NewOnly, &x.MinusOnce.NewOnly
+			rows = append(rows, row)
 		}
 	}
 	return rows

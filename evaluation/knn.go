@@ -15,75 +15,43 @@ import (
 type knn struct {
 	p       *population
 	tie     []float64
-	ofUser  *lists
-	ofItem  lists     // users of each item
+	ofUser  [][]int32 // distinct items of each training user
+	ofItem  [][]int32 // users of each item, ascending
 	inverse []float64 // 1/sqrt(n); 0 for items without users
 }
 
-// lists stores lists of numbers in one slice: list i is data[start[i]:start[i+1]].
-type lists struct {
-	start []int
-	data  []int32
-}
-
-func (l *lists) at(i int) []int32 { return l.data[l.start[i]:l.start[i+1]] }
-
-// listDistinct lists the distinct items of each training user, ascending.
-func (t *training) listDistinct() *lists {
-	l := &lists{start: []int{0}}
-	for _, items := range t.items {
-		set := slices.Compact(slices.Sorted(slices.Values(items)))
-		l.data = append(l.data, set...)
-		l.start = append(l.start, len(l.data))
+func newKNN(p *population, t *training, tie []float64) *knn {
+	k := &knn{p: p, tie: tie, ofItem: make([][]int32, p.items), inverse: make([]float64, p.items)}
+	for u, items := range t.items {
+		k.ofUser = append(k.ofUser, slices.Clone(listDistinct(items))) // without the room of repeats
+		for _, i := range k.ofUser[u] {
+			k.ofItem[i] = append(k.ofItem[i], int32(u))
+		}
 	}
-	return l
-}
-
-func newKNN(p *population, ofUser *lists, tie []float64) *knn {
-	k := &knn{p: p, ofUser: ofUser, tie: tie, inverse: make([]float64, p.items)}
-	k.ofItem = k.ofUser.transpose(p.items)
-	for i := range k.inverse {
-		if n := len(k.ofItem.at(i)); n > 0 {
-			k.inverse[i] = 1 / math.Sqrt(float64(n))
+	for i, users := range k.ofItem {
+		if len(users) > 0 {
+			k.inverse[i] = 1 / math.Sqrt(float64(len(users)))
 		}
 	}
 	return k
 }
 
-// transpose returns, for each of the n values, the indices of the lists that contain it, ascending.
-func (l *lists) transpose(n int) lists {
-	t := lists{start: make([]int, n+1), data: make([]int32, len(l.data))}
-	for _, v := range l.data {
-		t.start[v+1]++
+// listDistinct lists each of the items once, ascending.
+func listDistinct(items []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(items))) }
+
+// scoreItems is a scorer.
+func (k *knn) scoreItems(first int, dst [][]float64) {
+	weight := make([]float64, len(k.ofUser)) // x w, by training user
+	for j, scores := range dst {
+		items, _ := k.p.pastPositives(first + j)
+		k.scoreHistory(listDistinct(items), weight, scores)
 	}
-	for v := range n {
-		t.start[v+1] += t.start[v]
-	}
-	next := slices.Clone(t.start)
-	for i := range len(l.start) - 1 {
-		for _, v := range l.at(i) {
-			t.data[next[v]] = int32(i)
-			next[v]++
-		}
-	}
-	return t
 }
 
-func (k *knn) scoreRows(which []int, dst [][]float64) error {
-	weight := make([]float64, len(k.ofUser.start)-1) // x w, by training user
-	for j, m := range which {
-		k.scoreMember(&k.p.members[m], weight, dst[j])
-	}
-	return nil
-}
-
-func (k *knn) scoreMember(m *member, weight, dst []float64) {
-	items, _ := k.p.pastPositives(m)
-	slices.Sort(items)
-	items = slices.Compact(items)
+func (k *knn) scoreHistory(items []int32, weight, dst []float64) {
 	clear(weight)
 	for _, h := range items {
-		for _, v := range k.ofItem.at(int(h)) {
+		for _, v := range k.ofItem[h] {
 			weight[v] += k.inverse[h]
 		}
 	}
@@ -92,7 +60,7 @@ func (k *knn) scoreMember(m *member, weight, dst []float64) {
 		if w == 0 {
 			continue
 		}
-		for _, i := range k.ofUser.at(v) {
+		for _, i := range k.ofUser[v] {
 			dst[i] += w
 		}
 	}

@@ -90,8 +90,8 @@ func TestEmbeddings(t *testing.T) {
 	}
 	open, err := openEmbedder(t.Context(), &o)
 	check(t, err)
-	defer func() { check(t, open.close()) }()
-	e, err := open.embedMembers(t.Context(), p)
+	defer func() { check(t, open.Close()) }()
+	e, err := open.embedMembers(t.Context(), p.members)
 	check(t, err)
 
 	m, err := model.New(o.Job, d.Meta())
@@ -108,18 +108,18 @@ func TestEmbeddings(t *testing.T) {
 	r, err := m.NewRunner(o.Device, lane, d.Vectors(), nil)
 	check(t, err)
 	defer r.Close()
-	items := make([]float32, p.items*e.dim)
+	items := make([]float32, p.items*open.Dim)
 	check(t, r.Items(t.Context(), params, items))
 	var b dataset.Batch
-	user, scores := make([]float32, e.dim), make([]float64, p.items)
+	user, scores := make([]float32, open.Dim), make([]float64, p.items)
 	for k, member := range p.members {
 		check(t, d.Windows(&b, o.Job.Model.Window, []int32{member.user}, []int64{d.Meta().CutMS}))
 		check(t, r.Users(params, &b, user))
-		check(t, e.scoreRows([]int{k}, [][]float64{scores}))
+		e(k, [][]float64{scores})
 		for i, s := range scores {
 			want := 0.0
 			for c := range user {
-				want += float64(user[c]) * float64(items[i*e.dim+c])
+				want += float64(user[c]) * float64(items[i*open.Dim+c])
 			}
 			if math.Abs(s-want) > 1e-5 {
 				t.Fatalf("member %d, item %d: score %g, want %g", k, i, s, want)
@@ -149,7 +149,7 @@ func TestDot(t *testing.T) {
 		items, scores := make([]float32, 300*n), make([]float64, 300)
 		copy(items[2*n:], b[:n])
 		copy(items[299*n:], b[:n])
-		scoring.NewColumns(items, n).Multiply([][]float32{a}, [][]float64{scores})
+		scoring.NewColumns(items, n).Multiply(a, [][]float64{scores})
 		if scores[2] != float64(got) || scores[299] != scores[2] || scores[3] != 0 {
 			t.Errorf("%d: products %g and %g, want %g", n, scores[2], scores[299], got)
 		}

@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 )
@@ -42,36 +43,28 @@ const (
 	barTicks   = 4
 )
 
-// length holds the figures of one bar.
-type length struct {
-	name   string
-	recall Recall
-	strong bool // highlights the model
-}
-
-func newPlot(title string, lengths []length) plot {
-	bottom := coordinate(rowHeight * len(lengths))
+// newPlot draws a bar for one recall of each row.
+func newPlot(title string, rows []tableRow, recallOf func(tableRow) Recall) plot {
+	bottom := coordinate(rowHeight * len(rows))
 	p := plot{
-		Title: title, Width: plotWidth, Height: bottom + tickHeight, Left: nameWidth, Bottom: bottom, TickY: bottom + 16,
-		NameX: nameWidth - 8, Thick: thickness,
+		Title: title, Width: plotWidth, Height: bottom + tickHeight, Left: nameWidth, Bottom: bottom,
+		TickY: bottom + 16, NameX: nameWidth - 8, Thick: thickness,
 	}
 	most := 0.0
-	for _, l := range lengths {
-		most = max(most, l.recall.RecallAt10, l.recall.Interval[1])
+	for _, row := range rows {
+		most = max(most, recallOf(row).RecallAt10, recallOf(row).Interval[1])
 	}
-	if most == 0 {
-		most = 1
-	}
+	most = cmp.Or(most, 1)
 	at := func(x float64) coordinate { return coordinate(nameWidth + barsWidth*x/most) }
 	p.Ticks = placeTicks(0, most, barTicks, at)
-	for i, l := range lengths {
-		y := coordinate(rowHeight*i + (rowHeight-thickness)/2)
+	for i, row := range rows {
+		r, y := recallOf(row), coordinate(rowHeight*i+(rowHeight-thickness)/2)
 		b := bar{
-			Name: l.name, Value: formatFigure(l.recall.RecallAt10), Interval: formatInterval(l.recall.Interval), Class: "baseline",
-			Y: y, TextY: y + 12, Length: at(l.recall.RecallAt10) - nameWidth, Lo: at(l.recall.Interval[0]), Hi: at(l.recall.Interval[1]),
+			Name: row.Name, Value: formatFigure(r.RecallAt10), Interval: formatInterval(r.Interval), Class: "baseline",
+			Y: y, TextY: y + 12, Length: at(r.RecallAt10) - nameWidth, Lo: at(r.Interval[0]), Hi: at(r.Interval[1]),
 			CapTop: y + 4, CapEnd: y + thickness - 4, Middle: y + thickness/2,
 		}
-		if l.strong {
+		if row.Strong {
 			b.Class, b.Weight = "model", "strong"
 		}
 		b.ValueX = max(b.Hi, b.Length+nameWidth) + 8

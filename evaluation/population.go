@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // population holds the users whose 10 best items are ranked.
@@ -20,8 +21,8 @@ type population struct {
 // member is one user of the population.
 type member struct {
 	user    int32
-	history int   // number of actions up to endMS
-	endMS   int64 // the cut, or just before the target
+	history int   // number of actions up to the cut, or before the last positive
+	endMS   int64 // the scores know the actions up to this time
 	// items of the positives after the cut, oldest first, with repetitions; empty for users that
 	// count only for coverage
 	targets []int32
@@ -141,8 +142,20 @@ func (p *population) readInterests() {
 	}
 }
 
-// pastPositives returns the items and times of a member's positives up to the cut, oldest first.
-func (p *population) pastPositives(m *member) (items []int32, times []int64) {
-	q := p.data.User(int(m.user))
-	return listPositives(&q, p.meta.Positive, 0, m.history)
+// pastPositives returns the items and times of the positives in member k's history, oldest first.
+func (p *population) pastPositives(k int) (items []int32, times []int64) {
+	q := p.data.User(int(p.members[k].user))
+	return listPositives(&q, p.meta.Positive, 0, p.members[k].history)
+}
+
+// readActions returns the actions of member k up to its endMS.
+func (p *population) readActions(k int) *dataset.Sequence {
+	q := p.data.User(int(p.members[k].user))
+	n := q.Past(p.members[k].endMS + 1)
+	return &dataset.Sequence{ID: q.ID, Item: q.Item[:n], TimeMS: q.TimeMS[:n], Action: q.Action[:n]}
+}
+
+// predictTerms returns what the terms of the score predict for member k.
+func (p *population) predictTerms(c *scoring.Catalogue, k int) *scoring.Prediction {
+	return c.Predict(p.readActions(k), p.members[k].endMS)
 }

@@ -23,19 +23,21 @@ const (
 var allStaleness = []Staleness{Once, Daily, Realtime}
 
 // ParseStaleness converts names and refuses unknown ones.
-func ParseStaleness(names []string) ([]Staleness, error) {
-	var s []Staleness
+func ParseStaleness(names []string) (all []Staleness, err error) {
 	for _, name := range names {
-		if !slices.Contains(allStaleness, Staleness(name)) {
-			return nil, unknownStaleness(name)
+		if err := Staleness(name).check(); err != nil {
+			return nil, err
 		}
-		s = append(s, Staleness(name))
+		all = append(all, Staleness(name))
 	}
-	return s, nil
+	return all, nil
 }
 
-func unknownStaleness(name string) error {
-	return fmt.Errorf("staleness %q: want %s, %s or %s", name, Once, Daily, Realtime)
+func (s Staleness) check() error {
+	if !slices.Contains(allStaleness, s) {
+		return fmt.Errorf("staleness %q: want %s, %s or %s", s, Once, Daily, Realtime)
+	}
+	return nil
 }
 
 // knownUntil returns the time up to which an embedding includes the user's actions, for a target at
@@ -86,21 +88,20 @@ const momentsAtATime = 1024
 func rankStale(ctx context.Context, p *population, e *embedder, s Staleness, threads int) (*ranking, error) {
 	r := newRanking(len(p.members))
 	for some := range slices.Chunk(p.listMoments(s), momentsAtATime) {
-		users, ends := make([]int32, len(some)), make([]int64, len(some))
+		// A moment keeps the history of its member, so new targets do not depend on staleness.
+		moments := *p
+		moments.members = make([]member, len(some))
 		for i, m := range some {
-			users[i], ends[i] = p.members[m.member].user, m.endMS
+			whole := &p.members[m.member]
+			moments.members[i] = member{user: whole.user, history: whole.history, endMS: m.endMS, targets: m.targets}
 		}
-		v, err := e.embedUsers(ctx, users, ends)
+		ranked, err := e.rankMembers(ctx, &moments, threads, nil)
 		if err != nil {
-			return nil, err
-		}
-		moments, err := rankMoments(ctx, p, e.newScorer(v), some, threads)
-		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("staleness %s: %w", s, err)
 		}
 		for i, m := range some {
-			r.all[m.member].addMoment(moments.all[i])
-			r.newOnly[m.member].addMoment(moments.newOnly[i])
+			r.all[m.member].addMoment(ranked.all[i])
+			r.newOnly[m.member].addMoment(ranked.newOnly[i])
 		}
 	}
 	for k := range r.all {
@@ -116,46 +117,24 @@ func (o *outcome) addMoment(moment outcome) {
 	o.targets += moment.targets
 }
 
-// rankMoments ranks the catalogue for every moment. New targets do not depend on staleness: they
-// are the items that the user did not have up to the cut.
-func rankMoments(ctx context.Context, p *population, s *termScorer, moments []moment, threads int) (*ranking, error) {
-	r := newRanking(len(moments))
-	return r, rankRows(ctx, p, s.embeddings, len(moments), threads, func(w *workspace, k int, scores []float64) error {
-		return s.measureRow(r, w, k, &p.members[moments[k].member], moments[k].targets, scores)
-	})
-}
-
-// rankAllStale ranks for each requested staleness except Once, which is the model's ranking at the
-// cut.
-func rankAllStale(ctx context.Context, o *Options, p *population, e *embedder) (map[Staleness]*ranking, error) {
-	rankings := map[Staleness]*ranking{}
+// addStaleness adds the figures of each requested staleness, and the recalls of the users. once is
+// the model's ranking at the cut.
+func (r *Report) addStaleness(ctx context.Context, o *Options, p *population, e *embedder, once *ranking) error {
+	r.Staleness = map[Staleness]StaleResult{}
+	users := map[Staleness]UserRecalls{Once: {listRecalls(once.all), listRecalls(once.newOnly)}}
 	for _, s := range o.Staleness {
-		if _, done := rankings[s]; done || s == Once {
+		if _, done := users[s]; done {
 			continue
 		}
-		r, err := rankStale(ctx, p, e, s, o.Threads)
+		stale, err := rankStale(ctx, p, e, s, o.Threads)
 		if err != nil {
-			return nil, fmt.Errorf("staleness %s: %w", s, err)
+			return err
 		}
-		rankings[s] = r
+		r.Staleness[s] = StaleResult{summarizeRecall(stale.all), summarizeRecall(stale.newOnly), stale.compareTo(once)}
+		users[s] = UserRecalls{listRecalls(stale.all), listRecalls(stale.newOnly)}
 	}
-	return rankings, nil
-}
-
-// compareStaleness compares the rankings with the ranking at the cut.
-func compareStaleness(rankings map[Staleness]*ranking, once *ranking) map[Staleness]StaleResult {
-	results := map[Staleness]StaleResult{}
-	for s, r := range rankings {
-		results[s] = StaleResult{Recall: summarizeRecall(r.all), NewOnly: summarizeRecall(r.newOnly), MinusOnce: r.compareTo(once)}
+	if o.PerUser {
+		r.PerUser = users
 	}
-	return results
-}
-
-// listUserRecalls lists the recalls of the users that have targets.
-func listUserRecalls(rankings map[Staleness]*ranking) map[Staleness]UserRecalls {
-	users := map[Staleness]UserRecalls{}
-	for s, r := range rankings {
-		users[s] = UserRecalls{All: listRecalls(r.all), New: listRecalls(r.newOnly)}
-	}
-	return users
+	return nil
 }

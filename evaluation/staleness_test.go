@@ -66,10 +66,10 @@ func staleReference(t *testing.T, p *population, e *embedder, s Staleness, newOn
 			case Realtime:
 				end = q.TimeMS[i] - 1
 			}
-			v, err := e.embedUsers(t.Context(), []int32{int32(u)}, []int64{end})
+			v, err := e.embedMembers(t.Context(), []member{{user: int32(u), endMS: end}})
 			check(t, err)
 			scores := [][]float64{make([]float64, meta.Items)}
-			check(t, v.scoreRows([]int{0}, scores))
+			v(0, scores)
 			better, equal := 0.0, 1.0
 			for item, x := range scores[0] {
 				if int32(item) == target || newOnly && seen[int32(item)] {
@@ -98,7 +98,7 @@ func TestStalenessAgainstReference(t *testing.T) {
 	check(t, err)
 	e, err := openEmbedder(t.Context(), &o)
 	check(t, err)
-	defer func() { check(t, e.close()) }()
+	defer func() { check(t, e.Close()) }()
 	recalls := map[float64]bool{}
 	for _, s := range allStaleness {
 		r, err := rankStale(t.Context(), p, e, s, 3)
@@ -199,7 +199,7 @@ func TestPerUser(t *testing.T) {
 			want = append(want, float64(best)/float64(n))
 		}
 	}
-	by, err := rankCatalogue(t.Context(), p, scores, 2)
+	by, err := rankCatalogue(t.Context(), p, scores.scoreItems, 2)
 	check(t, err)
 	if got := listRecalls(by.all); !slices.Equal(got, want) {
 		t.Errorf("recalls %v, want %v", got, want)

@@ -3,10 +3,8 @@ package evaluation
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -18,70 +16,28 @@ var (
 	trendGrid   = []float64{0, .02, .05, .1, .2, .4}
 )
 
-// chosenTerms holds the terms of the score.
-type chosenTerms struct {
-	scoring.Terms
-	catalogue *scoring.Catalogue // at the cut
-}
-
-// termScorer adds terms to the scores of the towers.
-type termScorer struct {
-	*embeddings
-	data  *dataset.Dataset
-	terms *chosenTerms // nil: the towers score alone
-}
-
-// measureRow stores the outcomes of the model's two lists in row k of r. scores has the towers'
-// scores of row k, which it changes.
-func (s *termScorer) measureRow(r *ranking, w *workspace, k int, m *member, targets []int32, scores []float64) error {
-	if s.terms == nil {
-		return r.measureRow(w, k, m, targets, scores, scores)
-	}
-	newOnly, history := w.copyScores(scores), s.rows[k].readHistory(s.data)
-	prediction := s.terms.catalogue.Predict(&history, s.rows[k].endMS)
-	prediction.AddTerms(scores, &s.terms.Terms)
-	prediction.AddTerms(newOnly, s.terms.ForNewItems())
-	return r.measureRow(w, k, m, targets, scores, newOnly)
-}
-
-// readHistory returns the actions that a row's embedding includes.
-func (r *embedded) readHistory(d *dataset.Dataset) dataset.Sequence {
-	q := d.User(int(r.user))
-	n := q.Past(r.endMS + 1)
-	return dataset.Sequence{ID: q.ID, Item: q.Item[:n], TimeMS: q.TimeMS[:n], Action: q.Action[:n]}
-}
-
 // ChooseTerms chooses the terms of the score for serving. It returns nil if the data set has too
 // few held-out users with actions in the window before the cut. It reads Data, Job, Params, Device,
 // MinHistory and Threads from the options.
-func ChooseTerms(ctx context.Context, o Options) (_ *scoring.Terms, err error) {
+func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
+	defer wrapError(&err, "choose terms")
 	if err := o.setDefaults(); err != nil {
-		return nil, fmt.Errorf("choose terms: %w", err)
+		return nil, err
 	}
 	e, err := openEmbedder(ctx, &o)
 	if err != nil {
-		return nil, fmt.Errorf("choose terms: %w", err)
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, e.close()) }()
-	t, err := e.chooseTerms(ctx, &o)
-	if err != nil {
-		return nil, fmt.Errorf("choose terms: %w", err)
-	}
-	return t, nil
+	t, err = e.chooseTerms(ctx, &o)
+	return t, errors.Join(err, e.Close())
 }
 
 // setTerms chooses the terms of the embedder's scores.
-func (e *embedder) setTerms(ctx context.Context, o *Options) error {
-	t, err := e.chooseTerms(ctx, o)
-	if t == nil || err != nil {
-		return err
+func (e *embedder) setTerms(ctx context.Context, o *Options) (err error) {
+	if e.terms, err = e.chooseTerms(ctx, o); e.terms != nil {
+		e.catalogue, err = scoring.NewCatalogue(o.Data, o.Data.Meta().CutMS)
 	}
-	catalogue, err := scoring.NewCatalogue(e.data, e.data.Meta().CutMS)
-	if err != nil {
-		return err
-	}
-	e.terms = &chosenTerms{*t, catalogue}
-	return nil
+	return err
 }
 
 // chooseTerms chooses the terms on the validation users. The terms for all items have the highest
@@ -96,22 +52,20 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 	if v == nil {
 		return nil, nil
 	}
-	catalogue, err := scoring.NewCatalogue(e.data, v.endMS)
+	catalogue, err := scoring.NewCatalogue(o.Data, v.endMS)
 	if err != nil {
 		return nil, err
 	}
-	towers, err := e.embedMembers(ctx, v.population)
+	towers, err := e.embedMembers(ctx, v.members)
 	if err != nil {
 		return nil, err
 	}
-	measure := func(terms []scoring.Terms) (all, newOnly []float64, err error) {
+	return chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
 		return v.measureSettings(ctx, towers, len(terms), func(k int) adjustScores {
-			history := towers.rows[k].readHistory(e.data)
-			prediction := catalogue.Predict(&history, v.members[k].endMS)
+			prediction := v.predictTerms(catalogue, k)
 			return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
 		})
-	}
-	return chooseWeights(measure)
+	})
 }
 
 // chooseWeights chooses one weight after the other from its grid. measure returns the recalls of

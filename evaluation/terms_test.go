@@ -56,14 +56,12 @@ func TestNewItemsHaveTheirOwnTerms(t *testing.T) {
 	check(t, err)
 	e, err := openEmbedder(t.Context(), &o)
 	check(t, err)
-	defer func() { check(t, e.close()) }()
-	v, err := e.embedMembers(t.Context(), p)
-	check(t, err)
+	defer func() { check(t, e.Close()) }()
 	catalogue, err := scoring.NewCatalogue(d, d.Meta().CutMS)
 	check(t, err)
 	rank := func(terms scoring.Terms) *ranking {
-		e.terms = &chosenTerms{terms, catalogue}
-		model, _, err := e.rankMembers(t.Context(), p, v, 2)
+		e.terms, e.catalogue = &terms, catalogue
+		model, err := e.rankMembers(t.Context(), p, 2, nil)
 		check(t, err)
 		return model
 	}

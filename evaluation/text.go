@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -18,14 +19,9 @@ func (r *Report) Print(w io.Writer) error {
 		targets = "the last positive of each"
 	}
 	fmt.Fprintf(&b, "Recall@10 on %s: %d users, %s, %d items\n\n", r.Data, r.Users, targets, r.Items)
-	r.recallTable(&b)
-	if r.NewOnly.Users != r.Users {
-		fmt.Fprintf(&b, "\n%d of the users have new targets (%d).\n", r.NewOnly.Users, r.NewOnly.Positives)
-	}
-	r.secondaryTable(&b)
-	r.stalenessTable(&b)
-	for i, n := range r.Notes {
-		fmt.Fprintf(&b, "%snote: %s\n", map[bool]string{true: "\n"}[i == 0], n)
+	r.writeTables(&b)
+	if len(r.Notes) > 0 {
+		fmt.Fprintf(&b, "\nnote: %s\n", strings.Join(r.Notes, "\nnote: "))
 	}
 	fmt.Fprintf(&b, "\n%s\n", wrapText(r.Protocol, 100))
 	if _, err := io.WriteString(w, b.String()); err != nil {
@@ -34,46 +30,31 @@ func (r *Report) Print(w io.Writer) error {
 	return nil
 }
 
-// writeTable aligns the cells that write writes, which end in tabs. Neither the builder nor the
-// table returns errors.
-func writeTable(b *strings.Builder, write func(w io.Writer)) {
-	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	write(t)
-	_ = t.Flush()
-}
-
-func (r *Report) recallTable(b *strings.Builder) {
-	writeTable(b, func(w io.Writer) {
-		fmt.Fprintf(w, "\tall\t95 %%\tcoverage\tnew only\t95 %%\tcoverage\n")
-		for _, x := range r.tableRows() {
-			fmt.Fprintf(w, "%s\t%s\t%.4f\t%s\t%.4f\n", x.Name, recallCells(x.All.Recall), x.All.Coverage, recallCells(x.New.Recall), x.New.Coverage)
-		}
-	})
-}
-
-// secondaryTable writes HR@10, NDCG@10 and the lead of the model over each baseline.
-func (r *Report) secondaryTable(b *strings.Builder) {
-	b.WriteByte('\n')
-	writeTable(b, func(w io.Writer) {
-		fmt.Fprintf(w, "new only\tHR@10\tNDCG@10\tlead of the model, 95 %%: all\tnew only\n")
-		for _, x := range r.tableRows() {
-			fmt.Fprintf(w, "%s\t%.4f\t%.4f\t%s\t%s\n", x.Name, x.New.HitRateAt10, x.New.NDCGAt10, formatLead(x.AllLead), formatLead(x.NewLead))
-		}
-	})
-}
-
-func (r *Report) stalenessTable(b *strings.Builder) {
-	rows := r.stalenessRows()
-	if len(rows) == 0 {
-		return
+// writeTables writes the recalls, the other figures with the model's leads, and the staleness. An
+// empty line ends the columns of a table.
+func (r *Report) writeTables(b *strings.Builder) {
+	w, rows := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0), r.tableRows()
+	fmt.Fprintf(w, "\tall\t95 %%\tcoverage\tnew only\t95 %%\tcoverage\n")
+	for _, x := range rows {
+		fmt.Fprintf(w, "%s\t%s\t%.4f\t%s\t%.4f\n",
+			x.Name, recallCells(x.All.Recall), x.All.Coverage, recallCells(x.New.Recall), x.New.Coverage)
 	}
-	b.WriteByte('\n')
-	writeTable(b, func(w io.Writer) {
-		fmt.Fprintf(w, "embedded\tall\t95 %%\tlead over once\tnew only\t95 %%\tlead over once\n")
-		for _, x := range rows {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", x.Name, recallCells(x.All), formatLead(x.AllLead), recallCells(x.New), formatLead(x.NewLead))
-		}
-	})
+	if r.NewOnly.Users != r.Users {
+		fmt.Fprintf(w, "\n%d of the users have new targets (%d).\n", r.NewOnly.Users, r.NewOnly.Positives)
+	}
+	fmt.Fprintf(w, "\nnew only\tHR@10\tNDCG@10\tlead of the model, 95 %%: all\tnew only\n")
+	for _, x := range rows {
+		fmt.Fprintf(w, "%s\t%.4f\t%.4f\t%s\t%s\n",
+			x.Name, x.New.HitRateAt10, x.New.NDCGAt10, formatLead(x.AllLead), formatLead(x.NewLead))
+	}
+	if len(r.Staleness) > 0 {
+		fmt.Fprintf(w, "\nembedded\tall\t95 %%\tlead over once\tnew only\t95 %%\tlead over once\n")
+	}
+	for _, x := range r.stalenessRows() {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+			x.Name, recallCells(x.All.Recall), formatLead(x.AllLead), recallCells(x.New.Recall), formatLead(x.NewLead))
+	}
+	_ = w.Flush() // a strings.Builder returns no errors
 }
 
 func recallCells(r Recall) string {
@@ -93,18 +74,15 @@ func formatSignedInterval(x [2]float64) string { return fmt.Sprintf("%+.4f to %+
 // baselineOrder returns the names in the order of the table: the known baselines from simple to
 // complex, then unknown ones by name.
 func baselineOrder(b map[string]Result) []string {
-	var names []string
-	for _, name := range baselineNames {
-		if _, ok := b[name]; ok {
-			names = append(names, name)
+	place := func(name string) int {
+		if i := slices.Index(baselineNames, name); i >= 0 {
+			return i
 		}
+		return len(baselineNames)
 	}
-	for _, name := range slices.Sorted(maps.Keys(b)) {
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
+	return slices.SortedFunc(maps.Keys(b), func(x, y string) int {
+		return cmp.Or(place(x)-place(y), cmp.Compare(x, y))
+	})
 }
 
 func wrapText(text string, width int) string {

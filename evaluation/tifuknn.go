@@ -63,10 +63,10 @@ func newTIFUKNN(ctx context.Context, o *Options, p *population, t *training) (*t
 	if v := newValidation(o); v != nil {
 		past := collectTraining(o.Data, v.endMS)
 		for _, setting := range tifuSettings {
-			neighbours := fitTIFUKNN(setting, v.population, past) // with an alpha of 0
-			all, newOnly, err := v.measureSettings(ctx, neighbours, len(tifuAlphas), func(k int) adjustScores {
-				own := neighbours.memberVector(k)
-				return func(i int, scores []float64) { neighbours.mixScores(scores, own, tifuAlphas[i]) }
+			x := fitTIFUKNN(setting, v.population, past) // its alpha of 0 scores the neighbours alone
+			all, newOnly, err := v.measureSettings(ctx, x.scoreItems, len(tifuAlphas), func(k int) adjustScores {
+				own := x.memberVector(k)
+				return func(i int, scores []float64) { x.mixScores(scores, own, tifuAlphas[i]) }
 			})
 			if err != nil {
 				return nil, err
@@ -136,21 +136,19 @@ func (s *tifuSetting) weighBaskets(n int) []float64 {
 	return weights
 }
 
-func (x *tifuKNN) memberVector(k int) sparseVector {
-	return x.weighItems(x.p.pastPositives(&x.p.members[k]))
-}
+func (x *tifuKNN) memberVector(k int) sparseVector { return x.weighItems(x.p.pastPositives(k)) }
 
-func (x *tifuKNN) scoreRows(which []int, dst [][]float64) error {
+// scoreItems is a scorer.
+func (x *tifuKNN) scoreItems(first int, dst [][]float64) {
 	distances, order := make([]float64, len(x.vectors)), make([]int32, len(x.vectors))
-	for j, k := range which {
-		own, scores := x.memberVector(k), dst[j]
+	for j, scores := range dst {
+		own := x.memberVector(first + j)
 		clear(scores)
 		if x.alpha < 1 {
 			x.addMean(scores, x.findNearest(own, distances, order))
 		}
 		x.mixScores(scores, own, x.alpha)
 	}
-	return nil
 }
 
 // addMean adds the mean of the users' vectors.

@@ -58,7 +58,7 @@ func TestTIFUKNNAgainstReference(t *testing.T) {
 				want[i] += .6 * u.vector[i] / 9
 			}
 		}
-		wantNear(t, "tifu_knn", score(t, x, p.items, k)[0], want, 1e-8)
+		wantNear(t, "tifu_knn", score(t, x.scoreItems, p.items, k)[0], want, 1e-8)
 	}
 }
 

@@ -37,7 +37,6 @@ func newValidation(o *Options) *validation {
 		return nil
 	}
 	p.members = thinOut(p.members, mostValidationUsers)
-	p.evaluated = len(p.members)
 	v := &validation{population: p, endMS: p.members[0].endMS, threads: o.Threads}
 	if o.Protocol == LastItem {
 		v.endMS = p.meta.CutMS // the users have no common window
@@ -51,24 +50,21 @@ type adjustScores func(setting int, scores []float64)
 // measureSettings returns the Recall@10 of each setting, on all targets and on new targets. s
 // computes the scores that all settings share. adjust returns the function for the scores of member
 // k.
-func (v *validation) measureSettings(ctx context.Context, s scorer, settings int, adjust func(k int) adjustScores) (all, newOnly []float64, err error) {
+func (v *validation) measureSettings(
+	ctx context.Context, s scorer, settings int, adjust func(k int) adjustScores,
+) (all, newOnly []float64, err error) {
 	recalls := make([][]float64, 2*settings) // on all targets, then on new ones
 	for i := range recalls {
 		recalls[i] = make([]float64, len(v.members))
 	}
-	err = rankRows(ctx, v.population, s, len(v.members), v.threads, func(w *workspace, k int, shared []float64) error {
+	err = scoreMembers(ctx, v.population, s, v.threads, func(w *workspace, k int, shared []float64) {
 		m, adjustMember := &v.members[k], adjust(k)
-		if err := v.checkFinite(m, shared); err != nil {
-			return err
-		}
 		for i := range settings {
 			scores := w.copyScores(shared)
 			adjustMember(i, scores)
 			recalls[i][k] = w.measureRecall(scores, m.targets)
-			v.removeHistory(m, scores)
-			recalls[settings+i][k] = w.measureRecall(scores, remainingTargets(scores, m.targets))
+			recalls[settings+i][k] = w.measureRecall(scores, v.removeHistory(m, scores))
 		}
-		return nil
 	})
 	for i := range settings {
 		all, newOnly = append(all, stats.Mean(recalls[i])), append(newOnly, stats.Mean(recalls[settings+i]))

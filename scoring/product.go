@@ -42,15 +42,18 @@ func NewColumns(embeddings []float32, dim int) *Columns {
 	return c
 }
 
-// Multiply sets dst[j][i] to the product of users[j] and item i. It adds in the order of
-// DotProduct, so the products are the same.
-func (c *Columns) Multiply(users [][]float32, dst [][]float64) {
+// Elements returns the columns one after the other: dim x items.
+func (c *Columns) Elements() []float32 { return c.data }
+
+// Multiply sets dst[j][i] to the product of user j and item i. The users lie one after the other.
+// It adds in the order of DotProduct, so the products are the same.
+func (c *Columns) Multiply(users []float32, dst [][]float64) {
 	var lanes [4][itemsAtATime]float32
 	for lo := 0; lo < c.items; lo += itemsAtATime {
 		n := min(itemsAtATime, c.items-lo)
-		for j, user := range users {
+		for j := range dst {
 			clear(lanes[:])
-			for k, x := range user {
+			for k, x := range users[j*c.dim:][:c.dim] {
 				lane := k % 4
 				if k >= c.dim/4*4 {
 					lane = 0
