@@ -76,8 +76,7 @@ func (x *export) findFinishedGeneration(ctx context.Context) (*Manifest, error) 
 	if err != nil {
 		return nil, err
 	}
-	x.report.Found = m.Users
-	x.Progress(Progress{Done: m.Users, Found: m.Users, Total: m.Users})
+	x.countUsers(&x.report.Found, m.Users)
 	return m, nil
 }
 
@@ -95,7 +94,8 @@ func (m *Manifest) verifyFiles(ctx context.Context, store checkpoints.Store) err
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 		if have := hex.EncodeToString(h.Sum(nil)); have != f.SHA256 || size != f.Size {
-			return fmt.Errorf("%s: %w: %d bytes with SHA-256 %s, the manifest says %d with %s", name, checkpoints.ErrCorrupt, size, have, f.Size, f.SHA256)
+			return fmt.Errorf("%s: %w: %d bytes with SHA-256 %s, the manifest says %d with %s",
+				name, checkpoints.ErrCorrupt, size, have, f.Size, f.SHA256)
 		}
 	}
 	return nil

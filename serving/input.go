@@ -10,37 +10,36 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
-// hashInput hashes the model's input for one user, which is in the worker's batch.
-func (c *workerPool) hashInput(s *poolWorker) uint64 {
-	b, little := &s.batch, binary.LittleEndian
-	s.input = s.input[:0]
+// appendInput appends the bytes of the model's input for the user of a batch.
+func (x *export) appendInput(input []byte, b *dataset.Batch) []byte {
+	little := binary.LittleEndian
 	for i, item := range b.Item {
-		s.input = little.AppendUint64(s.input, c.inputs[item])
-		s.input = little.AppendUint64(s.input, uint64(b.TimeMS[i]))
-		s.input = little.AppendUint32(s.input, uint32(b.Action[i]))
+		input = little.AppendUint64(input, x.inputs[item])
+		input = little.AppendUint64(input, uint64(b.TimeMS[i]))
+		input = little.AppendUint32(input, uint32(b.Action[i]))
 		if len(b.Surface) > 0 {
-			s.input = little.AppendUint32(s.input, uint32(b.Surface[i]))
+			input = little.AppendUint32(input, uint32(b.Surface[i]))
 		}
 		if len(b.Duration) > 0 {
-			s.input = little.AppendUint32(s.input, math.Float32bits(b.Duration[i]))
+			input = little.AppendUint32(input, math.Float32bits(b.Duration[i]))
 		}
 	}
-	return xxhash.Sum64(s.input)
+	return input
 }
 
-// hashItems hashes the content vector of every item.
-func hashItems(v dataset.Vectors) []uint64 {
-	hashes := make([]uint64, v.Rows)
-	var row []byte
-	scratch := make([]float32, v.Cols)
+// hashItems hashes what the model reads of every item: its content vector.
+func (x *export) hashItems() []uint64 {
+	v := x.Data.Vectors()
+	hashes, scratch := make([]uint64, x.meta.Items), make([]float32, v.Cols)
 	for i := range hashes {
-		row = row[:0]
-		for _, x := range v.ReadRow(i, scratch) {
-			row = binary.LittleEndian.AppendUint32(row, math.Float32bits(x))
+		if x.OpenTowers != nil {
+			hashes[i] = uint64(i) // a program reads numbers of items, not their content
+		} else {
+			hashes[i] = xxhash.Sum64(littleendian.Bytes(v.ReadRow(i, scratch)))
 		}
-		hashes[i] = xxhash.Sum64(row)
 	}
 	return hashes
 }
@@ -49,7 +48,8 @@ func hashItems(v dataset.Vectors) []uint64 {
 func toHalves(dst []uint16, src []float32) error {
 	bad := slices.IndexFunc(src, func(x float32) bool { return math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) })
 	if bad >= 0 {
-		return fmt.Errorf("element %d of the embedding is %g: want a finite number; check the parameters of the state", bad, src[bad])
+		return fmt.Errorf("element %d of the embedding is %g: want a finite number; check the parameters of the state",
+			bad, src[bad])
 	}
 	for i, x := range src {
 		dst[i] = safetensors.ToHalf(x)

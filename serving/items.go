@@ -9,7 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
 const (
@@ -18,12 +18,12 @@ const (
 )
 
 // makeItems embeds the whole catalogue and writes its files.
-func (x *export) makeItems(ctx context.Context, e model.Towers) (files []checkpoints.FileInfo, err error) {
-	dim := x.id.Dim
-	embeddings, halves := make([]float32, x.meta.Items*dim), make([]uint16, x.meta.Items*dim)
-	if err := e.Items(ctx, embeddings); err != nil {
+func (x *export) makeItems(ctx context.Context) ([]checkpoints.FileInfo, error) {
+	embeddings, err := x.towers.EmbedItems(ctx)
+	if err != nil {
 		return nil, err
 	}
+	dim, halves := x.id.Dim, make([]uint16, len(embeddings))
 	for i := range x.meta.Items {
 		if err := toHalves(halves[i*dim:(i+1)*dim], embeddings[i*dim:(i+1)*dim]); err != nil {
 			id, _, _ := x.Data.Item(i)
@@ -34,15 +34,13 @@ func (x *export) makeItems(ctx context.Context, e model.Towers) (files []checkpo
 	if err != nil {
 		return nil, err
 	}
-	all, err := x.newMatrix(itemsMatrix, x.meta.Items)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, all.close()) }()
-	if err := all.appendVectors(halves); err != nil {
-		return nil, err
-	}
-	matrix, err := all.storeAs(ctx, x.Out, x.id.Generation(), itemsMatrix)
+	matrix, err := x.storeFile(ctx, itemsMatrix, func(w io.Writer) error {
+		if err := x.writeHeader(w, x.meta.Items); err != nil {
+			return err
+		}
+		_, err := w.Write(littleendian.Bytes(halves))
+		return err
+	})
 	return []checkpoints.FileInfo{table, matrix}, err
 }
 

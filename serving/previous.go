@@ -10,10 +10,10 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 )
 
-// previousVectors reads the users of an earlier generation in the order of the data set. A nil
-// *previousVectors has no users.
+// previousVectors reads the users of an earlier generation in the order of the data set. The zero
+// value has no users.
 type previousVectors struct {
-	*Manifest
+	Manifest
 	data  dataset.Meta // whose order the users have
 	store checkpoints.Store
 	note  func(string)
@@ -28,8 +28,7 @@ type vector struct {
 	halves []uint16
 }
 
-// openPrevious finds the generation from which vectors may be copied, and returns nil if there is
-// none.
+// openPrevious finds the generation from which vectors may be copied, if there is one.
 func (x *export) openPrevious(ctx context.Context) (*previousVectors, error) {
 	if err := x.checkStore(ctx, x.Out); err != nil {
 		return nil, err
@@ -40,19 +39,19 @@ func (x *export) openPrevious(ctx context.Context) (*previousVectors, error) {
 		}
 	}
 	if x.Full {
-		return nil, nil
+		return &previousVectors{}, nil
 	}
 	m, err := AsOf(ctx, x.From, x.AsOfMS)
 	if checkpoints.IsDamage(err) {
 		if errors.Is(err, checkpoints.ErrCorrupt) {
 			x.Note(fmt.Sprintf("all vectors are computed, since the earlier generation is damaged: %v", err))
 		}
-		return nil, nil
+		return &previousVectors{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &previousVectors{Manifest: m, data: x.Data.Meta(), store: x.From, note: x.Note}, nil
+	return &previousVectors{Manifest: *m, data: x.Data.Meta(), store: x.From, note: x.Note}, nil
 }
 
 // checkStore refuses a store with vectors of another model, unless all vectors are computed again.
@@ -71,22 +70,13 @@ func (x *export) checkStore(ctx context.Context, store checkpoints.Store) error 
 	case x.Full:
 		return nil
 	}
-	return fmt.Errorf("%s: %w; one store holds vectors of one model: only a full run may replace them", store.URL(), err)
-}
-
-func (v *previousVectors) generationName() string {
-	if v == nil {
-		return ""
-	}
-	return v.Generation
+	return fmt.Errorf("%s: %w; one store holds vectors of one model: only a full run may replace them",
+		store.URL(), err)
 }
 
 // readVectors returns the vectors of the users from first to last in the order of the data set.
 // Later calls must ask for later users.
 func (v *previousVectors) readVectors(ctx context.Context, first, last string) (map[string]vector, error) {
-	if v == nil {
-		return nil, nil
-	}
 	rows := map[string]vector{}
 	for {
 		for ; v.at < len(v.part.ids); v.at++ {

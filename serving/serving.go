@@ -1,5 +1,5 @@
 // Package serving computes what a recommender needs from a trained model: the embeddings of users
-// and items, as files.
+// and items, as files. Run writes them, and ReadManifest and AsOf find them.
 //
 // # Layout
 //
@@ -53,6 +53,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -114,34 +115,12 @@ type Report struct {
 // Run writes a generation. Errors of the stores are returned as they are; ErrOther means that the
 // stores hold vectors of another model.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	r, err := runExport(ctx, &o)
+	x, err := openExport(ctx, &o)
+	if err == nil {
+		err = errors.Join(x.writeGeneration(ctx), x.towers.Close())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("embed: %w", err)
-	}
-	return r, nil
-}
-
-func runExport(ctx context.Context, o *Options) (*Report, error) {
-	x, err := newExport(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	previous, err := x.openPrevious(ctx)
-	if err != nil {
-		return nil, err
-	}
-	done, err := x.findFinishedGeneration(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if done == nil {
-		if done, err = x.makeGeneration(ctx, previous); err != nil {
-			return nil, err
-		}
-	}
-	x.report.Manifest = *done
-	if x.report.Current, err = x.publishGeneration(ctx, done); err != nil {
-		return nil, err
 	}
 	return &x.report, nil
 }
@@ -149,16 +128,18 @@ func runExport(ctx context.Context, o *Options) (*Report, error) {
 // export is one run.
 type export struct {
 	*Options
-	model  *model.Model // nil if the job has a program
-	window int          // actions that the model reads
+	towers *model.TowerSet
 	meta   dataset.Meta
 	id     Identity
 	users  int      // users with an action up to AsOfMS
 	inputs []uint64 // by item: what the model reads of it
+
+	mu     sync.Mutex // guards the report's numbers of users while goroutines compute a part
 	report Report
 }
 
-func newExport(ctx context.Context, o *Options) (*export, error) {
+// openExport checks the options and opens the towers, which the caller closes.
+func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 	o.PartUsers, o.From = cmp.Or(o.PartUsers, PartUsers), cmp.Or(o.From, o.Out)
 	o.Threads = cmp.Or(o.Threads, min(o.Device.Lanes(), runtime.GOMAXPROCS(0)))
 	if o.Progress == nil {
@@ -171,71 +152,57 @@ func newExport(ctx context.Context, o *Options) (*export, error) {
 		return nil, fmt.Errorf("%d users a part, %d threads: want at least 1 of each", o.PartUsers, o.Threads)
 	}
 	x := &export{Options: o, meta: o.Data.Meta()}
-	dim, err := x.prepareModel(ctx)
-	if err != nil {
-		return nil, err
-	}
 	for u := range x.meta.Users {
 		if o.Data.User(u).TimeMS[0] <= o.AsOfMS {
 			x.users++
 		}
 	}
 	if x.users == 0 {
-		return nil, fmt.Errorf("as of %s: no user has an action by then; want a time from %s on", formatTime(o.AsOfMS), formatTime(x.meta.FirstMS))
+		return nil, fmt.Errorf("as of %s: no user has an action by then; want a time from %s on",
+			formatTime(o.AsOfMS), formatTime(x.meta.FirstMS))
 	}
+	x.towers, err = model.OpenTowers(ctx, model.TowerOptions{
+		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device,
+	})
+	if err != nil {
+		return nil, err
+	}
+	x.inputs = x.hashItems()
 	x.id = Identity{
-		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest, Numerics: o.Device.Class(),
-		AsOfMS: o.AsOfMS, Dim: dim, PartUsers: o.PartUsers, Actions: x.meta.Types, Surfaces: x.meta.Surfaces,
-		Terms: o.Terms,
+		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest,
+		Numerics: o.Device.Class(), AsOfMS: o.AsOfMS, Dim: x.towers.Dim, PartUsers: o.PartUsers,
+		Actions: x.meta.Types, Surfaces: x.meta.Surfaces, Terms: o.Terms,
 	}
 	return x, nil
 }
 
-// prepareModel finds what the model reads, and returns the length of its embeddings.
-func (x *export) prepareModel(ctx context.Context) (dim int, err error) {
-	if x.OpenTowers != nil {
-		x.window, x.inputs = model.AllActions, make([]uint64, x.meta.Items)
-		for i := range x.inputs {
-			x.inputs[i] = uint64(i) // a program reads numbers of items, not their content
-		}
-		towers, err := x.OpenTowers(ctx)
-		if err != nil {
-			return 0, err
-		}
-		return towers.Dim(), towers.Close()
-	}
-	x.window, x.inputs = x.Job.Model.Window, hashItems(x.Data.Vectors())
-	if x.model, err = model.New(x.Job, x.meta); err != nil {
-		return 0, err
-	}
-	return x.model.Dim(), nil
-}
-
-// openTowers opens the model. beside opens more towers, each for another goroutine, which are
-// closed before the first.
-func (x *export) openTowers(ctx context.Context) (first model.Towers, beside func() (model.Towers, error), err error) {
-	if x.OpenTowers != nil {
-		first, err = x.OpenTowers(ctx)
-		return first, func() (model.Towers, error) { return x.OpenTowers(ctx) }, err
-	}
-	e, err := x.model.NewEmbedder(x.Device, x.Params, x.Data.Vectors())
-	return e, func() (model.Towers, error) { return e.Beside() }, err
-}
-
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
 
+// writeGeneration completes the generation and publishes it.
+func (x *export) writeGeneration(ctx context.Context) error {
+	previous, err := x.openPrevious(ctx)
+	if err != nil {
+		return err
+	}
+	m, err := x.findFinishedGeneration(ctx)
+	if err == nil && m == nil {
+		m, err = x.makeGeneration(ctx, previous)
+	}
+	if err != nil {
+		return err
+	}
+	x.report.Manifest = *m
+	x.report.Current, err = x.publishGeneration(ctx, m)
+	return err
+}
+
 // makeGeneration writes all files of a generation, but not embeddings.json at the root.
-func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) (_ *Manifest, err error) {
-	e, beside, err := x.openTowers(ctx)
+func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) (*Manifest, error) {
+	users, err := x.makeUsers(ctx, previous)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, e.Close()) }()
-	users, err := x.makeUsers(ctx, beside, previous)
-	if err != nil {
-		return nil, err
-	}
-	items, err := x.makeItems(ctx, e)
+	items, err := x.makeItems(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -243,9 +210,12 @@ func (x *export) makeGeneration(ctx context.Context, previous *previousVectors) 
 	if err != nil {
 		return nil, err
 	}
-	m := &Manifest{
-		Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items, Files: slices.Concat(users, items, terms),
-		Volatile: Volatile{Time: x.Now().UTC(), Program: x.Program, Previous: previous.generationName(), Found: x.report.Found, Kept: x.report.Kept, Made: x.report.Made},
-	}
-	return x.writeManifest(ctx, m)
+	return x.writeManifest(ctx, &Manifest{
+		Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items,
+		Files: slices.Concat(users, items, terms),
+		Volatile: Volatile{
+			Time: x.Now().UTC(), Program: x.Program, Previous: previous.Generation,
+			Found: x.report.Found, Kept: x.report.Kept, Made: x.report.Made,
+		},
+	})
 }

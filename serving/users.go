@@ -2,15 +2,16 @@ package serving
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
+	"io"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/model"
 )
 
@@ -22,119 +23,79 @@ const (
 func partName(k int) string { return fmt.Sprintf("%s%05d.parquet", usersPrefix, k) }
 
 // makeUsers writes the files of the users. It keeps parts that an earlier run has finished.
-func (x *export) makeUsers(ctx context.Context, beside func() (model.Towers, error), v *previousVectors) (files []checkpoints.FileInfo, err error) {
-	all, err := x.newMatrix(usersMatrix, x.users)
-	if err != nil {
+func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []checkpoints.FileInfo, err error) {
+	if err := x.towers.Grow(ctx, x.Threads); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, all.close()) }()
-	pool, err := x.newWorkerPool(beside)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, pool.close()) }()
-	for lo := 0; lo < x.meta.Users; lo += x.PartUsers {
-		hi := min(lo+x.PartUsers, x.meta.Users)
-		p, info, err := x.readFinishedPart(ctx, partName(len(files)))
-		if err == nil && p == nil {
-			p, info, err = x.makePart(ctx, pool, v, partName(len(files)), lo, hi)
-		} else if err == nil && len(p.ids) > 0 {
-			x.report.Found += len(p.ids)
-			pool.addProgress(len(p.ids), true)
+	matrix, err := x.storeFile(ctx, usersMatrix, func(w io.Writer) error {
+		if err := x.writeHeader(w, x.users); err != nil {
+			return err
 		}
-		if err != nil {
-			return nil, err
+		for k := 0; k*x.PartUsers < x.meta.Users; k++ {
+			p, info, err := x.readFinishedPart(ctx, partName(k))
+			if err == nil && p == nil {
+				p, info, err = x.makePart(ctx, v, k)
+			} else if err == nil && len(p.ids) > 0 {
+				x.countUsers(&x.report.Found, len(p.ids))
+			}
+			if err != nil {
+				return err
+			}
+			files = append(files, info)
+			if _, err := w.Write(littleendian.Bytes(p.vectors)); err != nil {
+				return err
+			}
 		}
-		files = append(files, info)
-		if err := all.appendVectors(p.vectors); err != nil {
-			return nil, err
-		}
-	}
-	info, err := all.storeAs(ctx, x.Out, x.id.Generation(), usersMatrix)
-	return append(files, info), err
+		return nil
+	})
+	return append(files, matrix), err
 }
 
-// makePart computes the part with users lo to hi-1 of the data set and stores it.
-func (x *export) makePart(ctx context.Context, c *workerPool, v *previousVectors, name string, lo, hi int) (*part, checkpoints.FileInfo, error) {
+// makePart computes part k and stores it.
+func (x *export) makePart(ctx context.Context, v *previousVectors, k int) (*part, checkpoints.FileInfo, error) {
 	p := &part{dim: x.id.Dim}
 	var users []int32
-	for u := lo; u < hi; u++ {
+	for u := k * x.PartUsers; u < min((k+1)*x.PartUsers, x.meta.Users); u++ {
 		if q := x.Data.User(u); q.TimeMS[0] <= x.AsOfMS {
 			users, p.ids = append(users, int32(u)), append(p.ids, q.ID)
 		}
 	}
-	p.asOfMS, p.inputs, p.vectors = make([]int64, len(users)), make([]uint64, len(users)), make([]uint16, len(users)*p.dim)
+	n := len(users)
+	p.asOfMS, p.inputs, p.vectors = make([]int64, n), make([]uint64, n), make([]uint16, n*p.dim)
 	var known map[string]vector
 	var err error
-	if len(users) > 0 {
-		known, err = v.readVectors(ctx, p.ids[0], p.ids[len(p.ids)-1])
+	if n > 0 {
+		known, err = v.readVectors(ctx, p.ids[0], p.ids[n-1])
 	}
 	if err == nil {
-		err = c.computePart(ctx, p, users, known)
+		err = x.computePart(ctx, p, users, known)
 	}
 	if err != nil {
 		return nil, checkpoints.FileInfo{}, err
 	}
-	info, err := x.storeFile(ctx, name, p.writeTo)
+	info, err := x.storeFile(ctx, partName(k), p.writeTo)
 	if err == nil {
 		err = x.writePartSum(ctx, info)
 	}
 	return p, info, err
 }
 
-// workerPool computes users on several goroutines.
-type workerPool struct {
-	*export
-	workers []*poolWorker
-
-	mu   sync.Mutex
-	done Progress
+// countUsers adds users to one of the report's numbers, and reports the progress.
+func (x *export) countUsers(number *int, users int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	*number += users
+	r := &x.report
+	x.Progress(Progress{Done: r.Found + r.Kept + r.Made, Found: r.Found, Total: x.users})
 }
 
-// poolWorker holds the memory of one goroutine.
-type poolWorker struct {
-	embedder model.Towers
-	batch    dataset.Batch
-	input    []byte
-	out      []float32
-}
-
-func (x *export) newWorkerPool(beside func() (model.Towers, error)) (*workerPool, error) {
-	c := &workerPool{export: x, done: Progress{Total: x.users}}
-	for range x.Threads {
-		towers, err := beside()
-		if err != nil {
-			return nil, errors.Join(err, c.close())
-		}
-		c.workers = append(c.workers, &poolWorker{embedder: towers, out: make([]float32, x.id.Dim)})
-	}
-	return c, nil
-}
-
-func (c *workerPool) close() error {
-	var err error
-	for _, s := range c.workers {
-		err = errors.Join(err, s.embedder.Close())
-	}
-	return err
-}
-
-func (c *workerPool) addProgress(users int, found bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.done.Done += users
-	if found {
-		c.done.Found += users
-	}
-	c.Progress(c.done)
-}
-
-// computePart fills in the rows of a part.
-func (c *workerPool) computePart(ctx context.Context, p *part, users []int32, known map[string]vector) error {
+// computePart fills in the rows of a part, with a goroutine for each of the towers.
+func (x *export) computePart(ctx context.Context, p *part, users []int32, known map[string]vector) error {
 	g, ctx := errgroup.WithContext(ctx)
-	var next, kept atomic.Int64
-	for _, s := range c.workers {
+	var next atomic.Int64
+	for _, towers := range x.towers.Towers {
 		g.Go(func() error {
+			e := &userEmbedder{towers: towers, out: make([]float32, p.dim)}
 			for {
 				i := int(next.Add(1)) - 1
 				if i >= len(users) {
@@ -143,37 +104,39 @@ func (c *workerPool) computePart(ctx context.Context, p *part, users []int32, kn
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				old, err := c.computeUser(s, p, i, users[i], known[p.ids[i]])
-				if err != nil {
+				if err := x.computeUser(e, p, i, users[i], known[p.ids[i]]); err != nil {
 					return fmt.Errorf("user %s: %w", p.ids[i], err)
 				}
-				if old {
-					kept.Add(1)
-				}
-				c.addProgress(1, false)
 			}
 		})
 	}
-	err := g.Wait()
-	c.report.Kept += int(kept.Load())
-	c.report.Made += len(users) - int(kept.Load())
-	return err
+	return g.Wait()
+}
+
+// userEmbedder holds the towers and the memory of one goroutine.
+type userEmbedder struct {
+	towers model.Towers
+	batch  dataset.Batch
+	input  []byte
+	out    []float32
 }
 
 // computeUser fills in row i. It copies the known vector if the model's input did not change. Each
 // user is alone in a batch, so that other users cannot change the bits.
-func (c *workerPool) computeUser(s *poolWorker, p *part, i int, user int32, known vector) (old bool, err error) {
-	if err := c.Data.Windows(&s.batch, c.window, []int32{user}, []int64{c.AsOfMS}); err != nil {
-		return false, err
+func (x *export) computeUser(e *userEmbedder, p *part, i int, user int32, known vector) error {
+	if err := x.Data.Windows(&e.batch, x.towers.Window, []int32{user}, []int64{x.AsOfMS}); err != nil {
+		return err
 	}
-	p.asOfMS[i] = s.batch.TimeMS[len(s.batch.TimeMS)-1]
-	p.inputs[i] = c.hashInput(s)
+	e.input = x.appendInput(e.input[:0], &e.batch)
+	p.asOfMS[i], p.inputs[i] = e.batch.TimeMS[len(e.batch.TimeMS)-1], xxhash.Sum64(e.input)
 	if known.halves != nil && known.input == p.inputs[i] {
 		copy(p.vector(i), known.halves)
-		return true, nil
+		x.countUsers(&x.report.Kept, 1)
+		return nil
 	}
-	if err := s.embedder.Users(&s.batch, s.out); err != nil {
-		return false, err
+	if err := e.towers.Users(&e.batch, e.out); err != nil {
+		return err
 	}
-	return false, toHalves(p.vector(i), s.out)
+	x.countUsers(&x.report.Made, 1)
+	return toHalves(p.vector(i), e.out)
 }
