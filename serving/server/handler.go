@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
@@ -23,7 +24,7 @@ func (s *server) newHandler() http.Handler {
 	private := http.NewServeMux()
 	private.HandleFunc("POST /v1/recommend", s.handleRecommend)
 	private.HandleFunc("GET /{$}", s.handlePage)
-	private.Handle("GET /metrics", s.metrics.handler())
+	private.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
 	calls := newCallHandler(s)
 	private.Handle(pathOf(servingpb.RecommendService_ServiceDesc.ServiceName), calls)
 	all := http.NewServeMux()
@@ -99,8 +100,7 @@ func (s *server) readAndRecommend(w http.ResponseWriter, r *http.Request) (*Resp
 	}
 	var request Request
 	err := strictjson.Decode(http.MaxBytesReader(w, r.Body, maxBody), &request)
-	var tooLarge *http.MaxBytesError
-	if errors.As(err, &tooLarge) {
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return nil, refuse(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", maxBody)
 	} else if err != nil {
 		return nil, refuse(http.StatusBadRequest, "body: %s", describeJSONError(err))
@@ -159,16 +159,17 @@ const maxErrorText = 1000
 // reportError counts an error, logs an error of the server itself, and returns the status and the
 // text for the client.
 func (s *server) reportError(err error) (status int, text string) {
-	status = statusOf(err)
-	s.metrics.countStatus(status)
-	if status == http.StatusInternalServerError {
+	r, refused := errors.AsType[*refusal](err)
+	if !refused {
+		s.metrics.countStatus(http.StatusInternalServerError)
 		s.Log.Error("cannot answer a request", "error", err)
-		return status, "internal error; see the log of the server"
+		return http.StatusInternalServerError, "internal error; see the log of the server"
 	}
+	s.metrics.countStatus(r.status)
 	if text = err.Error(); len(text) > maxErrorText {
 		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
 	}
-	return status, text
+	return r.status, text
 }
 
 // handleHealth tells load balancers whether to send requests to this server.

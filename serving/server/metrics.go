@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // recentAnswers is the number of answers from which the quantiles are computed.
@@ -25,31 +25,33 @@ type metrics struct {
 }
 
 func newMetrics(s *server) *metrics {
-	m := &metrics{
-		registry: prometheus.NewRegistry(),
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ringleader_requests_total", Help: "Requests for recommendations by HTTP status."}, []string{"code"}),
-		answers: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "ringleader_answer_seconds", Help: "Time from a request to its answer.",
-			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5}}),
-		reloads:       prometheus.NewCounter(prometheus.CounterOpts{Name: "ringleader_model_reloads_total", Help: "Newer models that the server has loaded."}),
-		failedReloads: prometheus.NewCounter(prometheus.CounterOpts{Name: "ringleader_model_reload_failures_total", Help: "Failures to load a newer model."}),
+	m := &metrics{registry: prometheus.NewRegistry()}
+	add := promauto.With(m.registry)
+	m.requests = add.NewCounterVec(prometheus.CounterOpts{
+		Name: "ringleader_requests_total", Help: "Requests for recommendations by HTTP status."}, []string{"code"})
+	m.answers = add.NewHistogram(prometheus.HistogramOpts{
+		Name: "ringleader_answer_seconds", Help: "Time from a request to its answer.",
+		Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5}})
+	m.reloads = add.NewCounter(prometheus.CounterOpts{
+		Name: "ringleader_model_reloads_total", Help: "Newer models that the server has loaded."})
+	m.failedReloads = add.NewCounter(prometheus.CounterOpts{
+		Name: "ringleader_model_reload_failures_total", Help: "Failures to load a newer model."})
+	m.registry.MustRegister(&m.recent)
+	gauge := func(name, help string, value func() int) {
+		add.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+	gauge("ringleader_queue_length", "Requests that wait for a worker.", func() int { return len(s.queue) })
+	gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() int { return cap(s.queue) })
+	step := func(stage int) func() int {
+		return func() int { return int(s.pool.Load().models[stage].Step) }
 	}
-	m.registry.MustRegister(m.requests, m.answers, &m.recent, m.reloads, m.failedReloads,
-		gauge("ringleader_queue_length", "Requests that wait for a worker.", func() float64 { return float64(len(s.queue)) }),
-		gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() float64 { return float64(cap(s.queue)) }))
 	if s.Model != nil {
-		m.registry.MustRegister(gauge("ringleader_model_step", "Training step of the model.", func() float64 { return float64(s.pool.Load().retrieverModel().Step) }))
+		gauge("ringleader_model_step", "Training step of the model.", step(findStage))
 	}
 	if s.Ranker != nil {
-		m.registry.MustRegister(gauge("ringleader_ranker_step", "Training step of the ranker.", func() float64 { return float64(s.pool.Load().rankerModel().Step) }))
+		gauge("ringleader_ranker_step", "Training step of the ranker.", step(rankStage))
 	}
 	return m
-}
-
-func (m *metrics) handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
 }
 
 // countAnswer counts an answer with status 200 and its duration.
@@ -71,7 +73,8 @@ type recent struct {
 	sum     float64   // seconds of all answers
 }
 
-var recentDesc = prometheus.NewDesc("ringleader_recent_answer_seconds", "Quantiles of the newest "+strconv.Itoa(recentAnswers)+" answers.", nil, nil)
+var recentDesc = prometheus.NewDesc("ringleader_recent_answer_seconds",
+	"Quantiles of the newest "+strconv.Itoa(recentAnswers)+" answers.", nil, nil)
 
 func (r *recent) add(seconds float64) {
 	r.mu.Lock()
@@ -94,7 +97,8 @@ func (r *recent) Collect(out chan<- prometheus.Metric) {
 	seconds, answers, sum := slices.Clone(r.seconds), r.answers, r.sum
 	r.mu.Unlock()
 	slices.Sort(seconds)
-	out <- prometheus.MustNewConstSummary(recentDesc, answers, sum, map[float64]float64{.5: quantile(seconds, .5), .99: quantile(seconds, .99)})
+	out <- prometheus.MustNewConstSummary(recentDesc, answers, sum,
+		map[float64]float64{.5: quantile(seconds, .5), .99: quantile(seconds, .99)})
 }
 
 // quantile returns the smallest element that is not less than the fraction q of a sorted list, and

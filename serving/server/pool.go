@@ -1,15 +1,17 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/model"
 )
 
 // tasksAtATime is the largest number of tasks that a worker answers together, so that parameters
@@ -28,11 +30,20 @@ type result struct {
 	err      error
 }
 
+// The stages of an answer.
+const (
+	findStage = iota
+	rankStage
+)
+
+// models has the model of each stage, or nil.
+type models [2]*Model
+
 // pool answers tasks with a retriever, a ranker, or both.
 type pool struct {
 	*catalogue
 	queue     <-chan *task
-	dev       device.Device
+	models    models
 	retriever *retriever
 	ranker    *ranker
 	workers   []*worker
@@ -43,43 +54,42 @@ type pool struct {
 // worker answers tasks on one lane of the device.
 type worker struct {
 	*pool
-	retrieval *retrieverLane
-	ranking   *rankerLane
+	// for the retriever
+	towers model.Towers
+	search *search
+	batch  dataset.Batch
+	users  []float32 // embeddings, tasksAtATime x dim
+	terms  []float64 // of the score, for all items and one user
+	// for the ranker
+	scorer   *model.Scorer
+	requests dataset.RequestBatch
 }
 
-// startPool loads the models onto the device, and starts a worker for each lane. One of the
-// models may be nil.
-func (s *server) startPool(ctx context.Context, m, ranker *Model) (_ *pool, err error) {
-	p := &pool{catalogue: s.catalogue, queue: s.queue, dev: s.Device, stop: make(chan struct{})}
+// startPool loads the models onto the device, and starts a worker for each lane.
+func (s *server) startPool(ctx context.Context, m models) (_ *pool, err error) {
+	p := &pool{catalogue: s.catalogue, queue: s.queue, models: m, stop: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
 		}
 	}()
-	if err := checkParameters(m, ranker); err != nil {
+	if err := cmp.Or(m[findStage].checkParameters("model"), m[rankStage].checkParameters("ranker")); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	if m != nil {
-		if p.retriever, err = s.openRetriever(ctx, m); err != nil {
+	if m[findStage] != nil {
+		if p.retriever, err = s.openRetriever(ctx, m[findStage]); err != nil {
 			return nil, err
 		}
 	}
-	if ranker != nil {
-		if p.ranker, err = s.openRanker(ctx, ranker, p.retriever); err != nil {
+	if m[rankStage] != nil {
+		if p.ranker, err = s.openRanker(ctx, m[rankStage], p.retriever); err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}
 	}
-	for k := range s.Device.Lanes() {
-		w := &worker{pool: p}
-		if p.retriever != nil {
-			w.retrieval = p.retriever.lanes[k]
+	for lane := range s.Device.Lanes() {
+		if err := p.addWorker(s.Device, lane); err != nil {
+			return nil, err
 		}
-		if p.ranker != nil {
-			if w.ranking, err = p.ranker.openLane(s.Device); err != nil {
-				return nil, err
-			}
-		}
-		p.workers = append(p.workers, w)
 	}
 	for _, w := range p.workers {
 		p.running.Go(w.answerTasks)
@@ -87,42 +97,33 @@ func (s *server) startPool(ctx context.Context, m, ranker *Model) (_ *pool, err 
 	return p, nil
 }
 
-// checkParameters refuses models that diverged in training. Models may be nil.
-func checkParameters(models ...*Model) error {
-	for _, m := range models {
-		if m == nil {
-			continue
-		}
-		for _, t := range m.Params {
-			if i := slices.IndexFunc(t.Data, isNotFinite[float32]); i >= 0 {
-				return fmt.Errorf("the parameter %s of the %s has the element %g; want finite numbers", t.Name, describeTask(m), t.Data[i])
-			}
+// addWorker adds the worker of a lane, also after an error, so that close releases its memory.
+func (p *pool) addWorker(dev device.Device, lane int) (err error) {
+	w := &worker{pool: p}
+	p.workers = append(p.workers, w)
+	if r := p.retriever; r != nil {
+		w.users, w.terms = make([]float32, tasksAtATime*r.towers.Dim), make([]float64, p.meta.Items)
+		w.towers = r.towers.Towers[lane]
+		w.search, err = newSearch(dev, r.columns)
+	}
+	if r := p.ranker; r != nil && err == nil {
+		w.scorer, err = r.network.NewScorer(dev, r.Params, r.items)
+	}
+	return err
+}
+
+// checkParameters refuses a model that diverged in training. m may be nil.
+func (m *Model) checkParameters(name string) error {
+	if m == nil {
+		return nil
+	}
+	for _, t := range m.Params {
+		if i := slices.IndexFunc(t.Data, isNotFinite[float32]); i >= 0 {
+			return fmt.Errorf("the parameter %s of the %s has the element %g; want finite numbers",
+				t.Name, name, t.Data[i])
 		}
 	}
 	return nil
-}
-
-func describeTask(m *Model) string {
-	if m.Job.Task == job.TaskRank {
-		return "ranker"
-	}
-	return "model"
-}
-
-// retrieverModel returns the model that finds items, or nil.
-func (p *pool) retrieverModel() *Model {
-	if p.retriever == nil {
-		return nil
-	}
-	return p.retriever.Model
-}
-
-// rankerModel returns the ranking model, or nil.
-func (p *pool) rankerModel() *Model {
-	if p.ranker == nil {
-		return nil
-	}
-	return p.ranker.Model
 }
 
 // close stops the workers after their current tasks, and releases the device memory.
@@ -131,8 +132,11 @@ func (p *pool) close() error {
 	p.running.Wait()
 	var err error
 	for _, w := range p.workers {
-		if w.ranking != nil {
-			err = errors.Join(err, w.ranking.scorer.Close())
+		if w.scorer != nil {
+			err = errors.Join(err, w.scorer.Close())
+		}
+		if w.search != nil {
+			err = errors.Join(err, w.search.close())
 		}
 	}
 	if p.retriever != nil {
@@ -170,10 +174,9 @@ func (w *worker) collectTasks(tasks []*task) []*task {
 		select {
 		case t := <-w.queue:
 			tasks = append(tasks, t)
-			continue
 		default:
+			part = len(tasks) // other workers were faster
 		}
-		break
 	}
 	return slices.DeleteFunc(tasks, func(t *task) bool { return t.ctx.Err() != nil })
 }
@@ -197,7 +200,8 @@ func (w *worker) answerTogether(tasks []*task) (err error) {
 	}
 	for k, t := range tasks {
 		if i := slices.IndexFunc(found[k], func(r Recommendation) bool { return isNotFinite(r.Score) }); i >= 0 {
-			t.done <- result{err: fmt.Errorf("item %s has the score %g; want finite numbers", w.itemID(found[k][i].index), found[k][i].Score)}
+			id, score := w.itemID(found[k][i].index), found[k][i].Score
+			t.done <- result{err: fmt.Errorf("item %s has the score %g; want finite numbers", id, score)}
 			continue
 		}
 		t.done <- result{response: w.describeFound(t.query, found[k])}

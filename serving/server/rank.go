@@ -29,11 +29,10 @@ func (w *worker) selectItems(q *query, user, found []float32) (best []Recommenda
 		}
 	}
 	w.fillTerms(q)
-	terms := w.retrieval.terms
-	candidates := selectCandidates(found, terms, count)
+	candidates := selectCandidates(found, w.terms, count)
 	for k := range candidates {
 		c := &candidates[k]
-		c.score = float64(scoring.DotProduct(user, w.retriever.embeddingOf(c.item))) + terms[c.item]
+		c.score = float64(scoring.DotProduct(user, w.retriever.embeddingOf(c.item))) + w.terms[c.item]
 	}
 	// Equal items keep the order of the catalogue.
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
@@ -56,7 +55,8 @@ func (w *worker) describeFound(q *query, items []Recommendation) *Response {
 		item := &r.Items[k]
 		item.Item = w.itemID(item.index)
 		if q.explain {
-			item.Text, item.Because, item.Had = w.itemText(item.index), w.findNearest(q, item.index), countItem(q.history.Item, item.index)
+			item.Text, item.Because = w.itemText(item.index), w.findNearest(q, item.index)
+			item.Had = countItem(q.history.Item, item.index)
 		}
 	}
 	return r
@@ -65,7 +65,7 @@ func (w *worker) describeFound(q *query, items []Recommendation) *Response {
 // fillTerms writes the terms of package scoring for each item, or removed if the item must not be
 // recommended.
 func (w *worker) fillTerms(q *query) {
-	terms, h := w.retrieval.terms, &q.history
+	terms, h := w.terms, &q.history
 	clear(terms)
 	if q.allowed != nil {
 		for i := range terms {
@@ -136,7 +136,8 @@ func (w *worker) findNearest(q *query, item int32) []Reason {
 	var reasons []Reason
 	for _, i := range newest {
 		if times[i]++; times[i] == 1 && i != item {
-			reasons = append(reasons, Reason{index: i, Similarity: float64(scoring.DotProduct(r.embeddingOf(item), r.embeddingOf(i)))})
+			cosine := scoring.DotProduct(r.embeddingOf(item), r.embeddingOf(i))
+			reasons = append(reasons, Reason{index: i, Similarity: float64(cosine)})
 		}
 	}
 	slices.SortStableFunc(reasons, func(a, b Reason) int { return cmp.Compare(b.Similarity, a.Similarity) })

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
@@ -31,14 +30,6 @@ type ranker struct {
 	weights  []float64 // by label
 	// the user vector is an embedding by the model of the retriever
 	embeds bool
-}
-
-// rankerLane scores impressions for one worker.
-type rankerLane struct {
-	scorer   *model.Scorer
-	requests dataset.RequestBatch
-	days     dataset.Batch // actions before the day of each request
-	users    []float32     // embeddings as of the day, tasksAtATime x dim
 }
 
 // openRanker reads the items for a ranking model. found has the model that finds the items, or is
@@ -67,7 +58,8 @@ func (s *server) openRanker(ctx context.Context, m *Model, found *retriever) (_ 
 // checkSpace checks that the ranker's user vectors are embeddings by the model of the retriever.
 func (s *server) checkSpace(ctx context.Context, user string, found *retriever) error {
 	if found == nil {
-		return fmt.Errorf("the ranker reads the user vectors %q, which another model computes for each request: want this model as --checkpoint", user)
+		return fmt.Errorf("the ranker reads the user vectors %q, which another model computes for each request: "+
+			"want this model as --checkpoint", user)
 	}
 	v, _, _ := s.Data.Meta().Ranking.FindUser(user)
 	items, err := s.Data.SpaceVectors(ctx, v)
@@ -79,18 +71,10 @@ func (s *server) checkSpace(ctx context.Context, user string, found *retriever) 
 		same = math.Abs(float64(items.Data[i]-found.items[i])) <= spaceError
 	}
 	if !same {
-		return fmt.Errorf("the ranker was trained with the user vectors %q, which are not embeddings by the model of step %d: want the checkpoint with which data add-vectors made them", user, found.Step)
+		return fmt.Errorf("the ranker was trained with the user vectors %q, which are not embeddings "+
+			"by the model of step %d: want the checkpoint with which data add-vectors made them", user, found.Step)
 	}
 	return nil
-}
-
-// openLane loads the parameters onto the device for one worker.
-func (r *ranker) openLane(dev device.Device) (*rankerLane, error) {
-	scorer, err := r.network.NewScorer(dev, r.Params, r.items)
-	if err != nil {
-		return nil, err
-	}
-	return &rankerLane{scorer: scorer}, nil
 }
 
 // sortFound sorts the items of responses by the ranker, and keeps as many as the queries want.
@@ -98,7 +82,7 @@ func (w *worker) sortFound(tasks []*task, found [][]Recommendation) error {
 	if err := w.packRequests(tasks, found); err != nil {
 		return err
 	}
-	logits, err := w.ranking.scorer.Scores(context.Background(), &w.ranking.requests)
+	logits, err := w.scorer.Scores(context.Background(), &w.requests)
 	if err != nil {
 		return err
 	}
@@ -123,13 +107,14 @@ func (w *worker) sortFound(tasks []*task, found [][]Recommendation) error {
 func sigmoid(logit float32) float64 { return 1 / (1 + math.Exp(-float64(logit))) }
 
 // packRequests makes a ranking request of each task, with the features of the training.
-func (w *worker) packRequests(tasks []*task, found [][]Recommendation) error {
+func (w *worker) packRequests(tasks []*task, found [][]Recommendation) (err error) {
+	var users []float32
 	if w.ranker.embeds {
-		if err := w.embedDays(tasks); err != nil {
+		if users, err = w.embedDays(tasks); err != nil {
 			return err
 		}
 	}
-	w.ranking.requests.Reset()
+	w.requests.Reset()
 	for k, t := range tasks {
 		q, r := t.query, dataset.Request{TimeMS: w.requestTime(t.query)}
 		ofUser := w.ranker.counters.AppendUser(nil, q.user, w.asOfMS+1)
@@ -140,11 +125,11 @@ func (w *worker) packRequests(tasks []*task, found [][]Recommendation) error {
 		}
 		switch {
 		case w.ranker.embeds:
-			r.UserVectors = w.ranking.users[k*w.retriever.dim : (k+1)*w.retriever.dim]
+			r.UserVectors = users[k*w.retriever.towers.Dim:][:w.retriever.towers.Dim]
 		case w.ranker.Job.Ranker.User == dataset.PinnerSage:
 			r.UserVectors = q.history.SageVector(r.TimeMS, w.data.Vectors(), w.meta.Positive)
 		}
-		w.ranking.requests.Add(k, &r, &q.history, w.ranker.Job.Ranker.Past, 0)
+		w.requests.Add(k, &r, &q.history, w.ranker.Job.Ranker.Past, 0)
 	}
 	return nil
 }
@@ -152,14 +137,12 @@ func (w *worker) packRequests(tasks []*task, found [][]Recommendation) error {
 // requestTime returns the time of a query's ranking. The ranker sees only earlier actions.
 func (w *worker) requestTime(q *query) int64 { return w.timeOf(&q.history) + 1 }
 
-// embedDays computes the users' embeddings as of the start of the day of their requests.
-func (w *worker) embedDays(tasks []*task) error {
+// embedDays returns the users' embeddings as of the start of the day of their requests.
+func (w *worker) embedDays(tasks []*task) ([]float32, error) {
 	histories := make([]dataset.Sequence, len(tasks))
 	for k, t := range tasks {
 		h := t.query.history
 		histories[k] = sliceActions(h, 0, h.Past(w.requestTime(t.query)/dayMS*dayMS))
 	}
-	l, elements := w.ranking, len(tasks)*w.retriever.dim
-	l.users = slices.Grow(l.users[:0], elements)[:elements]
-	return w.embedUsers(&l.days, histories, l.users)
+	return w.embedUsers(histories)
 }

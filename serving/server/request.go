@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -97,16 +96,11 @@ func refuse(status int, format string, args ...any) error {
 	return &refusal{status, fmt.Sprintf(format, args...)}
 }
 
-var errQueueFull = refuse(http.StatusTooManyRequests, "the queue is full; try again later")
-
-// statusOf returns the HTTP status for an error.
-func statusOf(err error) int {
-	var r *refusal
-	if errors.As(err, &r) {
-		return r.status
-	}
-	return http.StatusInternalServerError
+func badRequest(format string, args ...any) error {
+	return refuse(http.StatusBadRequest, format, args...)
 }
+
+var errQueueFull = refuse(http.StatusTooManyRequests, "the queue is full; try again later")
 
 // query is a checked request.
 type query struct {
@@ -124,21 +118,23 @@ type query struct {
 
 // checkRequest checks a request and looks up its user and items.
 func (c *catalogue) checkRequest(r *Request) (*query, error) {
-	q := &query{user: -1, count: cmp.Or(r.Count, len(r.Candidates), defaultCount), explain: r.Explain, candidates: r.Candidates != nil}
+	q := &query{user: -1, count: cmp.Or(r.Count, len(r.Candidates), defaultCount)}
+	q.explain, q.candidates = r.Explain, r.Candidates != nil
 	if err := c.checkLists(r); err != nil {
 		return nil, err
 	}
 	if q.count < 1 || q.count > MaxCount {
-		return nil, refuse(http.StatusBadRequest, "count is %d: want 1 to %d", r.Count, MaxCount)
+		return nil, badRequest("count is %d: want 1 to %d", r.Count, MaxCount)
 	}
 	if r.User == "" && len(r.Actions) == 0 {
-		return nil, refuse(http.StatusBadRequest, "no user and no actions: want at least one of the two")
+		return nil, badRequest("no user and no actions: want at least one of the two")
 	}
 	if r.User != "" {
 		if u, found := c.findUserNumber(r.User); found {
 			q.user, q.history = int32(u), c.readUser(u)
 		} else if len(r.Actions) == 0 {
-			return nil, refuse(http.StatusNotFound, "user %q is not in the data set, and the request has no actions", r.User)
+			return nil, refuse(http.StatusNotFound, "user %q is not in the data set, and the request has no actions",
+				r.User)
 		}
 	}
 	if err := c.addActions(q, r.Actions); err != nil {
@@ -161,11 +157,12 @@ func (c *catalogue) checkRequest(r *Request) (*query, error) {
 func (c *catalogue) checkLists(r *Request) error {
 	switch {
 	case len(r.Candidates) > MaxCount:
-		return refuse(http.StatusBadRequest, "candidates has %d items: want at most %d", len(r.Candidates), MaxCount)
+		return badRequest("candidates has %d items: want at most %d", len(r.Candidates), MaxCount)
 	case r.Allowed != nil && r.Candidates != nil:
-		return refuse(http.StatusBadRequest, "allowed and candidates have %d and %d items: want only one of the two fields", len(r.Allowed), len(r.Candidates))
+		return badRequest("allowed and candidates have %d and %d items: want only one of the two fields",
+			len(r.Allowed), len(r.Candidates))
 	case !c.retrieves && r.Candidates == nil:
-		return refuse(http.StatusBadRequest, "candidates is missing: want the items to sort, because the server has only a ranker")
+		return badRequest("candidates is missing: want the items to sort, because the server has only a ranker")
 	}
 	return nil
 }
@@ -191,12 +188,10 @@ func (c *catalogue) findSurface(q *query, surface string) (err error) {
 		return nil
 	}
 	if c.surfaces == nil {
-		return refuse(http.StatusBadRequest, "surface is %q: want none, because the data set has no ranking requests", surface)
+		return badRequest("surface is %q: want none, because the data set has no ranking requests", surface)
 	}
-	if q.surface, err = findWord("surface", surface, c.surfaces); err != nil {
-		return refuse(http.StatusBadRequest, "%v", err)
-	}
-	return nil
+	q.surface, err = findWord("surface", surface, c.surfaces)
+	return err
 }
 
 // findItems returns the known items, never nil, and adds the others to q.unknown.
@@ -215,33 +210,21 @@ func (c *catalogue) findItems(q *query, ids []string) []int32 {
 // addActions adds actions to the history, and sorts the history by time. Actions of the same time
 // keep their order.
 func (c *catalogue) addActions(q *query, actions []Action) error {
-	h, sorted := &q.history, true
+	h := &q.history
 	now := c.timeOf(h) // time of an action without a time
 	for k, a := range actions {
-		action, err := findWord("action", a.Action, c.meta.Types)
+		action, surface, err := c.checkAction(&a)
 		if err != nil {
-			return refuse(http.StatusBadRequest, "actions[%d]: %v", k, err)
-		}
-		surface := int32(0)
-		if len(c.meta.Surfaces) > 0 {
-			if surface, err = findWord("surface", a.Surface, c.meta.Surfaces); err != nil {
-				return refuse(http.StatusBadRequest, "actions[%d]: %v", k, err)
-			}
-		}
-		if err := c.checkNumbers(&a); err != nil {
-			return refuse(http.StatusBadRequest, "actions[%d]: %v", k, err)
+			return fmt.Errorf("actions[%d]: %w", k, err)
 		}
 		item, known := c.items[a.Item]
 		if !known {
 			q.unknown = append(q.unknown, a.Item)
 			continue
 		}
-		if a.TimeMS == 0 {
-			a.TimeMS = now
-		}
-		now = max(now, a.TimeMS)
-		sorted = sorted && (len(h.TimeMS) == 0 || a.TimeMS >= h.TimeMS[len(h.TimeMS)-1])
-		h.Item, h.TimeMS, h.Action = append(h.Item, item), append(h.TimeMS, a.TimeMS), append(h.Action, action)
+		at := cmp.Or(a.TimeMS, now)
+		now = max(now, at)
+		h.Item, h.TimeMS, h.Action = append(h.Item, item), append(h.TimeMS, at), append(h.Action, action)
 		if len(c.meta.Surfaces) > 0 {
 			h.Surface = append(h.Surface, surface)
 		}
@@ -249,24 +232,29 @@ func (c *catalogue) addActions(q *query, actions []Action) error {
 			h.Duration = append(h.Duration, a.Duration)
 		}
 	}
-	if !sorted {
+	if !slices.IsSorted(h.TimeMS) {
 		*h = sortActions(*h)
 	}
 	return nil
 }
 
-// checkNumbers checks the time and the duration of an action.
-func (c *catalogue) checkNumbers(a *Action) error {
-	latest := max(c.asOfMS, time.Now().UnixMilli()) + dayMS
-	switch {
-	case a.TimeMS < 0 || a.TimeMS > latest:
-		return fmt.Errorf("time_ms is %d: want milliseconds since 1970, up to tomorrow (%d)", a.TimeMS, latest)
-	case a.TimeMS != 0 && a.TimeMS < c.meta.FirstMS/100:
-		return fmt.Errorf("time_ms is %d, which is in %d: want milliseconds since 1970, not seconds", a.TimeMS, time.UnixMilli(a.TimeMS).UTC().Year())
-	case !(a.Duration >= 0) || math.IsInf(float64(a.Duration), 0): // also NaN
-		return fmt.Errorf("duration is %g: want seconds", a.Duration)
+// checkAction checks an action, and returns the numbers of its type and its surface.
+func (c *catalogue) checkAction(a *Action) (action, surface int32, err error) {
+	action, err = findWord("action", a.Action, c.meta.Types)
+	if err == nil && len(c.meta.Surfaces) > 0 {
+		surface, err = findWord("surface", a.Surface, c.meta.Surfaces)
 	}
-	return nil
+	switch latest := max(c.asOfMS, time.Now().UnixMilli()) + dayMS; {
+	case err != nil:
+	case a.TimeMS < 0 || a.TimeMS > latest:
+		err = badRequest("time_ms is %d: want milliseconds since 1970, up to tomorrow (%d)", a.TimeMS, latest)
+	case a.TimeMS != 0 && a.TimeMS < c.meta.FirstMS/100:
+		year := time.UnixMilli(a.TimeMS).UTC().Year()
+		err = badRequest("time_ms is %d, which is in %d: want milliseconds since 1970, not seconds", a.TimeMS, year)
+	case !(a.Duration >= 0) || math.IsInf(float64(a.Duration), 0): // also NaN
+		err = badRequest("duration is %g: want seconds", a.Duration)
+	}
+	return action, surface, err
 }
 
 // findWord returns the number of a word in a vocabulary. An empty word is the only word of its
@@ -279,7 +267,7 @@ func findWord(field, word string, vocabulary []string) (int32, error) {
 		return int32(i), nil
 	}
 	if len(vocabulary) == 1 {
-		return 0, fmt.Errorf("%s is %q: want none, or %q, the only one of the data set", field, word, vocabulary[0])
+		return 0, badRequest("%s is %q: want none, or %q, the only one of the data set", field, word, vocabulary[0])
 	}
-	return 0, fmt.Errorf("%s is %q: want one of %s", field, word, strings.Join(vocabulary, ", "))
+	return 0, badRequest("%s is %q: want one of %s", field, word, strings.Join(vocabulary, ", "))
 }

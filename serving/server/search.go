@@ -52,6 +52,15 @@ func allocateMatrix(dev device.Device, rows, cols int) (device.Mat, error) {
 	return device.Matrix(b, rows, cols), nil
 }
 
+// freeMatrices releases those of the matrices that were allocated.
+func freeMatrices(dev device.Device, matrices ...device.Mat) {
+	for _, m := range matrices {
+		if m.Data.Addr != 0 {
+			dev.Free(m.Data.Addr)
+		}
+	}
+}
+
 // scoreItems returns the inner products of user embeddings with all items, users x items. They are
 // valid until the next call.
 func (s *search) scoreItems(users []float32) ([]float32, error) {
@@ -64,11 +73,7 @@ func (s *search) scoreItems(users []float32) ([]float32, error) {
 }
 
 func (s *search) close() error {
-	for _, m := range []device.Mat{s.users, s.scores} {
-		if m.Data.Addr != 0 {
-			s.dev.Free(m.Data.Addr)
-		}
-	}
+	freeMatrices(s.dev, s.users, s.scores)
 	if s.lane == nil {
 		return nil
 	}

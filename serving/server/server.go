@@ -7,7 +7,7 @@
 //	GET  /healthz        200 when the model is loaded
 //	GET  /metrics        in the text format of Prometheus
 //
-// The same port has the gRPC services of grpc.go.
+// The same port has the gRPC services of grpc.go. Begin with Serve.
 //
 // # The path of a request
 //
@@ -23,6 +23,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,8 @@ type Model struct {
 	OpenTowers func(ctx context.Context) (model.Towers, error)
 }
 
-// Options of a server. All fields are required, unless the comment says otherwise.
+// Options of a server, which the caller has checked. All fields are required, unless the comment
+// says otherwise.
 type Options struct {
 	Data   *dataset.Dataset // with all users and texts
 	Device device.Device
@@ -123,8 +125,7 @@ type server struct {
 	queue     chan *task
 	metrics   *metrics
 	pool      atomic.Pointer[pool]
-	// newer models for which the device had too little memory, or nil
-	waitingModel, waitingRanker *Model
+	waiting   models // newer models for which the device had too little memory
 }
 
 // Serve answers requests until ctx ends, and for the time Drain after that. Then it closes the
@@ -141,8 +142,9 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true) // for gRPC clients of this machine
 	h := &http.Server{
-		Handler: s.newHandler(), Protocols: &protocols, ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), MaxHeaderBytes: maxHeader,
-		ReadHeaderTimeout: headerLimit, ReadTimeout: readLimit, WriteTimeout: o.Deadline + writeLimit, IdleTimeout: idleLimit,
+		Handler: s.newHandler(), Protocols: &protocols, ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
+		ReadHeaderTimeout: headerLimit, ReadTimeout: readLimit, WriteTimeout: o.Deadline + writeLimit,
+		IdleTimeout: idleLimit, MaxHeaderBytes: maxHeader,
 	}
 	var owned sync.WaitGroup
 	defer owned.Wait()
@@ -167,19 +169,13 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 }
 
 func newServer(ctx context.Context, o *Options) (*server, error) {
-	if o.Queue < 1 || o.Queue > MaxQueue || o.Deadline <= 0 {
-		return nil, fmt.Errorf("queue of %d requests, deadline %v: want 1 to %d, and a positive time", o.Queue, o.Deadline, MaxQueue)
-	}
-	if o.Model == nil && o.Ranker == nil {
-		return nil, errors.New("no model and no ranker: want at least one of the two")
-	}
 	s := &server{Options: o, stopping: ctx, catalogue: newCatalogue(o.Data, o.AsOfMS), queue: make(chan *task, o.Queue)}
 	s.catalogue.retrieves, s.catalogue.ranks = o.Model != nil, o.Ranker != nil
-	e, err := s.startPool(ctx, o.Model, o.Ranker)
+	p, err := s.startPool(ctx, models{findStage: o.Model, rankStage: o.Ranker})
 	if err != nil {
 		return nil, err
 	}
-	s.pool.Store(e)
+	s.pool.Store(p)
 	s.metrics = newMetrics(s)
 	if !s.catalogue.retrieves {
 		s.catalogue.pageItems = s.catalogue.listShown(s.counters)
@@ -209,14 +205,12 @@ func (s *server) watchModels(ctx context.Context) {
 
 // loadNextModels switches to a newer model that finds items, and then to a newer ranker.
 func (s *server) loadNextModels(ctx context.Context) error {
-	return errors.Join(
-		s.loadNextModel(ctx, s.NextModel, &s.waitingModel, func(next *Model) (*pool, error) { return s.startPool(ctx, next, s.pool.Load().rankerModel()) }),
-		s.loadNextModel(ctx, s.NextRanker, &s.waitingRanker, func(next *Model) (*pool, error) { return s.startPool(ctx, s.pool.Load().retrieverModel(), next) }))
+	return errors.Join(s.loadNextModel(ctx, findStage, s.NextModel), s.loadNextModel(ctx, rankStage, s.NextRanker))
 }
 
 // loadNextModel switches to the model that find returns. If the device has too little memory, the
 // model waits for the next call, because another process may release memory.
-func (s *server) loadNextModel(ctx context.Context, find func(context.Context) (*Model, error), waiting **Model, start func(*Model) (*pool, error)) error {
+func (s *server) loadNextModel(ctx context.Context, stage int, find func(context.Context) (*Model, error)) error {
 	if find == nil {
 		return nil
 	}
@@ -224,17 +218,16 @@ func (s *server) loadNextModel(ctx context.Context, find func(context.Context) (
 	if err != nil {
 		return err
 	}
-	if m == nil {
-		m = *waiting
-	}
-	*waiting = nil
+	m, s.waiting[stage] = cmp.Or(m, s.waiting[stage]), nil
 	if m == nil {
 		return nil
 	}
-	next, err := start(m)
+	newer := s.pool.Load().models
+	newer[stage] = m
+	next, err := s.startPool(ctx, newer)
 	if err != nil {
 		if errors.As(err, new(*device.OutOfMemory)) {
-			*waiting = m
+			s.waiting[stage] = m
 		}
 		return fmt.Errorf("model of step %d: %w", m.Step, err)
 	}
