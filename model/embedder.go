@@ -34,8 +34,8 @@ func (m *Model) NewEmbedder(
 	return &Embedder{loaded: l, runner: runner}, nil
 }
 
-// Beside opens an embedder of the same parameters for another goroutine. Close it before e.
-func (e *Embedder) Beside() (*Embedder, error) {
+// openBeside opens an embedder of the same parameters for another goroutine. Close it before e.
+func (e *Embedder) openBeside() (*Embedder, error) {
 	lane, err := e.dev.NewLane(nil)
 	if err != nil {
 		return nil, fmt.Errorf("open lane: %w", err)
@@ -46,7 +46,7 @@ func (e *Embedder) Beside() (*Embedder, error) {
 	}
 	other := &Embedder{loaded: loaded{e.dev, lane, e.params}, runner: runner, shared: true}
 	if e.runner.front != nil {
-		front, err := e.runner.front.Beside()
+		front, err := e.runner.front.openBeside()
 		if err != nil {
 			return nil, errors.Join(err, other.Close())
 		}

@@ -54,9 +54,9 @@ func ParsePlacement(name string) (Placement, error) {
 	return "", fmt.Errorf("placement is %q: want one of %v", name, Placements)
 }
 
-// PlaceInput lets host, a CPU, compute a part of the input in later calls of Users. params are
-// those of NewEmbedder. Call it before Beside.
-func (e *Embedder) PlaceInput(host device.Device, params []checkpoints.Tensor, p Placement) error {
+// placeInput lets host, a CPU, compute a part of the input in later calls of Users. params are
+// those of NewEmbedder. Call it before openBeside.
+func (e *Embedder) placeInput(host device.Device, params []checkpoints.Tensor, p Placement) error {
 	if p == PlaceDevice {
 		return nil
 	}

@@ -29,10 +29,10 @@ func TestPlacements(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := first.PlaceInput(host, params, p); err != nil {
+		if err := first.placeInput(host, params, p); err != nil {
 			t.Fatal(err)
 		}
-		second, err := first.Beside()
+		second, err := first.openBeside()
 		if err != nil {
 			t.Fatal(err)
 		}

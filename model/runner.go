@@ -29,7 +29,7 @@ type Runner struct {
 	loss      device.AllAction
 	rows      []float32 // rows of a matrix on their way from or to the device
 
-	// front computes a part of the input of Users on the CPU, see PlaceInput. nil: this runner
+	// front computes a part of the input of Users on the CPU, see placeInput. nil: this runner
 	// computes everything.
 	front    *Embedder
 	done     inputProgress // of front

@@ -51,13 +51,13 @@ type TowerSet struct {
 	openMore func(ctx context.Context) (Towers, error)
 }
 
-// AllActions is the window of a program, which reads a user's whole history.
-const AllActions = math.MaxInt32
+// allActions is the window of a program, which reads a user's whole history.
+const allActions = math.MaxInt32
 
 // OpenTowers opens towers for one goroutine. Close the set before the device.
 func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	if o.Program != nil {
-		s := &TowerSet{Window: AllActions, data: o.Data, openMore: o.Program}
+		s := &TowerSet{Window: allActions, data: o.Data, openMore: o.Program}
 		if err := s.Grow(ctx, 1); err != nil {
 			return nil, err
 		}
@@ -76,13 +76,13 @@ func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 		return nil, err
 	}
 	if o.Host != nil {
-		if err := first.PlaceInput(o.Host, o.Params, o.Placement); err != nil {
+		if err := first.placeInput(o.Host, o.Params, o.Placement); err != nil {
 			return nil, errors.Join(err, first.Close())
 		}
 	}
 	return &TowerSet{
 		Towers: []Towers{first}, Dim: m.Dim(), Window: o.Job.Model.Window, Notes: m.Notes(), data: o.Data,
-		openMore: func(context.Context) (Towers, error) { return first.Beside() },
+		openMore: func(context.Context) (Towers, error) { return first.openBeside() },
 	}, nil
 }
 
