@@ -23,7 +23,7 @@ type knn struct {
 func newKNN(p *population, t *training, tie []float64) *knn {
 	k := &knn{p: p, tie: tie, ofItem: make([][]int32, p.items), inverse: make([]float64, p.items)}
 	for u, items := range t.items {
-		k.ofUser = append(k.ofUser, slices.Clone(listDistinct(items))) // without the room of repeats
+		k.ofUser = append(k.ofUser, slices.Clone(listDistinct(items))) // frees the room of repeats
 		for _, i := range k.ofUser[u] {
 			k.ofItem[i] = append(k.ofItem[i], int32(u))
 		}

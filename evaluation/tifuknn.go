@@ -63,7 +63,7 @@ func newTIFUKNN(ctx context.Context, o *Options, p *population, t *training) (*t
 	if v := newValidation(o); v != nil {
 		past := collectTraining(o.Data, v.endMS)
 		for _, setting := range tifuSettings {
-			x := fitTIFUKNN(setting, v.population, past) // its alpha of 0 scores the neighbours alone
+			x := fitTIFUKNN(setting, v.population, past) // with an alpha of 0
 			all, newOnly, err := v.measureSettings(ctx, x.scoreItems, len(tifuAlphas), func(k int) adjustScores {
 				own := x.memberVector(k)
 				return func(i int, scores []float64) { x.mixScores(scores, own, tifuAlphas[i]) }
