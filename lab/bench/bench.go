@@ -1,9 +1,12 @@
-// Package bench measures training steps, the loss alone, sums over a ring, and checkpoints on this
-// machine.
+// Package bench has the measurements of `ringleader bench`. Each is a function Measure... that
+// takes the flags of its command as options, and returns a report that prints itself and is the
+// command's JSON. Begin with MeasureSteps, which times the engine of a worker.
 package bench
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
 )
@@ -20,11 +23,25 @@ type Common struct {
 }
 
 func (o *Common) checkCommon() error {
-	switch {
-	case o.Threads < 0 || o.Threads > 1<<10:
+	if o.Threads < 0 || o.Threads > 1<<10 {
 		return fmt.Errorf("--threads %d: allowed: 1 to 1024, or 0 for one for each CPU", o.Threads)
-	case o.Steps < 1 || o.Steps > 1<<20:
-		return fmt.Errorf("--steps %d: allowed: 1 to 1048576", o.Steps)
+	}
+	return checkRange("--steps", o.Steps, 1, 1<<20)
+}
+
+func checkRange(flag string, value, lowest, highest int) error {
+	if value < lowest || value > highest {
+		return fmt.Errorf("%s %d: allowed: %d to %d", flag, value, lowest, highest)
 	}
 	return nil
 }
+
+func checkChoice(flag, value string, allowed []string) error {
+	if slices.Contains(allowed, value) {
+		return nil
+	}
+	return fmt.Errorf("%s %q: allowed: %s", flag, value, strings.Join(allowed, ", "))
+}
+
+// dtypes are the precisions of matrix products.
+var dtypes = []string{"float32", "bfloat16"}

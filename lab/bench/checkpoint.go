@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/minio"
 )
@@ -24,15 +24,12 @@ type CheckpointOptions struct {
 }
 
 func (o *CheckpointOptions) checkOptions() error {
-	switch {
-	case o.MiB < 16 || o.MiB > 1<<16:
-		return fmt.Errorf("--mib %d: allowed: 16 to 65536", o.MiB)
-	case o.Trials < 1 || o.Trials > 1<<10:
-		return fmt.Errorf("--trials %d: allowed: 1 to 1024", o.Trials)
-	case o.Store == "" && o.MinIO == "":
-		return errors.New("--store and --minio are empty; want the URL of a store, or the path of a MinIO server (scripts/minio.sh makes one)")
+	err := cmp.Or(checkRange("--mib", o.MiB, 16, 1<<16), checkRange("--trials", o.Trials, 1, 1<<10))
+	if err == nil && o.Store == "" && o.MinIO == "" {
+		return errors.New("--store and --minio are empty; " +
+			"want the URL of a store, or the path of a MinIO server (scripts/minio.sh makes one)")
 	}
-	return nil
+	return err
 }
 
 // CheckpointReport has the measured cost of checkpoints, in seconds.
@@ -65,10 +62,12 @@ func (r *CheckpointReport) Print(to io.Writer) error {
 	fmt.Fprintf(w, "machine\t%s\n", r.Processor)
 	fmt.Fprintf(w, "store\t%s\n", r.Store)
 	fmt.Fprintf(w, "training pauses\t%s, the first time %.4f s\n", r.Stall.formatSeconds(), r.First)
-	fmt.Fprintf(w, "plain copy in memory\t%s: the pause takes %.2f times as long\n", r.Copy.formatSeconds(), r.StallPerCopy)
+	fmt.Fprintf(w, "plain copy in memory\t%s: the pause takes %.2f times as long\n",
+		r.Copy.formatSeconds(), r.StallPerCopy)
 	fmt.Fprintf(w, "upload\t%s: %.0f MiB/s\n", r.Upload.formatSeconds(), r.UploadMiBps)
 	if r.PlainMiBps > 0 {
-		fmt.Fprintf(w, "S3 client library alone\t%s: %.0f MiB/s; the upload has %.2f times its speed\n", r.Plain.formatSeconds(), r.PlainMiBps, r.UploadShare)
+		fmt.Fprintf(w, "S3 client library alone\t%s: %.0f MiB/s; the upload has %.2f times its speed\n",
+			r.Plain.formatSeconds(), r.PlainMiBps, r.UploadShare)
 	}
 	fmt.Fprintf(w, "reading back\t%s\n", r.Verify.formatSeconds())
 	return w.Flush()
@@ -80,38 +79,26 @@ func MeasureCheckpoints(ctx context.Context, o CheckpointOptions) (_ *Checkpoint
 	if err := o.checkOptions(); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
-	store, closeStore, err := o.openStore(ctx)
+	if o.Store == "" {
+		server, failure := minio.Start(ctx, o.MinIO)
+		if failure != nil {
+			return nil, exitcode.With(exitcode.Unreachable, failure)
+		}
+		defer func() { err = errors.Join(err, server.Close()) }()
+		if err := server.MakeBucket("bench"); err != nil {
+			return nil, err
+		}
+		o.Opener, o.Store = backends.Opener{Getenv: server.Getenv}, "s3://bench"
+	}
+	store, err := o.Opener.OpenStore(ctx, o.Store)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, closeStore()) }()
+	defer store.Close()
 	r := &CheckpointReport{Store: store.URL(), Trials: o.Trials, Processor: processorName(), Program: o.Program}
 	state, err := o.measureStall(r)
 	if err != nil {
 		return nil, err
 	}
 	return r, o.measureStore(ctx, r, store, state)
-}
-
-// openStore opens o.Store, or a bucket of a MinIO server that closeStore ends.
-func (o *CheckpointOptions) openStore(ctx context.Context) (_ checkpoints.Store, closeStore func() error, err error) {
-	if o.Store != "" {
-		store, err := o.Opener.OpenStore(ctx, o.Store)
-		if err != nil {
-			return nil, nil, err
-		}
-		return store, func() error { store.Close(); return nil }, nil
-	}
-	server, err := minio.Start(ctx, o.MinIO)
-	if err != nil {
-		return nil, nil, exitcode.With(exitcode.Unreachable, err)
-	}
-	if err := server.MakeBucket("bench"); err != nil {
-		return nil, nil, errors.Join(err, server.Close())
-	}
-	store, err := backends.Opener{Getenv: server.Getenv}.OpenStore(ctx, "s3://bench")
-	if err != nil {
-		return nil, nil, errors.Join(err, server.Close())
-	}
-	return store, func() error { store.Close(); return server.Close() }, nil
 }

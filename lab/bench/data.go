@@ -44,7 +44,8 @@ type Cost struct {
 
 // Print writes the report for people.
 func (r *ImportReport) Print(to io.Writer) error {
-	_, err := fmt.Fprintf(to, "%d actions of %d users, data set of %.1f MiB: %s\n", r.Actions, r.Users, toMiB(r.Bytes), r.Cost)
+	_, err := fmt.Fprintf(to, "%d actions of %d users, data set of %.1f MiB: %s\n",
+		r.Actions, r.Users, toMiB(r.Bytes), r.Cost)
 	return err
 }
 
@@ -57,8 +58,8 @@ func toMiB(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
 // MeasureImport imports a generated log.
 func MeasureImport(ctx context.Context, o ImportOptions) (_ *ImportReport, err error) {
-	if o.Actions < 1000 || o.Actions > 1<<31 {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--actions %d: allowed: 1000 to %d", o.Actions, 1<<31))
+	if err := checkRange("--actions", o.Actions, 1000, 1<<31); err != nil {
+		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	dir, err := scratch.CreateTemp("ringleader-bench-")
 	if err != nil {
@@ -118,8 +119,8 @@ const shareShards = 24
 // MeasureShare opens the share of one of several workers with equal shares, without a cache of
 // earlier processes.
 func MeasureShare(ctx context.Context, o ShareOptions) (_ *ShareReport, err error) {
-	if o.Workers < 1 || o.Workers > shareShards {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d: allowed: 1 to %d", o.Workers, shareShards))
+	if err := checkRange("--workers", o.Workers, 1, shareShards); err != nil {
+		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	meta, err := o.Opener.ReadDataMeta(ctx, o.Data)
 	if err != nil {

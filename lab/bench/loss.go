@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/stats"
 )
@@ -30,23 +29,16 @@ type LossOptions struct {
 }
 
 func (o *LossOptions) checkOptions() error {
-	errs := []error{o.Common.checkCommon(), checkChoice("--dtype", o.DType, dtypes)}
-	for _, f := range []struct {
-		name                   string
-		value, lowest, highest int
-	}{
-		{"--users", o.Users, 1, 1 << 16},
-		{"--positions", o.Positions, 1, 1 << 12},
-		{"--targets", o.Targets, 1, 1 << 12},
-		{"--pool", o.Pool, 1, 1 << 20},
-		{"--dim", o.Dim, 1, 1 << 12},
-		{"--shards", o.Shards, 0, o.Users},
-	} {
-		if f.value < f.lowest || f.value > f.highest {
-			errs = append(errs, fmt.Errorf("%s %d: allowed: %d to %d", f.name, f.value, f.lowest, f.highest))
-		}
-	}
-	return errors.Join(errs...)
+	return errors.Join(
+		o.checkCommon(),
+		checkChoice("--dtype", o.DType, dtypes),
+		checkRange("--users", o.Users, 1, 1<<16),
+		checkRange("--positions", o.Positions, 1, 1<<12),
+		checkRange("--targets", o.Targets, 1, 1<<12),
+		checkRange("--pool", o.Pool, 1, 1<<20),
+		checkRange("--dim", o.Dim, 1, 1<<12),
+		checkRange("--shards", o.Shards, 0, o.Users),
+	)
 }
 
 // LossReport has the measured cost of the loss. Times are for one computation of all shards.
@@ -84,9 +76,11 @@ type LossReport struct {
 // Print writes the report as text.
 func (r *LossReport) Print(to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 4, 2, ' ', 0)
-	fmt.Fprintf(w, "loss\t%d users of %d positions with %d targets, %s, %d shards of %d negatives, width %d\n", r.Users, r.Positions, r.Targets, r.DType, r.Shards, r.Pool, r.Dim)
+	fmt.Fprintf(w, "loss\t%d users of %d positions with %d targets, %s, %d shards of %d negatives, width %d\n",
+		r.Users, r.Positions, r.Targets, r.DType, r.Shards, r.Pool, r.Dim)
 	fmt.Fprintf(w, "machine\t%s, %s, %d threads, class %s\n", r.Processor, r.Device, r.Threads, r.Class)
-	fmt.Fprintf(w, "forward and backward\t%.4f s (%.4f to %.4f, %d times), %.3f CPU s\n", r.StepMedian, r.StepMin, r.StepMax, r.Steps, r.CPU)
+	fmt.Fprintf(w, "forward and backward\t%.4f s (%.4f to %.4f, %d times), %.3f CPU s\n",
+		r.StepMedian, r.StepMin, r.StepMax, r.Steps, r.CPU)
 	fmt.Fprintf(w, "speed\t%.0f tokens/s, %.1f GFLOP/s\n", r.TokensPerS, r.GFLOPs)
 	fmt.Fprintf(w, "peak memory\t%.0f MiB\n", r.PeakRSS)
 	if r.PeakDevice > 0 {
@@ -100,7 +94,8 @@ func (r *LossReport) Print(to io.Writer) error {
 // CheckErrors returns an error if a result was further from float64 than allowed.
 func (r *LossReport) CheckErrors() error {
 	if e := r.Errors.largestError(); !(e <= r.Tolerance) { // also true for NaN
-		return fmt.Errorf("the loss on %s is wrong: errors against float64 are %v, allowed: %.0e of the largest element", r.Device, r.Errors, r.Tolerance)
+		return fmt.Errorf("the loss on %s is wrong: errors against float64 are %v, "+
+			"allowed: %.0e of the largest element", r.Device, r.Errors, r.Tolerance)
 	}
 	return nil
 }
@@ -128,22 +123,28 @@ func MeasureLoss(ctx context.Context, o LossOptions) (_ *LossReport, err error) 
 	if o.Shards == 0 {
 		o.Shards = min(dev.Lanes(), o.Users)
 	}
-	r := &LossReport{Device: dev.Name(), DType: o.DType, Threads: dev.Lanes(), Shards: o.Shards, Users: o.Users, Positions: o.Positions, Targets: o.Targets, Pool: o.Pool,
-		Dim: o.Dim, Class: dev.Class(), Processor: processorName(), Program: o.Program, Steps: o.Steps, Tolerance: lossTolerance(o.DType)}
+	r := &LossReport{Device: dev.Name(), DType: o.DType, Threads: dev.Lanes(), Shards: o.Shards, Users: o.Users,
+		Positions: o.Positions, Targets: o.Targets, Pool: o.Pool, Dim: o.Dim, Class: dev.Class(),
+		Processor: processorName(), Program: o.Program, Steps: o.Steps, Tolerance: lossTolerance(o.DType)}
 	small, err := o.checkSmallProblem(dev)
 	if err != nil {
 		return nil, err
 	}
-	shards, err := o.openShards(dev)
+	var shards []*lossShard
 	defer func() {
 		for _, s := range shards {
 			err = errors.Join(err, s.close())
 		}
 	}()
-	if err != nil {
-		return nil, err
+	for i := range o.Shards {
+		users := o.Users*(i+1)/o.Shards - o.Users*i/o.Shards
+		s, err := openLossShard(dev, newLossProblem(uint64(i), users, o.Positions, o.Targets, o.Pool, o.Dim), o.DType)
+		if err != nil {
+			return nil, err
+		}
+		shards = append(shards, s)
 	}
-	if err := r.timeLoss(ctx, shards, dev.Lanes()); err != nil {
+	if err := r.timeLoss(ctx, shards); err != nil {
 		return nil, err
 	}
 	if r.PeakRSS, err = peakMemory(); err != nil {
@@ -155,28 +156,14 @@ func MeasureLoss(ctx context.Context, o LossOptions) (_ *LossReport, err error) 
 	return r, err
 }
 
-// openShards opens a problem for each shard. On an error, the shards that are open are returned
-// too.
-func (o *LossOptions) openShards(dev device.Device) (shards []*lossShard, err error) {
-	for i := range o.Shards {
-		users := o.Users*(i+1)/o.Shards - o.Users*i/o.Shards
-		s, err := openLossShard(dev, newLossProblem(uint64(i), users, o.Positions, o.Targets, o.Pool, o.Dim), o.DType)
-		if err != nil {
-			return shards, err
-		}
-		shards = append(shards, s)
-	}
-	return shards, nil
-}
-
 // timeLoss measures r.Steps computations, after some to warm up. The first and the last must give
 // the same bits.
-func (r *LossReport) timeLoss(ctx context.Context, shards []*lossShard, lanes int) error {
+func (r *LossReport) timeLoss(ctx context.Context, shards []*lossShard) error {
 	var times samples
 	for i := range warmUpSteps + r.Steps {
 		err := times.measureRun(func() error {
 			var g errgroup.Group
-			g.SetLimit(lanes)
+			g.SetLimit(r.Threads)
 			for _, s := range shards {
 				g.Go(s.computeLoss)
 			}
@@ -191,8 +178,8 @@ func (r *LossReport) timeLoss(ctx context.Context, shards []*lossShard, lanes in
 	}
 	wall, cpu := times.wall[warmUpSteps:], times.cpu[warmUpSteps:]
 	tokens := float64(r.Users * r.Positions)
-	r.StepMin, r.StepMedian, r.StepMax, r.CPU = slices.Min(wall), stats.Median(wall), slices.Max(wall), stats.Median(cpu)
-	r.TokensPerS = tokens / r.StepMedian
+	r.StepMin, r.StepMedian, r.StepMax = slices.Min(wall), stats.Median(wall), slices.Max(wall)
+	r.CPU, r.TokensPerS = stats.Median(cpu), tokens/r.StepMedian
 	r.GFLOPs = 3 * 2 * tokens * float64(r.Pool+r.Targets) * float64(r.Dim) / r.StepMedian / 1e9
 	return nil
 }

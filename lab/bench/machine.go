@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"bufio"
+	"cmp"
 	"fmt"
 	"os"
 	"strconv"
@@ -14,17 +14,12 @@ import (
 )
 
 // processorName returns the CPU's name, or "unknown".
-func processorName() string {
-	if name, ok := readField("/proc/cpuinfo", "model name"); ok {
-		return name
-	}
-	return "unknown"
-}
+func processorName() string { return cmp.Or(readField("/proc/cpuinfo", "model name"), "unknown") }
 
 // peakMemory returns the largest resident size that the process had, in MiB. getrusage would
 // include the parent process before exec.
 func peakMemory() (float64, error) {
-	text, _ := readField("/proc/self/status", "VmHWM")
+	text := readField("/proc/self/status", "VmHWM")
 	kib, err := strconv.ParseFloat(strings.TrimSuffix(text, " kB"), 64)
 	if err != nil {
 		return 0, fmt.Errorf("read peak memory: VmHWM is %q in /proc/self/status", text)
@@ -40,19 +35,15 @@ func peakDeviceMemory(dev device.Device) float64 {
 	return 0
 }
 
-// readField returns the first value of a name in a file of "name: value" lines.
-func readField(file, name string) (string, bool) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", false
-	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if key, value, ok := strings.Cut(lines.Text(), ":"); ok && strings.TrimSpace(key) == name {
-			return strings.TrimSpace(value), true
+// readField returns the first value of a name in a file of "name: value" lines, or an empty text.
+func readField(file, name string) string {
+	text, _ := os.ReadFile(file) // a file that cannot be read has no fields
+	for line := range strings.Lines(string(text)) {
+		if key, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == name {
+			return strings.TrimSpace(value)
 		}
 	}
-	return "", false
+	return ""
 }
 
 // cpuTime returns the user and system time of the process.

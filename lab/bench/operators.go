@@ -15,7 +15,7 @@ const timedSteps = 3
 // timeOperators splits the CPU time of a step, or the wall-clock time on a GPU, among its
 // operators, and measures the step's matrix products alone. Timing operators costs time, so the
 // steps are not those that timeSteps measures.
-func (w *workload) timeOperators(ctx context.Context, s *stepper, r *StepReport) error {
+func (w *workload) timeOperators(ctx context.Context, r *StepReport) error {
 	defer w.dev.Record(timed.Nothing)
 	w.dev.Record(timed.Costs)
 	clock := cpuTime
@@ -25,13 +25,13 @@ func (w *workload) timeOperators(ctx context.Context, s *stepper, r *StepReport)
 	}
 	before := clock()
 	for range timedSteps {
-		if err := s.trainStep(ctx); err != nil {
+		if err := w.trainStep(ctx); err != nil {
 			return err
 		}
 	}
 	step := (clock() - before).Seconds() / timedSteps
 	w.dev.Record(timed.Products)
-	if err := s.trainStep(ctx); err != nil {
+	if err := w.trainStep(ctx); err != nil {
 		return err
 	}
 	w.dev.Record(timed.Nothing)
@@ -39,7 +39,8 @@ func (w *workload) timeOperators(ctx context.Context, s *stepper, r *StepReport)
 	for _, c := range w.dev.Costs() {
 		seconds := c.Time.Seconds() / timedSteps
 		inside += seconds
-		r.Breakdown = append(r.Breakdown, OperatorCost{c.Operator, float64(c.Calls) / timedSteps, seconds, seconds / step})
+		r.Breakdown = append(r.Breakdown,
+			OperatorCost{c.Operator, float64(c.Calls) / timedSteps, seconds, seconds / step})
 	}
 	r.OutsideCPU, r.Outside = step-inside, 1-inside/step
 	precision := device.Float32

@@ -13,7 +13,6 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/training"
-	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // PeerPreset names a workload that scripts/bench/step.py implements in PyTorch too: the steps of a
@@ -32,92 +31,65 @@ const (
 func peerWhat() (job.What, error) {
 	spec, err := job.Default("small")
 	w := spec.What
-	w.Model.Layers, w.Model.Width, w.Model.Heads, w.Model.FFN, w.Model.Dim, w.Model.Window = 4, 256, 8, 1024, 256, peerTokens
-	w.Model.Dropout, w.Model.Temperature, w.Model.Init = 0, .07, "normal"
+	w.Model.Layers, w.Model.Width, w.Model.Heads, w.Model.FFN, w.Model.Dim = 4, 256, 8, 1024, 256
+	w.Model.Window, w.Model.Dropout, w.Model.Temperature, w.Model.Init = peerTokens, 0, .07, "normal"
 	w.Negatives = job.Negatives{Random: peerNegatives}
 	w.Optimizer = job.Optimizer{Name: "adam", LR: 1e-3, Beta1: .9, Beta2: .999, Eps: 1e-8, Schedule: "constant"}
 	return w, err
 }
 
 // openPeer opens the workload PeerPreset with users spread over what.Shards.
-func openPeer(dev *timed.Device, what job.What, users int) (_ *workload, closeAll func(), err error) {
+func openPeer(dev *timed.Device, what job.What, users int) (*workload, error) {
 	if what.Shards > users {
-		return nil, nil, fmt.Errorf("--shards %d: allowed: at most one for each of the %d users", what.Shards, users)
+		return nil, fmt.Errorf("--shards %d: allowed: at most one for each of the %d users", what.Shards, users)
 	}
-	m := model.NewEncoded(what, peerWidth)
-	data, err := newPeerData(dev, users, what.Model.Dim)
-	if err != nil {
-		return nil, nil, err
+	inputs := &allocations{dev: dev}
+	w := &workload{
+		name: PeerPreset, what: what, model: model.NewEncoded(what, peerWidth), dev: dev, closeData: inputs.free,
 	}
-	trainer, err := engine.Open(engine.Config{What: what, Source: &encodedSource{network: m, data: data, shards: what.Shards}, Device: dev})
-	if err != nil {
-		data.free(dev)
-		return nil, nil, err
-	}
-	w := &workload{name: PeerPreset, what: what, engine: trainer, model: m, dev: dev, sizeOf: func(ringleader.Step) stepSize {
+	w.sizeOf = func(ringleader.Step) stepSize {
 		return stepSize{users: users, tokens: users * peerTokens, squares: users * peerTokens * peerTokens}
-	}}
-	return w, func() { trainer.Close(); data.free(dev) }, nil
-}
-
-// peerData has the inputs of all shards.
-type peerData struct {
-	tokens device.F32 // vectors of all users' tokens
-	items  device.F32 // embeddings of the negatives, then of a positive for each token
-	users  int
-}
-
-func newPeerData(dev device.Device, users, dim int) (*peerData, error) {
-	d := &peerData{users: users}
-	tokens := users * peerTokens
-	var err error
-	if d.tokens, err = device.Alloc[float32](dev, tokens*peerWidth); err == nil {
-		d.items, err = device.Alloc[float32](dev, (peerNegatives+tokens)*dim)
 	}
+	source := &encodedSource{network: w.model, users: users, shards: what.Shards}
+	err := source.drawInputs(inputs, what.Model.Dim)
 	if err == nil {
-		err = d.fillRandom(dev, dim)
+		err = w.openEngine(source)
 	}
 	if err != nil {
-		d.free(dev)
+		inputs.free()
 		return nil, err
 	}
-	return d, nil
-}
-
-// fillRandom draws the token vectors, and items of length 1.
-func (d *peerData) fillRandom(dev device.Device, dim int) error {
-	lane, err := dev.NewLane(nil)
-	if err != nil {
-		return err
-	}
-	rng := rand.New(rand.NewPCG(1, 2))
-	device.Upload(lane, d.tokens, randomNormals(rng, d.tokens.N))
-	device.Upload(lane, d.items, randomNormals(rng, d.items.N))
-	items := device.Matrix(d.items, d.items.N/dim, dim)
-	norms, err := device.Alloc[float32](dev, items.Rows)
-	if err == nil {
-		lane.L2Norm(items, norms, items)
-		err = lane.Sync()
-		dev.Free(norms.Addr)
-	}
-	_ = lane.Close() // Sync has returned the lane's errors
-	return err
-}
-
-func (d *peerData) free(dev device.Device) {
-	for _, b := range []device.F32{d.tokens, d.items} {
-		if b.Addr != 0 {
-			dev.Free(b.Addr)
-		}
-	}
+	return w, nil
 }
 
 // encodedSource is the source of a model of model.NewEncoded. An engine needs no other methods.
 type encodedSource struct {
 	training.Source
 	network *model.Model
-	data    *peerData // nil if no step is made
-	shards  int
+
+	// The inputs of all shards, which only steps need.
+	users, shards int
+	tokens        device.Mat // vectors of all users' tokens
+	items         device.Mat // embeddings of the negatives, then of a positive for each token
+}
+
+// drawInputs draws the token vectors, and items of length 1.
+func (s *encodedSource) drawInputs(b *allocations, dim int) error {
+	lane, err := b.dev.NewLane(nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lane.Close() }() // Sync returns the lane's errors
+	tokens, items := s.users*peerTokens, peerNegatives+s.users*peerTokens
+	rng := rand.New(rand.NewPCG(1, 2))
+	s.tokens = uploadMatrix(b, lane, randomNormals(rng, tokens*peerWidth), peerWidth)
+	s.items = uploadMatrix(b, lane, randomNormals(rng, items*dim), dim)
+	norms := upload(b, lane, make([]float32, items))
+	if b.err != nil {
+		return b.err
+	}
+	lane.L2Norm(s.items, norms, s.items)
+	return lane.Sync()
 }
 
 // Model implements training.Source.
@@ -134,27 +106,28 @@ func (s *encodedSource) OpenLane(l training.Lane) (training.Gradients, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &peerGradients{Runner: run, lane: l, data: s.data, shards: s.shards}, nil
+	return &peerGradients{Runner: run, lane: l, source: s}, nil
 }
 
 // peerGradients computes the gradients of the same users in every step.
 type peerGradients struct {
 	*model.Runner
 	lane   training.Lane
-	data   *peerData
-	shards int
+	source *encodedSource
 }
 
 // Gradient implements training.Gradients.
-func (g *peerGradients) Gradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final) (training.Result, error) {
-	first, end := int(s)*g.data.users/g.shards, (int(s)+1)*g.data.users/g.shards
+func (g *peerGradients) Gradient(
+	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
+) (training.Result, error) {
+	in := g.source
+	first, end := int(s)*in.users/in.shards, (int(s)+1)*in.users/in.shards
 	b := model.EncodedShard{Step: uint64(step), Shard: uint64(s), Pool: peerNegatives}
 	for range end - first {
 		b.Lengths = append(b.Lengths, peerTokens)
 	}
 	lo, hi := first*peerTokens, end*peerTokens
-	b.Tokens = device.Matrix(g.data.tokens, g.data.users*peerTokens, peerWidth).RowRange(lo, hi)
-	b.Items = device.Matrix(g.data.items, peerNegatives+g.data.users*peerTokens, g.data.items.N/(peerNegatives+g.data.users*peerTokens))
+	b.Tokens, b.Items = in.tokens.RowRange(lo, hi), in.items
 	for t := lo; t < hi; t++ {
 		b.Positive = append(b.Positive, int32(peerNegatives+t))
 	}

@@ -52,7 +52,8 @@ func (r *PlacementReport) Print(to io.Writer) error {
 	missing := false
 	for _, row := range r.Rows {
 		if l := row.Load; l != nil {
-			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%.0f\t%.1f\t%.1f\t%.1f\n", row.Row, row.Placement, row.Actions, row.Candidates, l.PerS, l.P50, l.P90, l.P99)
+			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%.0f\t%.1f\t%.1f\t%.1f\n",
+				row.Row, row.Placement, row.Actions, row.Candidates, l.PerS, l.P50, l.P90, l.P99)
 		} else {
 			missing = true
 		}
@@ -70,7 +71,8 @@ const placementClients = 64
 // same requests.
 func MeasurePlacements(ctx context.Context, o PlacementOptions) (*PlacementReport, error) {
 	if o.Rate < 1 || o.Time <= 0 {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--rate %d, --time %v: allowed: at least 1, and a positive time", o.Rate, o.Time))
+		return nil, exitcode.With(exitcode.Usage,
+			fmt.Errorf("--rate %d, --time %v: allowed: at least 1, and a positive time", o.Rate, o.Time))
 	}
 	r := &PlacementReport{}
 	var bodies [][][]byte
@@ -85,20 +87,20 @@ func MeasurePlacements(ctx context.Context, o PlacementOptions) (*PlacementRepor
 		}
 	}
 	sizes := slices.Clone(r.Rows)
-	for i, p := range model.Placements {
-		for _, row := range sizes {
-			row.Row, row.Placement = string(rune('b'+i)), string(p)
-			r.Rows = append(r.Rows, row)
-		}
+	if err := o.measureRows(ctx, r.Rows, bodies, "cpu", model.PlaceDevice); err != nil {
+		return nil, err
 	}
-	for first := 0; first < len(r.Rows); first += len(sizes) {
-		rows := r.Rows[first : first+len(sizes)]
-		if onGPU := first > 0; onGPU && o.Device == "cpu" {
-			break
+	for i, p := range model.Placements {
+		rows := slices.Clone(sizes)
+		for j := range rows {
+			rows[j].Row, rows[j].Placement = string(rune('b'+i)), string(p)
 		}
-		if err := o.measureRows(ctx, rows, bodies); err != nil {
-			return nil, err
+		if o.Device != "cpu" {
+			if err := o.measureRows(ctx, rows, bodies, o.Device, p); err != nil {
+				return nil, err
+			}
 		}
+		r.Rows = append(r.Rows, rows...)
 	}
 	return r, nil
 }
@@ -132,7 +134,8 @@ func (o *PlacementOptions) writeRequests(ctx context.Context, actions, candidate
 		bodies = append(bodies, body)
 	}
 	if len(bodies) == 0 {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--actions %d: allowed: 1 to %d, the actions of the user with the most", actions, longest))
+		return nil, exitcode.With(exitcode.Usage,
+			fmt.Errorf("--actions %d: allowed: 1 to %d, the actions of the user with the most", actions, longest))
 	}
 	return bodies, nil
 }
@@ -150,21 +153,21 @@ func describeAction(data *dataset.Dataset, m *dataset.Meta, q *dataset.Sequence,
 	return a
 }
 
-// measureRows starts a server with the placement of the rows, and measures its answers to the
+// measureRows starts a server with a device and a placement, and measures its answers to the
 // requests of each row.
-func (o *PlacementOptions) measureRows(ctx context.Context, rows []PlacementRow, bodies [][][]byte) (err error) {
+func (o *PlacementOptions) measureRows(
+	ctx context.Context, rows []PlacementRow, bodies [][][]byte, device string, p model.Placement,
+) (err error) {
 	ctx, stop := context.WithCancel(ctx)
 	s := runs.ServeOptions{
 		Checkpoint: o.Checkpoint, Data: o.Data, AsOf: "end", TowersOnly: true, Listen: "127.0.0.1:0",
 		Queue: placementClients, Deadline: time.Minute,
-		Device: backends.DeviceOptions{Name: o.Device}, Placement: rows[0].Placement,
-	}
-	if rows[0].Placement == "cpu" {
-		s.Device.Name, s.Placement = "cpu", string(model.PlaceDevice)
+		Device: backends.DeviceOptions{Name: device}, Placement: string(p),
 	}
 	ready, ended := make(chan string, 1), make(chan error, 1)
 	go func() {
-		ended <- runs.Serve(ctx, o.Opener, s, slog.New(slog.DiscardHandler), func(url string) { ready <- url }, io.Discard)
+		ended <- runs.Serve(ctx, o.Opener, s, slog.New(slog.DiscardHandler), func(url string) { ready <- url },
+			io.Discard)
 	}()
 	select {
 	case err := <-ended:

@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"sync"
 
@@ -20,20 +19,27 @@ type replayCost struct{ wall, cpu, flops float64 }
 
 // replayProducts runs the matrix products of a step on random numbers, and nothing else. Products
 // of different lanes run at the same time, as in the step. The time is a lower bound for the step.
-func replayProducts(ctx context.Context, dev device.Device, lanes [][]timed.Product, p device.Precision) (cost replayCost, err error) {
+func replayProducts(
+	ctx context.Context, dev device.Device, lanes [][]timed.Product, p device.Precision,
+) (cost replayCost, err error) {
 	var all []*replayLane
+	operands := &allocations{dev: dev}
 	defer func() {
 		for _, l := range all {
-			err = errors.Join(err, l.close(dev))
+			err = errors.Join(err, l.ops.Close())
 		}
+		operands.free()
 	}()
 	for i, products := range lanes {
-		l, err := openReplayLane(dev, products, uint64(i))
-		if err != nil {
+		l := &replayLane{products: products}
+		if l.ops, err = dev.NewLane(nil); err != nil {
 			return cost, err
 		}
-		l.ops.SetPrecision(p)
 		all = append(all, l)
+		l.ops.SetPrecision(p)
+		if l.uploadOperands(operands, uint64(i)); operands.err != nil {
+			return cost, operands.err
+		}
 		for _, p := range products {
 			cost.flops += p.FLOPs()
 		}
@@ -70,27 +76,16 @@ type replayLane struct {
 	a, b, c  device.F32
 }
 
-func openReplayLane(dev device.Device, products []timed.Product, seed uint64) (_ *replayLane, err error) {
-	l := &replayLane{products: products}
+func (l *replayLane) uploadOperands(operands *allocations, seed uint64) {
 	var a, b, c int
-	for _, p := range products {
+	for _, p := range l.products {
 		x, y, z := operandShapes(p)
 		a, b, c = max(a, x.Rows*x.Stride), max(b, y.Rows*y.Stride), max(c, z.Rows*z.Stride)
 	}
-	if l.ops, err = dev.NewLane(nil); err != nil {
-		return nil, err
-	}
 	rng := rand.New(rand.NewPCG(seed, 1))
-	for _, operand := range []struct {
-		to *device.F32
-		n  int
-	}{{&l.a, a}, {&l.b, b}, {&l.c, c}} {
-		if *operand.to, err = device.Alloc[float32](dev, operand.n); err != nil {
-			return nil, errors.Join(err, l.close(dev))
-		}
-		device.Upload(l.ops, *operand.to, randomNormals(rng, operand.n))
-	}
-	return l, nil
+	l.a = upload(operands, l.ops, randomNormals(rng, a))
+	l.b = upload(operands, l.ops, randomNormals(rng, b))
+	l.c = upload(operands, l.ops, randomNormals(rng, c))
 }
 
 func (l *replayLane) runProducts(ctx context.Context) {
@@ -119,25 +114,4 @@ func operandShapes(p timed.Product) (a, b, c device.Mat) {
 		return device.Mat{Rows: rows, Cols: cols, Stride: stride}
 	}
 	return shape(p.M, p.K, p.TransA), shape(p.K, p.N, p.TransB), shape(p.M, p.N, false)
-}
-
-func (l *replayLane) close(dev device.Device) error {
-	for _, b := range []device.F32{l.a, l.b, l.c} {
-		if b.Addr != 0 {
-			dev.Free(b.Addr)
-		}
-	}
-	if err := l.ops.Close(); err != nil {
-		return fmt.Errorf("close lane: %w", err)
-	}
-	return nil
-}
-
-// randomNormals returns n numbers of the standard normal distribution.
-func randomNormals(rng *rand.Rand, n int) []float32 {
-	x := make([]float32, n)
-	for i := range x {
-		x[i] = float32(rng.NormFloat64())
-	}
-	return x
 }

@@ -77,11 +77,12 @@ func (r *ServeReport) Print(to io.Writer) error {
 // MeasureServer sends requests for the users of a data set to a running server.
 func MeasureServer(ctx context.Context, o ServeOptions) (*ServeReport, error) {
 	if o.Clients < 1 || o.Clients > 1<<12 || o.Time <= 0 {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--clients %d, --time %v: allowed: 1 to %d, and a positive time", o.Clients, o.Time, 1<<12))
+		return nil, exitcode.With(exitcode.Usage,
+			fmt.Errorf("--clients %d, --time %v: allowed: 1 to %d, and a positive time", o.Clients, o.Time, 1<<12))
 	}
 	for _, rate := range o.Rates {
-		if rate < 0 || rate > 1e6 {
-			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--rate %d: allowed: 0 to 1000000", rate))
+		if err := checkRange("--rate", rate, 0, 1e6); err != nil {
+			return nil, exitcode.With(exitcode.Usage, err)
 		}
 	}
 	bodies, err := o.writeUserRequests(ctx)
@@ -127,10 +128,7 @@ func (o *ServeOptions) writeUserRequests(ctx context.Context) (bodies [][]byte, 
 }
 
 func checkCandidates(n int, m *dataset.Meta) error {
-	if most := min(m.Items, server.MaxCount); n < 1 || n > most {
-		return exitcode.With(exitcode.Usage, fmt.Errorf("--candidates %d: allowed: 1 to %d", n, most))
-	}
-	return nil
+	return exitcode.With(exitcode.Usage, checkRange("--candidates", n, 1, min(m.Items, server.MaxCount)))
 }
 
 // listItems returns the ids of n items from a first one, or nil for n = 0.
@@ -143,7 +141,9 @@ func listItems(data *dataset.Dataset, first, n int) (ids []string) {
 }
 
 // sendLoad sends requests with these bodies in turn at a rate, and waits for all answers.
-func sendLoad(ctx context.Context, url string, bodies [][]byte, rate, clientCount int, length time.Duration) (*Load, error) {
+func sendLoad(
+	ctx context.Context, url string, bodies [][]byte, rate, clientCount int, length time.Duration,
+) (*Load, error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: clientCount}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: time.Minute}
@@ -192,7 +192,8 @@ func sendLoad(ctx context.Context, url string, bodies [][]byte, rate, clientCoun
 		return nil, err
 	}
 	if l.Answered == 0 {
-		return nil, fmt.Errorf("%s: no request was answered; %d were refused, %d failed: %s", url, l.Refused, l.Failed, l.Failure)
+		return nil, fmt.Errorf("%s: no request was answered; %d were refused, %d failed: %s",
+			url, l.Refused, l.Failed, l.Failure)
 	}
 	l.PerS = float64(l.Answered) / time.Since(began).Seconds()
 	slices.Sort(times)
@@ -203,7 +204,8 @@ func sendLoad(ctx context.Context, url string, bodies [][]byte, rate, clientCoun
 // sendRequest returns the status of the answer, and describes a failure. The status is 0 without an
 // answer.
 func sendRequest(ctx context.Context, client *http.Client, url string, body []byte) (status int, failure string) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(url, "/")+"/v1/recommend", bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(url, "/")+"/v1/recommend",
+		bytes.NewReader(body))
 	if err != nil {
 		return 0, err.Error()
 	}

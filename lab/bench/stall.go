@@ -5,33 +5,43 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // measureStall measures how long training waits while its state is copied, and returns the copy.
+// The state is that of a transformer with about o.MiB.
 func (o *CheckpointOptions) measureStall(r *CheckpointReport) (_ *checkpoints.State, err error) {
 	dev, err := backends.OpenDevice(backends.DeviceOptions{Name: "cpu", Lanes: 1})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	m, trainer, err := o.openEngine(dev)
+	what, err := peerWhat()
+	if err != nil {
+		return nil, err
+	}
+	const layerBytes = 12 * 256 * 256 * 12 // parameters and moments of a layer
+	what.Shards, what.Model.Layers = 1, max(1, o.MiB<<20/layerBytes)
+	m := model.NewEncoded(what, peerWidth)
+	trainer, err := engine.Open(engine.Config{What: what, Source: &encodedSource{network: m}, Device: dev})
 	if err != nil {
 		return nil, err
 	}
 	defer trainer.Close()
+	if err := trainer.InitialiseState(); err != nil {
+		return nil, err
+	}
 	r.Parameters, r.StateMiB = m.Size(), float64(m.Size())*12/(1<<20)
 	from, to := make([]float32, 3*m.Size()), make([]float32, 3*m.Size())
 	for i := range from {
 		from[i] = float32(i)
 	}
 	copy(to, from) // allocates the pages of to
-	var first, stalls, copies samples
+	var stalls, copies samples
 	var snap *checkpoints.State
 	takeSnapshot := func() (err error) { snap, err = trainer.Snapshot(snap); return err }
-	if err := first.measureRun(takeSnapshot); err != nil {
+	if err := stalls.measureRun(takeSnapshot); err != nil {
 		return nil, err
 	}
 	for range o.Trials {
@@ -40,28 +50,7 @@ func (o *CheckpointOptions) measureStall(r *CheckpointReport) (_ *checkpoints.St
 		}
 		_ = copies.measureRun(func() error { copy(to, from); return nil }) // never fails
 	}
-	r.First, r.Stall, r.Copy = first.wall[0], summarize(stalls.wall), summarize(copies.wall)
+	r.First, r.Stall, r.Copy = stalls.wall[0], summarize(stalls.wall[1:]), summarize(copies.wall)
 	r.StallPerCopy = r.Stall.Median / r.Copy.Median
 	return snap, nil
-}
-
-// openEngine opens the engine of a transformer whose state has about o.MiB.
-func (o *CheckpointOptions) openEngine(dev device.Device) (*model.Model, *engine.Engine, error) {
-	what, err := peerWhat()
-	if err != nil {
-		return nil, nil, err
-	}
-	what.Shards = 1
-	const layerBytes = 12 * 256 * 256 * 12 // parameters and moments of a layer
-	what.Model.Layers = max(1, o.MiB<<20/layerBytes)
-	m := model.NewEncoded(what, peerWidth)
-	trainer, err := engine.Open(engine.Config{What: what, Source: &encodedSource{network: m}, Device: dev})
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := trainer.InitialiseState(); err != nil {
-		trainer.Close()
-		return nil, nil, err
-	}
-	return m, trainer, nil
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
@@ -45,16 +43,6 @@ func (o *StepOptions) checkOptions() error {
 	return errors.Join(errs...)
 }
 
-// dtypes are the precisions of matrix products.
-var dtypes = []string{"float32", "bfloat16"}
-
-func checkChoice(flag, value string, allowed []string) error {
-	if slices.Contains(allowed, value) {
-		return nil
-	}
-	return fmt.Errorf("%s %q: allowed: %s", flag, value, strings.Join(allowed, ", "))
-}
-
 // MeasureSteps times training steps on generated data.
 func MeasureSteps(ctx context.Context, o StepOptions) (_ *StepReport, err error) {
 	if err := o.checkOptions(); err != nil {
@@ -69,32 +57,32 @@ func MeasureSteps(ctx context.Context, o StepOptions) (_ *StepReport, err error)
 	if o.Shards == 0 {
 		o.Shards = dev.Lanes()
 	}
-	w, closeAll, err := o.openWorkload(ctx, dev)
+	w, err := o.openWorkload(ctx, dev)
 	if err != nil {
 		return nil, err
 	}
-	defer closeAll()
+	defer w.close()
 	w.engine.WatchMemory(o.Witness)
 	return w.measureSteps(ctx, &o.Common)
 }
 
-func (o *StepOptions) openWorkload(ctx context.Context, dev *timed.Device) (*workload, func(), error) {
+func (o *StepOptions) openWorkload(ctx context.Context, dev *timed.Device) (*workload, error) {
 	if o.Preset == PeerPreset {
 		what, err := peerWhat()
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		users := peerUsers
 		if o.Users > 0 {
 			users = o.Users * o.Shards
 		}
 		what.Precision, what.Shards, what.UsersPerShard = o.DType, o.Shards, (users+o.Shards-1)/o.Shards
-		w, closeAll, err := openPeer(dev, what, users)
-		return w, closeAll, exitcode.With(exitcode.Usage, err)
+		w, err := openPeer(dev, what, users)
+		return w, exitcode.With(exitcode.Usage, err)
 	}
 	spec, err := job.Default(o.Preset)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	what := spec.What
 	what.Precision, what.Shards, what.Steps = o.DType, o.Shards, 1<<30
@@ -107,31 +95,25 @@ func (o *StepOptions) openWorkload(ctx context.Context, dev *timed.Device) (*wor
 // openSynthetic generates a data set for the job and opens its training. Every step has all users.
 // Histories are much longer than a window, so nearly all windows are full. A window covers about
 // the loss's horizon.
-func (o *StepOptions) openSynthetic(ctx context.Context, dev *timed.Device, what job.What) (_ *workload, _ func(), err error) {
+func (o *StepOptions) openSynthetic(ctx context.Context, dev *timed.Device, what job.What) (_ *workload, err error) {
 	const windows = 16
 	dir, err := os.MkdirTemp("", "ringleader-bench-")
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }() // OpenData has a copy
 	data := filepath.Join(dir, "data")
-	if _, err := synth.Write(data, synth.Options{
-		Users: what.Shards * what.UsersPerShard, Items: 20000, Actions: windows * what.Model.Window, Topics: 16, Dim: min(what.Model.Width, 256),
-		Days: windows * what.Loss.HorizonDays, Holdout: -1, Seed: 1,
-	}); err != nil {
-		return nil, nil, err
-	}
-	ds, closeData, err := o.Opener.OpenData(ctx, data)
+	meta, err := synth.Write(data, synth.Options{
+		Users: what.Shards * what.UsersPerShard, Items: 20000, Actions: windows * what.Model.Window, Topics: 16,
+		Dim: min(what.Model.Width, 256), Days: windows * what.Loss.HorizonDays, Holdout: -1, Seed: 1,
+	})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	what.Data, what.DataDigest = "synthetic", ds.Meta().Digest
-	w, closeTraining, err := openTraining(ctx, dev, what, ds, o.Preset)
-	if err != nil {
-		return nil, nil, errors.Join(exitcode.With(exitcode.Usage, err), closeData())
+	what.Data, what.DataDigest = "synthetic", meta.Digest
+	w, err := o.openTraining(ctx, dev, what, data, exitcode.Usage)
+	if err == nil {
+		w.name = o.Preset
 	}
-	return w, func() {
-		closeTraining()
-		_ = closeData() // the data was only read
-	}, nil
+	return w, err
 }

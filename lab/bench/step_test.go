@@ -139,7 +139,7 @@ func TestPeer(t *testing.T) {
 	}
 	const users = 2
 	what.Shards = users
-	w, closeAll, err := openPeer(dev, what, users)
+	w, err := openPeer(dev, what, users)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,14 +151,10 @@ func TestPeer(t *testing.T) {
 	if n := w.model.Size(); n != 3827457 {
 		t.Errorf("%d parameters, want 3827457", n)
 	}
-	s, err := newStepper(w)
-	if err != nil {
-		t.Fatal(err)
-	}
 	if err := w.engine.InitialiseState(); err != nil {
 		t.Fatal(err)
 	}
-	result, err := w.engine.Step(t.Context(), s.group, s.work)
+	result, err := w.engine.Step(t.Context(), w.group, w.work)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,8 +164,7 @@ func TestPeer(t *testing.T) {
 	if result.Tokens() != users*m || math.Abs(loss-guess) > .1 {
 		t.Errorf("%d tokens, loss %v: want %d, and about %v", result.Tokens(), loss, users*m, guess)
 	}
-	s.group.Close(nil)
-	closeAll()
+	w.close()
 	if err := dev.Close(); err != nil {
 		t.Error(err)
 	}

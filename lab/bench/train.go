@@ -13,7 +13,6 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/sources"
-	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // TrainOptions are the flags of ringleader bench train.
@@ -33,22 +32,17 @@ func MeasureTraining(ctx context.Context, o TrainOptions) (_ *StepReport, err er
 	if err != nil {
 		return nil, err
 	}
-	ds, closeData, err := o.Opener.OpenData(ctx, o.Data)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, closeData()) }()
 	inner, err := backends.OpenDevice(backends.DeviceOptions{Name: "cpu", ISA: what.ISA, Lanes: o.Threads})
 	if err != nil {
 		return nil, err
 	}
 	dev := timed.Wrap(inner)
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	w, closeTraining, err := openTraining(ctx, dev, what, ds, ds.Meta().Name)
+	w, err := o.openTraining(ctx, dev, what, o.Data, exitcode.Input)
 	if err != nil {
-		return nil, exitcode.With(exitcode.Input, err)
+		return nil, err
 	}
-	defer closeTraining()
+	defer w.close()
 	return w.measureSteps(ctx, &o.Common)
 }
 
@@ -64,19 +58,28 @@ func (o *TrainOptions) makeJob(ctx context.Context) (job.What, error) {
 	return spec.What, err
 }
 
-// openTraining opens the training of a job on a data set.
-func openTraining(ctx context.Context, dev *timed.Device, what job.What, ds *dataset.Dataset, name string) (*workload, func(), error) {
-	m, err := model.New(what, ds.Meta())
+// openTraining opens the training of a job on a data set. The workload has the name of the data
+// set. unfit is the exit code for a job that cannot be trained on the data.
+func (o *Common) openTraining(
+	ctx context.Context, dev *timed.Device, what job.What, dataURL string, unfit int,
+) (_ *workload, err error) {
+	ds, closeData, err := o.Opener.OpenData(ctx, dataURL)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(exitcode.With(unfit, err), closeData())
+		}
+	}()
+	w := &workload{name: ds.Meta().Name, what: what, dev: dev}
+	w.closeData = func() { _ = closeData() } // the data was only read
+	if w.model, err = model.New(what, ds.Meta()); err != nil {
+		return nil, err
 	}
 	source, err := sources.OnData(ctx, what, ds)
 	if err != nil {
-		return nil, nil, err
-	}
-	trainer, err := engine.Open(engine.Config{What: what, Source: source, Device: dev})
-	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	sampler, err := dataset.NewSampler(ds, what)
 	if err == nil {
@@ -86,13 +89,11 @@ func openTraining(ctx context.Context, dev *timed.Device, what job.What, ds *dat
 		err = errors.Join(err, source.OpenShards(ctx, shard))
 	}
 	if err != nil {
-		trainer.Close()
-		return nil, nil, err
+		return nil, err
 	}
-	w := &workload{name: name, what: what, engine: trainer, model: m, dev: dev}
 	var b dataset.Batch
 	w.sizeOf = func(step ringleader.Step) stepSize { return drawStep(sampler, &b, what, step) }
-	return w, trainer.Close, nil
+	return w, w.openEngine(source)
 }
 
 // drawStep draws the users of a step once more, to measure the drawing and the step's size.

@@ -12,17 +12,48 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/stats"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
-// workload is a job whose steps are measured. Workers train with the same engine.
+// workload is a job whose steps are measured in a gang of one worker. Workers train with the same
+// engine.
 type workload struct {
-	name   string
-	what   job.What
+	name      string
+	what      job.What
+	model     *model.Model
+	dev       *timed.Device
+	sizeOf    func(step ringleader.Step) stepSize
+	closeData func()
+
 	engine *engine.Engine
-	model  *model.Model
-	dev    *timed.Device
-	sizeOf func(step ringleader.Step) stepSize
+	group  *allreduce.Group
+	work   engine.Work // all shards
+}
+
+// openEngine opens the gang and its engine.
+func (w *workload) openEngine(source training.Source) (err error) {
+	for i := range w.what.Shards {
+		w.work.Shards = append(w.work.Shards, ringleader.Shard(i))
+	}
+	if w.group, err = allreduce.NewGroup(allreduce.DefaultConfig(), nil, nil); err != nil {
+		return err
+	}
+	if w.engine, err = engine.Open(engine.Config{What: w.what, Source: source, Device: w.dev}); err != nil {
+		w.group.Close(nil)
+	}
+	return err
+}
+
+func (w *workload) close() {
+	w.group.Close(nil)
+	w.engine.Close()
+	w.closeData()
+}
+
+func (w *workload) trainStep(ctx context.Context) error {
+	_, err := w.engine.Step(ctx, w.group, w.work)
+	return err
 }
 
 // stepSize is the amount of work in a step.
@@ -59,50 +90,22 @@ func (w *workload) countFlops(s stepSize) float64 {
 	return 3*(maps*float64(s.tokens)+attention+tower*float64(s.items)) + passes*pool*float64(s.tokens)
 }
 
-// stepper trains steps in a gang of one worker.
-type stepper struct {
-	engine *engine.Engine
-	group  *allreduce.Group
-	work   engine.Work
-}
-
-func newStepper(w *workload) (*stepper, error) {
-	group, err := allreduce.NewGroup(allreduce.DefaultConfig(), nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	s := &stepper{engine: w.engine, group: group}
-	for i := range w.what.Shards {
-		s.work.Shards = append(s.work.Shards, ringleader.Shard(i))
-	}
-	return s, nil
-}
-
-func (s *stepper) trainStep(ctx context.Context) error {
-	_, err := s.engine.Step(ctx, s.group, s.work)
-	return err
-}
-
 // measureSteps times steps, and then the operators of further steps.
-func (w *workload) measureSteps(ctx context.Context, o *Common) (*StepReport, error) {
+func (w *workload) measureSteps(ctx context.Context, o *Common) (_ *StepReport, err error) {
 	r := &StepReport{
-		Workload: w.name, DType: w.what.Precision, Threads: w.dev.Lanes(), Shards: w.what.Shards, Parameters: w.model.Size(), Steps: o.Steps,
-		Negatives: w.what.Negatives.InBatch + w.what.Negatives.Random, Class: w.dev.Class(), Processor: processorName(), Program: o.Program,
+		Workload: w.name, DType: w.what.Precision, Threads: w.dev.Lanes(), Shards: w.what.Shards,
+		Parameters: w.model.Size(), Steps: o.Steps, Negatives: w.what.Negatives.InBatch + w.what.Negatives.Random,
+		Class: w.dev.Class(), Processor: processorName(), Program: o.Program,
 	}
-	s, err := newStepper(w)
-	if err != nil {
-		return nil, err
-	}
-	defer s.group.Close(nil)
 	if err := w.engine.InitialiseState(); err != nil {
 		return nil, err
 	}
 	for range warmUpSteps {
-		if err := s.trainStep(ctx); err != nil {
+		if err := w.trainStep(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := w.timeSteps(ctx, s, r); err != nil {
+	if err := w.timeSteps(ctx, r); err != nil {
 		return nil, err
 	}
 	r.Digest = w.engine.Digest().String()
@@ -110,26 +113,28 @@ func (w *workload) measureSteps(ctx context.Context, o *Common) (*StepReport, er
 		return nil, err
 	}
 	r.PeakDevice = peakDeviceMemory(w.dev.Device)
-	return r, w.timeOperators(ctx, s, r)
+	return r, w.timeOperators(ctx, r)
 }
 
-func (w *workload) timeSteps(ctx context.Context, s *stepper, r *StepReport) error {
+func (w *workload) timeSteps(ctx context.Context, r *StepReport) error {
 	var times samples
 	var sum stepSize
 	var flops float64
 	for i := range r.Steps {
-		if err := times.measureRun(func() error { return s.trainStep(ctx) }); err != nil {
+		if err := times.measureRun(func() error { return w.trainStep(ctx) }); err != nil {
 			return err
 		}
 		size := w.sizeOf(ringleader.Step(warmUpSteps + i))
 		flops += w.countFlops(size)
-		sum.users, sum.tokens, sum.draws, sum.drawing = sum.users+size.users, sum.tokens+size.tokens, sum.draws+size.draws, sum.drawing+size.drawing
+		sum.users, sum.tokens = sum.users+size.users, sum.tokens+size.tokens
+		sum.draws, sum.drawing = sum.draws+size.draws, sum.drawing+size.drawing
 	}
-	r.StepMin, r.StepMedian, r.StepMax, r.CPU = slices.Min(times.wall), stats.Median(times.wall), slices.Max(times.wall), stats.Median(times.cpu)
-	r.StepMean, r.CPUMean = stats.Mean(times.wall), stats.Mean(times.cpu)
+	r.StepMin, r.StepMedian, r.StepMax = slices.Min(times.wall), stats.Median(times.wall), slices.Max(times.wall)
+	r.StepMean, r.CPU, r.CPUMean = stats.Mean(times.wall), stats.Median(times.cpu), stats.Mean(times.cpu)
 	n := float64(r.Steps)
 	r.Users, r.Tokens = sum.users/r.Steps, sum.tokens/r.Steps
-	r.UsersPerS, r.TokensPerS, r.GFLOPs = float64(sum.users)/n/r.StepMedian, float64(sum.tokens)/n/r.StepMedian, flops/n/r.StepMedian/1e9
+	r.UsersPerS, r.TokensPerS = float64(sum.users)/n/r.StepMedian, float64(sum.tokens)/n/r.StepMedian
+	r.GFLOPs = flops / n / r.StepMedian / 1e9
 	if sum.draws > 0 {
 		seconds := sum.drawing.Seconds() / n
 		r.Input = &OperatorCost{Operator: "input", Calls: float64(sum.draws) / n, CPU: seconds, Share: seconds / r.CPU}
