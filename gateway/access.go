@@ -18,17 +18,18 @@ func (g *Gateway) protect(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy",
-			"default-src 'self'; img-src 'self' data:; object-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
+		h.Set("Content-Security-Policy", "default-src 'self'; img-src 'self' data:; object-src 'none'; "+
+			"frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "same-origin")
 		if g.Person != nil && !loopback.IsHost(r.Host) {
-			writeProblem(w, r, refuse(http.StatusForbidden, "host %q: this gateway answers only requests to localhost", r.Host))
+			writeProblem(w, r, refuse(http.StatusForbidden,
+				"host %q: this gateway answers only requests to localhost", r.Host))
 			return
 		}
 		if err := origins.Check(r); err != nil {
-			writeProblem(w, r, refuse(http.StatusForbidden, "a page of another site (origin %q) cannot change this cluster",
-				r.Header.Get("Origin")))
+			writeProblem(w, r, refuse(http.StatusForbidden,
+				"a page of another site (origin %q) cannot change this cluster", r.Header.Get("Origin")))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -63,18 +64,13 @@ func (g *Gateway) openSession(secret string) (*session, error) {
 		return nil, refuse(http.StatusUnauthorized, "want a token in the header Authorization: Bearer TOKEN")
 	}
 	if g.Person == nil {
-		return g.sessions.acquire(secret, func() (*identity.Identity, string, identity.Role, error) {
-			return identifyToken(secret)
-		})
+		return g.sessions.acquire(secret, identifyToken)
 	}
 	given, want := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(g.Key))
 	if subtle.ConstantTimeCompare(given[:], want[:]) == 0 {
 		return nil, refuse(http.StatusUnauthorized, "want the key that is in the link to this page")
 	}
-	return g.sessions.acquire("", func() (*identity.Identity, string, identity.Role, error) {
-		name, role := g.Person.Owner()
-		return g.Person, name, role, nil
-	})
+	return g.sessions.acquire("", func(string) (*identity.Identity, error) { return g.Person, nil })
 }
 
 func (g *Gateway) readSecret(r *http.Request) string {

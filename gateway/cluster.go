@@ -7,36 +7,24 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 )
 
-func (g *Gateway) listWorkers(w http.ResponseWriter, r *http.Request, s *session) error {
+func listWorkers(r *http.Request, s *session) (any, error) {
 	info, err := s.Cluster(r.Context())
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, map[string]any{"workers": api.DescribeWorkers(info.Workers)})
-	return nil
+	return map[string]any{"workers": api.DescribeWorkers(info.GetWorkers())}, err
 }
 
-func (g *Gateway) drainWorker(w http.ResponseWriter, r *http.Request, s *session) error {
-	if err := s.Drain(r.Context(), r.PathValue("id")); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+func drainWorker(r *http.Request, s *session) (any, error) {
+	return nil, s.Drain(r.Context(), r.PathValue("id"))
 }
 
-func (g *Gateway) listCoordinators(w http.ResponseWriter, r *http.Request, s *session) error {
+func listCoordinators(r *http.Request, s *session) (any, error) {
 	list, err := api.ListCoordinators(r.Context(), s.Client)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, map[string]any{"coordinators": list})
-	return nil
+	return map[string]any{"coordinators": list}, err
 }
 
 //go:embed openapi.json
 var specification []byte
 
-func (g *Gateway) getSpecification(w http.ResponseWriter, _ *http.Request, _ *session) error {
+func getSpecification(w http.ResponseWriter, _ *http.Request, _ *session) error {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(specification) // fails only if the client has gone
 	return nil

@@ -62,7 +62,7 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 func commonKind(jobs []api.Job) jobKind {
 	common := anyKind
 	for i, j := range jobs {
-		kind, _ := readKind(j.Spec)
+		kind := readKind(j.Spec)
 		if i > 0 && kind != common {
 			return anyKind
 		}
@@ -99,17 +99,16 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		return "–"
 	})
 	fields := make([]map[string]string, len(jobs))
-	names := map[string]bool{}
+	names := map[string]string{} // of all jobs; the values do not count
 	for i, j := range jobs {
 		fields[i] = map[string]string{}
 		flattenJSON("", j.Spec, fields[i])
-		for name := range fields[i] {
-			names[name] = true
-		}
+		maps.Copy(names, fields[i])
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if slices.ContainsFunc(fields, func(f map[string]string) bool { return f[name] != fields[0][name] }) {
-			add(name, strings.HasPrefix(name, "what."), func(i int) string { return printable.Abbreviate(fields[i][name]) })
+			add(name, strings.HasPrefix(name, "what."),
+				func(i int) string { return printable.Abbreviate(fields[i][name]) })
 		}
 	}
 	return rows

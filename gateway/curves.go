@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -17,25 +16,21 @@ const (
 )
 
 // getSeries answers with the curves of a job: all, or those that the query names.
-func (g *Gateway) getSeries(w http.ResponseWriter, r *http.Request, s *session) error {
+func (g *Gateway) getSeries(r *http.Request, s *session) (any, error) {
 	q := r.URL.Query()
-	points := defaultPoints
-	if text := q.Get("points"); text != "" {
-		var err error
-		if points, err = strconv.Atoi(text); err != nil || points < 4 || points > maxPoints {
-			return refuseValue("points", text, "4 to "+strconv.Itoa(maxPoints))
-		}
+	points, err := readNumber(q, "points", defaultPoints, 4, maxPoints)
+	if err != nil {
+		return nil, err
 	}
 	got, err := s.GetCurve(r.Context(), r.PathValue("id"))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	curves := g.readCurves(r.Context(), got, points)
 	if names := q["name"]; len(names) > 0 {
 		curves = slices.DeleteFunc(curves, func(c api.Curve) bool { return !slices.Contains(names, c.Name) })
 	}
-	writeJSON(w, http.StatusOK, map[string]any{"series": curves})
-	return nil
+	return map[string]any{"series": curves}, nil
 }
 
 // readCurves returns the stored curves of a job, and their ends from the leader's memory. The
@@ -81,8 +76,7 @@ func addScores(all []api.Curve, j *rpcpb.JobInfo) []api.Curve {
 	if slices.ContainsFunc(all, func(c api.Curve) bool { return curves.IsScore(c.Name) }) {
 		return all
 	}
-	kind, _ := readKind(j.Spec)
-	c := api.Curve{Name: kind.scoreCurve, Steps: []int64{}, Values: []float64{}}
+	c := api.Curve{Name: readKind(j.Spec).scoreCurve, Steps: []int64{}, Values: []float64{}}
 	for _, p := range j.Checkpoints {
 		if p.Score != nil {
 			c.Steps, c.Values = append(c.Steps, p.Step), append(c.Values, *p.Score)

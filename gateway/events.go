@@ -17,8 +17,9 @@ const watchPause = time.Second
 
 // stream writes server-sent events.
 type stream struct {
-	w http.ResponseWriter
-	c *http.ResponseController
+	w    http.ResponseWriter
+	c    *http.ResponseController
+	sent map[string][]byte // events of a page, by the name of their part
 }
 
 func newStream(w http.ResponseWriter) stream {
@@ -26,7 +27,7 @@ func newStream(w http.ResponseWriter) stream {
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // nginx
-	return stream{w, http.NewResponseController(w)}
+	return stream{w, http.NewResponseController(w), map[string][]byte{}}
 }
 
 // writeEvent writes an event whose data is one line of JSON. id may be empty.
@@ -44,7 +45,8 @@ func (s stream) writeEvent(name, id string, data any) error {
 
 // flush sends what was written. A reader that takes nothing for long loses the stream.
 func (s stream) flush() error {
-	if err := s.c.SetWriteDeadline(time.Now().Add(30 * time.Second)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	err := s.c.SetWriteDeadline(time.Now().Add(30 * time.Second))
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
 	return s.c.Flush()
@@ -52,7 +54,7 @@ func (s stream) flush() error {
 
 // streamEvents sends the history of a job, and its state after each change, until the job ends. The
 // id of an event is its number, from which a reader that reconnects goes on, at any coordinator.
-func (g *Gateway) streamEvents(w http.ResponseWriter, r *http.Request, s *session) error {
+func streamEvents(w http.ResponseWriter, r *http.Request, s *session) error {
 	var sent uint64
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		var err error

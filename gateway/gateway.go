@@ -3,7 +3,8 @@
 // and the log of calls work as they do for the command line.
 //
 // `ringleader dashboard`, `ringleader coordinator --http` and `ringleader local` serve the same
-// handler. openapi.json describes the API, and the tests hold each answer against it.
+// handler. openapi.json describes the API, and the tests hold each answer against it. Begin with
+// New and newRoutes.
 package gateway
 
 import (
@@ -72,6 +73,22 @@ func (g *Gateway) Close() error { return g.sessions.close() }
 // instead if it has written nothing.
 type answerer func(http.ResponseWriter, *http.Request, *session) error
 
+// inJSON answers with the document that a call returns. A nil document is status 204.
+func inJSON(call func(*http.Request, *session) (any, error)) answerer {
+	return func(w http.ResponseWriter, r *http.Request, s *session) error {
+		document, err := call(r, s)
+		if err != nil {
+			return err
+		}
+		if document == nil {
+			w.WriteHeader(http.StatusNoContent)
+		} else {
+			writeJSON(w, http.StatusOK, document)
+		}
+		return nil
+	}
+}
+
 // newRoutes returns the handler of all paths. Only /livez, /readyz, and the login form with its
 // style need no proof.
 func (g *Gateway) newRoutes() http.Handler {
@@ -81,21 +98,21 @@ func (g *Gateway) newRoutes() http.Handler {
 	})
 	m.HandleFunc("GET /readyz", g.answerReady)
 	for pattern, answer := range map[string]answerer{
-		"GET /v1/jobs":                g.listJobs,
-		"POST /v1/jobs":               g.submitJob,
-		"GET /v1/jobs/{id}":           g.getJob,
-		"PATCH /v1/jobs/{id}":         g.patchJob,
-		"POST /v1/jobs/{id}/{action}": g.controlJob,
-		"GET /v1/jobs/{id}/events":    g.streamEvents,
-		"GET /v1/jobs/{id}/series":    g.getSeries,
+		"GET /v1/jobs":                inJSON(listJobs),
+		"POST /v1/jobs":               submitJob,
+		"GET /v1/jobs/{id}":           inJSON(getJob),
+		"PATCH /v1/jobs/{id}":         inJSON(patchJob),
+		"POST /v1/jobs/{id}/{action}": inJSON(controlJob),
+		"GET /v1/jobs/{id}/events":    streamEvents,
+		"GET /v1/jobs/{id}/series":    inJSON(g.getSeries),
 		"GET /v1/jobs/{id}/logs":      g.getLogs,
-		"GET /v1/workers":             g.listWorkers,
-		"POST /v1/workers/{id}/drain": g.drainWorker,
-		"GET /v1/queues":              g.listQueues,
-		"PUT /v1/queues/{name}":       g.putQueue,
-		"DELETE /v1/queues/{name}":    g.deleteQueue,
-		"GET /v1/coordinators":        g.listCoordinators,
-		"GET /v1/openapi.json":        g.getSpecification,
+		"GET /v1/workers":             inJSON(listWorkers),
+		"POST /v1/workers/{id}/drain": inJSON(drainWorker),
+		"GET /v1/queues":              inJSON(listQueues),
+		"PUT /v1/queues/{name}":       inJSON(putQueue),
+		"DELETE /v1/queues/{name}":    inJSON(deleteQueue),
+		"GET /v1/coordinators":        inJSON(listCoordinators),
+		"GET /v1/openapi.json":        getSpecification,
 		"GET /metrics":                g.getMetrics,
 	} {
 		m.Handle(pattern, g.withSession(answer, writeProblem))

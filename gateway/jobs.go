@@ -24,7 +24,7 @@ const (
 
 // readListRequest reads the query of a list of jobs.
 func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
-	req := &rpcpb.ListJobsRequest{Limit: defaultJobs, After: q.Get("after"), Owner: q.Get("owner")}
+	req := &rpcpb.ListJobsRequest{After: q.Get("after"), Owner: q.Get("owner")}
 	for _, name := range q["state"] {
 		i := slices.Index(api.StateNames(), name)
 		if i < 0 && name != "" {
@@ -33,39 +33,33 @@ func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
 			req.States = append(req.States, rpcpb.JobState(i+1))
 		}
 	}
-	if text := q.Get("limit"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > maxJobs {
-			return nil, refuseValue("limit", text, "1 to "+strconv.Itoa(maxJobs))
-		}
-		req.Limit = int32(n)
-	}
-	return req, nil
+	limit, err := readNumber(q, "limit", defaultJobs, 1, maxJobs)
+	req.Limit = int32(limit)
+	return req, err
 }
 
-func (g *Gateway) listJobs(w http.ResponseWriter, r *http.Request, s *session) error {
+func listJobs(r *http.Request, s *session) (any, error) {
 	req, err := readListRequest(r.URL.Query())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list, err := s.ListPage(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, struct {
+	return struct {
 		Jobs []api.Job `json:"jobs"`
 		Next string    `json:"next,omitempty"`
-	}{api.DescribeJobs(list.Jobs), list.Next})
-	return nil
+	}{api.DescribeJobs(list.GetJobs()), list.GetNext()}, err
 }
 
-func (g *Gateway) getJob(w http.ResponseWriter, r *http.Request, s *session) error {
-	j, err := s.Get(r.Context(), r.PathValue("id"))
+// describeJob returns the document of the job that a call has returned.
+func describeJob(j *rpcpb.JobInfo, err error) (any, error) {
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, api.DescribeJob(j))
-	return nil
+	return api.DescribeJob(j), nil
+}
+
+func getJob(r *http.Request, s *session) (any, error) {
+	return describeJob(s.Get(r.Context(), r.PathValue("id")))
 }
 
 // submission is the body of POST /v1/jobs.
@@ -76,13 +70,10 @@ type submission struct {
 
 // submitJob submits a job whose data the caller need not be able to read: the first worker reports
 // the digest of the data.
-func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
+func submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	var body submission
-	if err := strictjson.Decode(r.Body, &body); err != nil {
-		if errors.As(err, new(*http.MaxBytesError)) {
-			return err
-		}
-		return refuse(http.StatusBadRequest, "body: %v; want {\"job\": {...}, \"resume\": URL}", err)
+	if err := readBody(r, &body, `{"job": {...}, "resume": URL}`); err != nil {
+		return err
 	}
 	req, err := body.makeRequest()
 	if err != nil {
@@ -117,7 +108,8 @@ func (b *submission) makeRequest() (*rpcpb.SubmitJobRequest, error) {
 			continue
 		}
 		if !strings.Contains(place, "://") && !filepath.IsAbs(place) {
-			return nil, refuseValue(field, place, "a place that the workers reach: /PATH, file:///PATH, s3://BUCKET/PREFIX")
+			return nil, refuseValue(field, place,
+				"a place that the workers reach: /PATH, file:///PATH, s3://BUCKET/PREFIX")
 		}
 	}
 	canonical, err := job.Canonical(spec)
@@ -150,14 +142,7 @@ var actions = map[string]rpcpb.JobAction{
 	"cancel": rpcpb.JobAction_JOB_ACTION_CANCEL,
 }
 
-func (g *Gateway) controlJob(w http.ResponseWriter, r *http.Request, s *session) error {
-	j, err := changeJob(r, s)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, api.DescribeJob(j))
-	return nil
-}
+func controlJob(r *http.Request, s *session) (any, error) { return describeJob(changeJob(r, s)) }
 
 // changeJob does what the path of a request ends in.
 func changeJob(r *http.Request, s *session) (*rpcpb.JobInfo, error) {
@@ -168,8 +153,9 @@ func changeJob(r *http.Request, s *session) (*rpcpb.JobInfo, error) {
 	action, known := actions[name]
 	if !known {
 		return nil, &problem{
-			Status: http.StatusNotFound, Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel or retry",
-			Field: "action", Value: name, Allowed: "pause, resume, cancel, retry",
+			Status: http.StatusNotFound,
+			Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel or retry",
+			Field:  "action", Value: name, Allowed: "pause, resume, cancel, retry",
 		}
 	}
 	return s.Control(r.Context(), id, action)
@@ -177,26 +163,21 @@ func changeJob(r *http.Request, s *session) (*rpcpb.JobInfo, error) {
 
 // patchJob changes fields of how: {"how": {"priority": 5}}. The body is a JSON merge patch (RFC
 // 7396).
-func (g *Gateway) patchJob(w http.ResponseWriter, r *http.Request, s *session) error {
+func patchJob(r *http.Request, s *session) (any, error) {
 	var patch json.RawMessage
 	err := strictjson.Decode(r.Body, &patch)
 	if errors.As(err, new(*http.MaxBytesError)) {
-		return err
+		return nil, err
+	}
+	if err != nil || len(patch) == 0 || patch[0] != '{' {
+		return nil, refuse(http.StatusBadRequest, `want fields of a job, as in {"how": {"priority": 5}}`)
 	}
 	fields := map[string]string{}
-	if err != nil || len(patch) == 0 || patch[0] != '{' {
-		return refuse(http.StatusBadRequest, "want fields of a job, as in {\"how\": {\"priority\": 5}}")
-	}
 	flattenJSON("", patch, fields)
 	var assignments []string
 	for field, value := range fields {
 		assignments = append(assignments, field+"="+value)
 	}
 	slices.Sort(assignments)
-	j, err := s.Change(r.Context(), r.PathValue("id"), assignments...)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, api.DescribeJob(j))
-	return nil
+	return describeJob(s.Change(r.Context(), r.PathValue("id"), assignments...))
 }

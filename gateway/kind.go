@@ -16,22 +16,21 @@ type jobKind struct {
 // anyKind has words that are true for all jobs.
 var anyKind = jobKind{"Examples", "score", "score"}
 
-// readKind returns the kind and the store of a job. Without a spec, it returns anyKind.
-func readKind(spec []byte) (kind jobKind, store string) {
+// readKind returns the kind of a job. Without a spec, it returns anyKind.
+func readKind(spec []byte) jobKind {
 	var known struct {
-		How  struct{ Store string }
 		What struct {
 			Task    string
 			Program *struct{}
 		}
 	}
 	if json.Unmarshal(spec, &known) != nil || known.What.Program != nil {
-		return anyKind, known.How.Store
+		return anyKind
 	}
 	if known.What.Task == job.TaskRank {
-		return jobKind{"Users", "score", "score"}, known.How.Store
+		return jobKind{"Users", "score", "score"}
 	}
-	return jobKind{"Users", "Recall@10", "recall@10"}, known.How.Store
+	return jobKind{"Users", "Recall@10", "recall@10"}
 }
 
 // titlePlots puts the kind's words into the titles of plots.

@@ -17,17 +17,8 @@ import (
 // listPause is the time between two looks at a list.
 const listPause = 2 * time.Second
 
-// partStream sends the parts of a page that differ from what was sent before.
-type partStream struct {
-	stream
-	sent map[string][]byte // events, by the name of their part
-}
-
-func newPartStream(w http.ResponseWriter) *partStream {
-	return &partStream{newStream(w), map[string][]byte{}}
-}
-
-func (s *partStream) send(parts []part) error {
+// sendParts sends the parts of a page that differ from what was sent before.
+func (s stream) sendParts(parts []part) error {
 	for _, p := range parts {
 		if bytes.Equal(p.event, s.sent[p.name]) {
 			continue
@@ -46,7 +37,7 @@ func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) 
 	if err != nil {
 		return err
 	}
-	out := newPartStream(w)
+	out := newStream(w)
 	shown := describeMarks(j)
 	err = s.WatchEvery(r.Context(), j.Id, watchPause, func(j *rpcpb.JobInfo) error {
 		if api.HasEnded(api.StateName(j.State)) || describeMarks(j) != shown {
@@ -70,9 +61,9 @@ func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) 
 				return err
 			}
 		}
-		return out.send(drawn)
+		return out.sendParts(drawn)
 	})
-	return endStream(r.Context(), out.stream, err)
+	return endStream(r.Context(), out, err)
 }
 
 // describeMarks differs when the generations or the scores in a page's pictures have changed.
@@ -99,7 +90,7 @@ func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session)
 	if err != nil {
 		return err
 	}
-	return g.poll(w, r, func() ([]part, error) {
+	return pollParts(w, r, func() ([]part, error) {
 		list, err := s.ListPage(r.Context(), req)
 		if err != nil {
 			return nil, err
@@ -111,7 +102,7 @@ func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session)
 
 // followCluster sends the changes of the page of the cluster.
 func (g *Gateway) followCluster(w http.ResponseWriter, r *http.Request, s *session) error {
-	return g.poll(w, r, func() ([]part, error) {
+	return pollParts(w, r, func() ([]part, error) {
 		v, err := g.viewCluster(r, s)
 		if err != nil {
 			return nil, err
@@ -120,17 +111,17 @@ func (g *Gateway) followCluster(w http.ResponseWriter, r *http.Request, s *sessi
 	})
 }
 
-func (g *Gateway) poll(w http.ResponseWriter, r *http.Request, look func() ([]part, error)) error {
-	out := newPartStream(w)
+func pollParts(w http.ResponseWriter, r *http.Request, look func() ([]part, error)) error {
+	out := newStream(w)
 	tick := time.NewTicker(listPause)
 	defer tick.Stop()
 	for {
 		drawn, err := look()
 		if err == nil {
-			err = out.send(drawn)
+			err = out.sendParts(drawn)
 		}
 		if err != nil {
-			return endStream(r.Context(), out.stream, err)
+			return endStream(r.Context(), out, err)
 		}
 		select {
 		case <-r.Context().Done():

@@ -16,14 +16,15 @@ const logPause = 2 * time.Second
 // lines until the job ends.
 func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) error {
 	if g.ReadLogs == nil {
-		return refuse(http.StatusNotFound, "this server cannot read the stores of jobs; ringleader dashboard and ringleader job logs can")
+		return refuse(http.StatusNotFound,
+			"this server cannot read the stores of jobs; ringleader dashboard and ringleader job logs can")
 	}
 	q := r.URL.Query()
 	follow := q.Get("follow") == "true"
 	if text := q.Get("follow"); text != "" && text != "true" && text != "false" {
 		return refuseValue("follow", text, "true or false")
 	}
-	out := stream{w, http.NewResponseController(w)}
+	out := stream{w: w, c: http.NewResponseController(w)}
 	var last time.Time
 	for began := false; ; began = true {
 		j, err := s.Get(r.Context(), r.PathValue("id"))

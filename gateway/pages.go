@@ -22,8 +22,6 @@ var templateFiles embed.FS
 
 var templates = template.Must(template.New("").Funcs(formats).ParseFS(templateFiles, "templates/*.html"))
 
-type styleText = template.CSS
-
 // addPages adds the pages for people. Each also works without scripts.
 func (g *Gateway) addPages(m *http.ServeMux) {
 	m.Handle("GET /static/", cacheFiles(http.FileServerFS(staticFiles)))
@@ -39,10 +37,10 @@ func (g *Gateway) addPages(m *http.ServeMux) {
 		"GET /jobs/live":           g.followJobs,
 		"GET /jobs/{id}":           g.showJob,
 		"GET /jobs/{id}/live":      g.followJob,
-		"POST /jobs/{id}/{action}": g.steerJob,
+		"POST /jobs/{id}/{action}": steerJob,
 		"GET /workers":             g.showCluster,
 		"GET /workers/live":        g.followCluster,
-		"POST /workers/{id}/drain": g.drainFromPage,
+		"POST /workers/{id}/drain": drainFromPage,
 		"GET /compare":             g.showComparison,
 		"/": func(_ http.ResponseWriter, r *http.Request, _ *session) error {
 			return refuse(http.StatusNotFound, "there is no page %s", r.URL.Path)
@@ -138,24 +136,21 @@ func localPath(link string) string {
 }
 
 func (g *Gateway) writeLogin(w http.ResponseWriter, status int, next, problem string) {
-	if g.Person != nil {
-		problem = cmp.Or(problem, "Open the link that the program has printed: it has the key to this page.")
-		if err := writePage(w, status, "problem", frame{Title: "Key needed", Problem: problem}); err != nil {
-			g.Log.Error("cannot write a page", "error", err)
-		}
-		return
-	}
-	err := writePage(w, status, "login", struct {
+	page, v := "login", struct {
 		frame
 		Next string
-	}{frame{Title: "Sign in", Problem: problem}, next})
-	if err != nil {
+	}{frame{Title: "Sign in", Problem: problem}, next}
+	if g.Person != nil {
+		page, v.Title = "problem", "Key needed"
+		v.Problem = cmp.Or(problem, "Open the link that the program has printed: it has the key to this page.")
+	}
+	if err := writePage(w, status, page, v); err != nil {
 		g.Log.Error("cannot write a page", "error", err)
 	}
 }
 
 // steerJob is controlJob for the buttons of a page.
-func (g *Gateway) steerJob(w http.ResponseWriter, r *http.Request, s *session) error {
+func steerJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	j, err := changeJob(r, s)
 	if err != nil {
 		return err
@@ -164,7 +159,7 @@ func (g *Gateway) steerJob(w http.ResponseWriter, r *http.Request, s *session) e
 	return nil
 }
 
-func (g *Gateway) drainFromPage(w http.ResponseWriter, r *http.Request, s *session) error {
+func drainFromPage(w http.ResponseWriter, r *http.Request, s *session) error {
 	if err := s.Drain(r.Context(), r.PathValue("id")); err != nil {
 		return err
 	}
@@ -177,21 +172,15 @@ func (g *Gateway) showJob(w http.ResponseWriter, r *http.Request, s *session) er
 	if err != nil {
 		return err
 	}
-	v := g.viewJob(r, s, got)
 	newest, err := s.ListPage(r.Context(), &rpcpb.ListJobsRequest{Limit: maxJobs})
 	if err != nil {
 		return err
 	}
-	v.SameBits = findSameBits(&v.Job, newest.Jobs)
-	return writePage(w, http.StatusOK, "job", v)
-}
-
-func (g *Gateway) viewJob(r *http.Request, s *session, got *rpcpb.GetJobResponse) *jobView {
 	v := newJobView(api.DescribeJob(got.Job), g.readCurves(r.Context(), got, drawnPoints), time.Now())
-	v.frame = g.newFrame(s, v.Title, "jobs")
-	v.CanSteer, v.HasLogs = maySteer(s, got.Job), g.ReadLogs != nil
+	v.frame = g.newFrame(s, v.Job.Name, "jobs")
+	v.CanSteer, v.HasLogs, v.SameBits = maySteer(s, got.Job), g.ReadLogs != nil, findSameBits(&v.Job, newest.Jobs)
 	if !v.Ended {
 		v.Live = "/jobs/" + url.PathEscape(v.Job.ID) + "/live"
 	}
-	return v
+	return writePage(w, http.StatusOK, "job", v)
 }

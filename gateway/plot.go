@@ -25,9 +25,8 @@ const (
 )
 
 type mark struct {
-	At    string
-	Text  string
-	Fault bool
+	stepMark
+	At string
 }
 
 // drawnPoints is about the number of pixels of a picture.
@@ -36,7 +35,7 @@ const drawnPoints = 800
 // newPlot draws curves, and marks at steps. Marks at steps without a curve are left out.
 func newPlot(name string, wide bool, curves []api.Curve, marks []stepMark) plot {
 	p := plot{Name: name, Title: titleOf(name), Wide: wide}
-	x, y := newRange(), newRange()
+	x, y := newSpan(), newSpan()
 	for _, c := range curves {
 		for i, v := range c.Values {
 			x.include(float64(c.Steps[i]))
@@ -53,8 +52,8 @@ func newPlot(name string, wide bool, curves []api.Curve, marks []stepMark) plot 
 		p.Columns = append(p.Columns, formatCount(int64(x.low+(x.high-x.low)*float64(i)/4)))
 	}
 	for _, m := range marks {
-		if s := float64(m.step); s >= x.low && s <= x.high {
-			p.Marks = append(p.Marks, mark{coordinate(plotWidth * x.share(s)), m.text, m.fault})
+		if s := float64(m.Step); s >= x.low && s <= x.high {
+			p.Marks = append(p.Marks, mark{m, coordinate(plotWidth * x.share(s))})
 		}
 	}
 	for _, c := range curves {
@@ -80,7 +79,7 @@ func newPlot(name string, wide bool, curves []api.Curve, marks []stepMark) plot 
 
 // drawSparkline returns the path of a small picture of some values, 92 by 26.
 func drawSparkline(values []float64) string {
-	y := newRange()
+	y := newSpan()
 	for _, v := range values {
 		y.include(v)
 	}
@@ -103,7 +102,7 @@ func coordinate(v float64) string { return fmt.Sprintf("%.1f", v) }
 // span is the range of an axis.
 type span struct{ low, high float64 }
 
-func newRange() span { return span{math.Inf(1), math.Inf(-1)} }
+func newSpan() span { return span{math.Inf(1), math.Inf(-1)} }
 
 func (r *span) include(v float64) {
 	if !math.IsNaN(v) && !math.IsInf(v, 0) {

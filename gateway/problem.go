@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -52,6 +55,28 @@ func refuseValue(field, value, allowed string) error {
 
 const maxShown = 100 // bytes of a value in an error
 
+// readNumber reads a number of a query. preset stands for a missing one.
+func readNumber(q url.Values, name string, preset, lowest, highest int) (int, error) {
+	text := q.Get(name)
+	if text == "" {
+		return preset, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < lowest || n > highest {
+		return 0, refuseValue(name, text, fmt.Sprintf("%d to %d", lowest, highest))
+	}
+	return n, nil
+}
+
+// readBody decodes the body of a request. want describes a good body in the error.
+func readBody(r *http.Request, body any, want string) error {
+	err := strictjson.Decode(r.Body, body)
+	if err == nil || errors.As(err, new(*http.MaxBytesError)) {
+		return err
+	}
+	return refuse(http.StatusBadRequest, "body: %v; want %s", err, want)
+}
+
 // statusOf are the answers to the refusals of coordinators.
 var statusOf = map[codes.Code]int{
 	codes.InvalidArgument:    http.StatusBadRequest,
@@ -91,14 +116,12 @@ func describeProblem(err error) *problem {
 // describeJobErrors returns the errors of a job's fields, all of them at once.
 func describeJobErrors(err error) error {
 	p := &problem{Status: http.StatusBadRequest, Detail: strings.ReplaceAll(err.Error(), "\n", "; ")}
-	var list []error
+	list := []error{err}
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		list = all.Unwrap()
-	} else {
-		list = []error{err}
 	}
 	for _, e := range list {
-		if f := (*job.FieldError)(nil); errors.As(e, &f) {
+		if f, ok := errors.AsType[*job.FieldError](e); ok {
 			p.Errors = append(p.Errors, fieldError{f.Field, f.Error()})
 		}
 	}
@@ -138,7 +161,7 @@ func encodeJSON(w http.ResponseWriter, value any) {
 // explainPath refuses a request that no pattern matches: the path or its method is unknown.
 func explainPath(m *http.ServeMux, r *http.Request) error {
 	var methods []string
-	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
+	for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
 		other := r.Clone(r.Context())
 		other.Method = method
 		if _, pattern := m.Handler(other); strings.HasPrefix(pattern, method+" ") {

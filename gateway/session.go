@@ -43,9 +43,7 @@ const (
 )
 
 // acquire returns the session of a secret. The caller must call release.
-func (s *sessions) acquire(
-	secret string, makeIdentity func() (*identity.Identity, string, identity.Role, error),
-) (*session, error) {
+func (s *sessions) acquire(secret string, identify func(secret string) (*identity.Identity, error)) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -56,7 +54,7 @@ func (s *sessions) acquire(
 		if err := s.makeRoom(); err != nil {
 			return nil, err
 		}
-		who, name, role, err := makeIdentity()
+		who, err := identify(secret)
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +62,8 @@ func (s *sessions) acquire(
 		if err != nil {
 			return nil, err
 		}
-		x = &session{Client: cl, name: name, role: role}
+		x = &session{Client: cl}
+		x.name, x.role = who.Owner()
 		s.open[secret] = x
 	}
 	x.users++
@@ -144,19 +143,18 @@ func (s *sessions) close() error {
 
 // identifyToken returns the identity of a person's token. A cluster key is refused: it could do
 // everything, and should not travel through browsers and proxies.
-func identifyToken(text string) (*identity.Identity, string, identity.Role, error) {
+func identifyToken(text string) (*identity.Identity, error) {
 	if !strings.HasPrefix(text, "rlt1.") {
-		return nil, "", "", refuse(http.StatusUnauthorized,
+		return nil, refuse(http.StatusUnauthorized,
 			"want a person's token, which `ringleader token issue` makes from the cluster key")
 	}
 	ring, err := identity.NewKeyring(identity.Secret(text))
 	if err != nil {
-		return nil, "", "", refuse(http.StatusUnauthorized, "token: %v", err)
+		return nil, refuse(http.StatusUnauthorized, "token: %v", err)
 	}
-	t := ring.Token()
-	who, err := ring.Person(t.Name)
+	who, err := ring.Person(ring.Token().Name)
 	if err != nil {
-		return nil, "", "", fmt.Errorf("read token: %w", err)
+		return nil, fmt.Errorf("read token: %w", err)
 	}
-	return who, t.Name, t.Role, nil
+	return who, nil
 }

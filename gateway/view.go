@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"html/template"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ type frame struct {
 	Live       string // path of the page's event stream; empty: the page does not change
 	Problem    string
 	Inline     bool // the page is a file: it has its style in itself and loads nothing
-	Style      styleText
+	Style      template.CSS
 }
 
 // jobView is the page of a job.
@@ -30,7 +31,6 @@ type jobView struct {
 	frame
 	Job      api.Job
 	SameBits []api.Job // other jobs with the same digest
-	Store    string
 	Spec     string
 	Ended    bool
 	CanSteer bool
@@ -55,26 +55,20 @@ type historyLine struct {
 
 // stepMark is a mark of a plot: a generation began at the step.
 type stepMark struct {
-	step  int64
-	text  string
-	fault bool
+	Step  int64  `json:"step"`
+	Text  string `json:"text"`
+	Fault bool   `json:"fault"`
 }
 
 // plotData is what the script of a page needs to draw the curves.
 type plotData struct {
 	Curves []namedCurve `json:"curves"`
-	Marks  []jsonMark   `json:"marks"`
+	Marks  []stepMark   `json:"marks"`
 }
 
 type namedCurve struct {
 	api.Curve
 	Label string `json:"label"` // of the job, on a page with several
-}
-
-type jsonMark struct {
-	Step  int64  `json:"step"`
-	Text  string `json:"text"`
-	Fault bool   `json:"fault"`
 }
 
 // shownEvents is the number of lines of the history on a page. A leader sends as many with each
@@ -109,19 +103,16 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 	}
 	v.Checkpoints = slices.Clone(j.Checkpoints)
 	slices.Reverse(v.Checkpoints)
-	marks := markGenerations(&j)
+	v.Data.Marks = markGenerations(&j)
 	for _, c := range orderCurves(curves) {
-		v.Plots = append(v.Plots, newPlot(c.Name, c.Name == "loss", []api.Curve{c}, marks))
+		v.Plots = append(v.Plots, newPlot(c.Name, c.Name == "loss", []api.Curve{c}, v.Data.Marks))
 		v.Data.Curves = append(v.Data.Curves, namedCurve{Curve: c})
-	}
-	for _, m := range marks {
-		v.Data.Marks = append(v.Data.Marks, jsonMark{m.step, m.text, m.fault})
 	}
 	var spec bytes.Buffer
 	if len(j.Spec) > 0 && json.Indent(&spec, j.Spec, "", "  ") == nil {
 		v.Spec = spec.String()
 	}
-	v.jobKind, v.Store = readKind(j.Spec)
+	v.jobKind = readKind(j.Spec)
 	v.titlePlots(v.Plots)
 	return v
 }
@@ -135,46 +126,34 @@ func markGenerations(j *api.Job) (marks []stepMark) {
 	return marks
 }
 
-// orderCurves returns the curves that have points, the loss first.
-func orderCurves(curves []api.Curve) (ordered []api.Curve) {
-	for _, t := range titles {
-		for _, c := range curves {
-			if c.Name == t.name && len(c.Steps) > 0 {
-				ordered = append(ordered, c)
-			}
-		}
-	}
-	for _, c := range curves {
-		if titleOf(c.Name) == c.Name && len(c.Steps) > 0 && !isBound(c.Name) {
-			ordered = append(ordered, c)
-		}
-	}
-	return ordered
+// orderCurves returns the curves that have points, in the order of titles. Ends of intervals are
+// left out.
+func orderCurves(all []api.Curve) []api.Curve {
+	shown := slices.DeleteFunc(slices.Clone(all), func(c api.Curve) bool {
+		return len(c.Steps) == 0 || strings.HasSuffix(c.Name, curves.Low) || strings.HasSuffix(c.Name, curves.High)
+	})
+	slices.SortStableFunc(shown, func(a, b api.Curve) int { return cmp.Compare(placeOf(a.Name), placeOf(b.Name)) })
+	return shown
 }
 
-// isBound reports whether a curve is an end of the intervals of another one.
-func isBound(name string) bool {
-	return strings.HasSuffix(name, curves.Low) || strings.HasSuffix(name, curves.High)
+// placeOf returns the index of a curve in titles, and len(titles) for other curves.
+func placeOf(name string) int {
+	for i, t := range titles {
+		if t.name == name {
+			return i
+		}
+	}
+	return len(titles)
 }
 
 // compareNames orders the names of curves as titles does, and the others behind.
 func compareNames(a, b string) int {
-	place := func(name string) int {
-		for i, t := range titles {
-			if t.name == name {
-				return i
-			}
-		}
-		return len(titles)
-	}
-	return cmp.Or(cmp.Compare(place(a), place(b)), strings.Compare(a, b))
+	return cmp.Or(cmp.Compare(placeOf(a), placeOf(b)), strings.Compare(a, b))
 }
 
 func titleOf(name string) string {
-	for _, t := range titles {
-		if t.name == name {
-			return t.title
-		}
+	if i := placeOf(name); i < len(titles) {
+		return titles[i].title
 	}
 	return name
 }

@@ -34,6 +34,13 @@ type Job struct {
 	Spec        json.RawMessage `json:"spec,omitempty"` // the job in canonical form
 }
 
+// Store returns the job's how.store, which is empty without a spec.
+func (j Job) Store() string {
+	var spec struct{ How struct{ Store string } }
+	_ = json.Unmarshal(j.Spec, &spec) // the coordinators have checked the spec
+	return spec.How.Store
+}
+
 // Progress is the newest progress of a job.
 type Progress struct {
 	Generation uint64  `json:"generation"`
@@ -92,7 +99,8 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 	}
 	for _, g := range j.Generations {
 		o.Generations = append(o.Generations, Generation{
-			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason, Created: timeOfMillis(g.CreatedMs),
+			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
+			Created: timeOfMillis(g.CreatedMs),
 		})
 	}
 	for _, c := range j.Checkpoints {

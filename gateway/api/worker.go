@@ -29,14 +29,14 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 			encryption = "off"
 		}
 		list = append(list, Worker{
-			w.Id, WorkerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
+			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
 		})
 	}
 	return list
 }
 
-// WorkerState returns the name that users see for the state of a worker.
-func WorkerState(w *rpcpb.WorkerInfo) string {
+// workerState returns the name that users see for the state of a worker.
+func workerState(w *rpcpb.WorkerInfo) string {
 	switch {
 	case !w.Attached:
 		return "away"
