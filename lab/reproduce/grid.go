@@ -34,19 +34,12 @@ type grid struct {
 
 // planGrid checks the options and makes the jobs of all arms. Nothing is trained yet.
 func (o Options) planGrid(ctx context.Context) (*grid, error) {
-	if err := o.checkOptions(); err != nil {
-		return nil, exitcode.With(exitcode.Usage, err)
-	}
-	g := &grid{o: o, byJob: map[ringleader.Digest]*run{}, runsOf: map[string]map[string][]*run{}}
-	var err error
-	if g.o.Dir, err = filepath.Abs(o.Dir); err != nil {
+	if err := o.prepareOptions(); err != nil {
 		return nil, err
 	}
-	if g.o.Data, err = absoluteURL(o.Data); err != nil {
+	g, err := o.newGrid(ctx)
+	if err != nil {
 		return nil, err
-	}
-	if g.meta, err = o.Opener.ReadDataMeta(ctx, g.o.Data); err != nil {
-		return nil, fmt.Errorf("--data %s: %w", o.Data, err)
 	}
 	if err := g.loadBaseJob(ctx); err != nil {
 		return nil, err
@@ -54,10 +47,9 @@ func (o Options) planGrid(ctx context.Context) (*grid, error) {
 	if err := g.selectTables(); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
-	for i := range o.Seeds {
-		g.seeds = append(g.seeds, g.base.What.Seed+uint64(i))
-	}
-	for _, seed := range g.seeds { // the first runs have one seed of every arm
+	for i := range o.Seeds { // the first runs have one seed of every arm
+		seed := g.base.What.Seed + uint64(i)
+		g.seeds = append(g.seeds, seed)
 		if err := g.addRuns(ctx, seed); err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}
@@ -65,16 +57,23 @@ func (o Options) planGrid(ctx context.Context) (*grid, error) {
 	return g, nil
 }
 
-// absoluteURL makes a path absolute, and leaves a URL as it is.
-func absoluteURL(pathOrURL string) (string, error) {
-	if strings.Contains(pathOrURL, "://") {
-		return pathOrURL, nil
+// newGrid returns a grid without jobs, on the data set of the options.
+func (o Options) newGrid(ctx context.Context) (_ *grid, err error) {
+	g := &grid{o: o, byJob: map[ringleader.Digest]*run{}, runsOf: map[string]map[string][]*run{}}
+	if !strings.Contains(o.Data, "://") {
+		if g.o.Data, err = filepath.Abs(o.Data); err != nil {
+			return nil, err
+		}
 	}
-	return filepath.Abs(pathOrURL)
+	if g.meta, err = o.Opener.ReadDataMeta(ctx, g.o.Data); err != nil {
+		return nil, fmt.Errorf("--data %s: %w", o.Data, err)
+	}
+	return g, nil
 }
 
 // smallJob is the base job of a data set without an example job.
-const smallJob = "name: reproduce\nwhat:\n  seed: 1\n  shards: 4\n  users_per_shard: 16\n  steps: 200\n  model: {preset: small, window: 32}\n"
+const smallJob = "name: reproduce\nwhat:\n  seed: 1\n  shards: 4\n" +
+	"  users_per_shard: 16\n  steps: 200\n  model: {preset: small, window: 32}\n"
 
 // loadBaseJob loads the base job. A job that comes from the program is first written to the
 // directory of the runs, where users can read it.
@@ -94,7 +93,9 @@ func (g *grid) loadBaseJob(ctx context.Context) (err error) {
 	}
 	g.base, err = g.loadJob(ctx, nil)
 	if err == nil && g.base.How.Store != "" {
-		err = exitcode.With(exitcode.Input, fmt.Errorf("job file %s: how.store is %s; want none, because every run has a store of its own", g.jobFile, g.base.How.Store))
+		err = exitcode.With(exitcode.Input,
+			fmt.Errorf("job file %s: how.store is %s; want none, because every run has a store of its own",
+				g.jobFile, g.base.How.Store))
 	}
 	return err
 }
@@ -113,19 +114,15 @@ func (g *grid) selectTables() (err error) {
 	return nil
 }
 
-// loadJob loads the base job with the settings of an arm.
+// loadJob loads the base job with the settings of an arm. Later settings win.
 func (g *grid) loadJob(ctx context.Context, arm []string) (job.Spec, error) {
-	spec, _, err := g.o.Opener.LoadJob(ctx, g.jobFile, g.armSettings(arm))
-	return spec, err
-}
-
-// armSettings returns the changes of the base job for an arm. Later changes win.
-func (g *grid) armSettings(arm []string) []string {
 	set := append([]string{"what.data=" + g.o.Data}, g.o.Set...)
 	if g.o.Steps > 0 {
 		set = append(set, "what.epochs=0", fmt.Sprintf("what.steps=%d", g.o.Steps))
 	}
-	return append(append(set, "how.stop_at=0", "how.checkpoint.keep=1"), arm...)
+	set = append(set, "how.stop_at=0", "how.checkpoint.keep=1")
+	spec, _, err := g.o.Opener.LoadJob(ctx, g.jobFile, append(set, arm...))
+	return spec, err
 }
 
 // addRuns adds a run of every arm with a seed. Arms with the same job share a run.
@@ -144,7 +141,7 @@ func (g *grid) addRuns(ctx context.Context, seed uint64) error {
 			}
 			r := g.byJob[spec.What.Digest()]
 			if r == nil {
-				r = &run{arm: a.Name, seed: seed, set: set, spec: spec}
+				r = &run{arm: a.Name, seed: seed, spec: spec}
 				g.byJob[spec.What.Digest()] = r
 				g.runs = append(g.runs, r)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -18,26 +19,14 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// openDir checks the options, and locks the directory of the runs until unlock.
-func (o *Options) openDir() (unlock func() error, err error) {
-	if err := o.checkOptions(); err != nil {
-		return nil, exitcode.With(exitcode.Usage, err)
-	}
-	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
-		return nil, err
-	}
-	return lockDir(o.Dir)
-}
-
 // rankerLab trains rankers with a local data set, and scores its impressions.
 type rankerLab struct {
-	o         *Options
-	log       io.Writer
-	folder    string
-	data      *dataset.Dataset
-	closeData func() error
-	shown     *ranking.Impressions
-	dev       device.Device
+	o      *Options
+	log    io.Writer
+	folder string
+	data   *dataset.Dataset
+	shown  *ranking.Impressions
+	dev    device.Device
 }
 
 // trainedRanker is the result of a ranking job.
@@ -46,26 +35,56 @@ type trainedRanker struct {
 	state *checkpoints.State
 }
 
-// openRankerLab opens the data set in a folder.
-func (o *Options) openRankerLab(ctx context.Context, log io.Writer, folder string) (_ *rankerLab, err error) {
-	l := &rankerLab{o: o, log: log, folder: folder}
-	if l.data, l.closeData, err = o.Opener.OpenAllData(ctx, folder); err != nil {
-		return nil, err
+// withRankerLab checks the options and locks the directory of the runs. It then calls do with the
+// data set whose folder makeData returns.
+func (o *Options) withRankerLab(
+	ctx context.Context, log io.Writer, makeData func(context.Context, io.Writer) (string, error),
+	do func(*rankerLab) error,
+) (err error) {
+	if err := o.prepareOptions(); err != nil {
+		return err
 	}
-	if l.shown, err = ranking.Load(ctx, l.data); err == nil {
-		l.dev, err = cpu.Open(cpu.Options{})
-	}
+	unlock, err := lockDir(o.Dir)
 	if err != nil {
-		return nil, errors.Join(err, l.closeData())
+		return err
 	}
-	return l, nil
+	defer func() { err = errors.Join(err, unlock()) }()
+	l := &rankerLab{o: o, log: log}
+	if l.folder, err = makeData(ctx, log); err != nil {
+		return err
+	}
+	data, closeData, err := o.Opener.OpenAllData(ctx, l.folder)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, closeData()) }()
+	l.data = data
+	if l.shown, err = ranking.Load(ctx, data); err != nil {
+		return err
+	}
+	if l.dev, err = cpu.Open(cpu.Options{}); err != nil {
+		return err
+	}
+	return errors.Join(do(l), l.dev.Close())
 }
 
-func (l *rankerLab) close() error { return errors.Join(l.dev.Close(), l.closeData()) }
+// writeOnce returns the folder of a data set in the directory of the runs. It calls write unless an
+// earlier command has completed the data set.
+func (o *Options) writeOnce(ctx context.Context, name string, write func(folder string) error) (string, error) {
+	folder := filepath.Join(o.Dir, name)
+	if _, err := o.Opener.ReadDataMeta(ctx, folder); err == nil {
+		return folder, nil
+	}
+	if err := os.RemoveAll(folder); err != nil { // of an interrupted command
+		return "", exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
+	}
+	return folder, write(folder)
+}
 
 // rankingJob is the job of an arm. Its numbers: requests of each of 4 shards in a step, steps,
 // settings.
-const rankingJob = "name: ranking\nwhat:\n  task: rank\n  seed: 1\n  shards: 4\n  users_per_shard: %d\n  steps: %d\n  ranker: {%s}\n"
+const rankingJob = "name: ranking\nwhat:\n  task: rank\n  seed: 1\n" +
+	"  shards: 4\n  users_per_shard: %d\n  steps: %d\n  ranker: {%s}\n"
 
 const (
 	rankingEpochs = 2
@@ -83,17 +102,18 @@ func (l *rankerLab) trainSeeds(ctx context.Context, a rankingArm) (trained []tra
 		return nil, err
 	}
 	for seed := 1; seed <= l.o.Seeds; seed++ {
-		set := append([]string{"what.data=" + l.folder, fmt.Sprintf("what.seed=%d", seed), "how.checkpoint.keep=1"}, l.o.Set...)
-		spec, _, err := l.o.Opener.LoadJob(ctx, file, set)
+		set := []string{"what.data=" + l.folder, fmt.Sprintf("what.seed=%d", seed), "how.checkpoint.keep=1"}
+		spec, _, err := l.o.Opener.LoadJob(ctx, file, append(set, l.o.Set...))
 		if err != nil {
 			return nil, err
 		}
-		began := time.Now()
-		_, state, err := trainJob(ctx, l.o.Opener, spec, filepath.Join(l.o.Dir, "runs", spec.What.Digest().String()), l.o.Workers)
+		began, dir := time.Now(), filepath.Join(l.o.Dir, "runs", spec.What.Digest().String())
+		_, state, err := trainJob(ctx, l.o.Opener, spec, dir, l.o.Workers)
 		if err != nil {
 			return nil, fmt.Errorf("%s, seed %d: %w", a.name, seed, err)
 		}
-		fmt.Fprintf(l.log, "%s, seed %d: step %d, state digest %s after %.0f s\n", a.name, seed, state.Step, state.Digest(), time.Since(began).Seconds())
+		fmt.Fprintf(l.log, "%s, seed %d: step %d, state digest %s after %.0f s\n",
+			a.name, seed, state.Step, state.Digest(), time.Since(began).Seconds())
 		trained = append(trained, trainedRanker{spec.What, state})
 	}
 	return trained, nil

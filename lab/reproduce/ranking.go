@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,41 +32,54 @@ const longTerm = "pinnerformer" // user vectors of the trained model
 
 var rankingArms = []rankingArm{
 	// The control comes first.
-	{name: "PinnerSage", settings: "user: pinnersage, tower: none, match: false", what: "weighted average of 20 clusters of the user's items"},
-	{name: "PinnerFormer", settings: "user: " + longTerm + ", tower: none, match: false", what: "embedding as of the start of the day", paper: "+7.5 % repins, +9.1 % ad clicks"},
-	{name: "PinnerFormer + encoder", settings: "user: " + longTerm + ", tower: transformer, match: false", what: "embedding, and the last 100 actions through the paper's transformer", paper: "+12.5 % repins, +14.0 % ad clicks"},
-	{name: "PinnerSage + real-time", settings: "user: pinnersage, tower: mean, match: true", what: "clusters, and counts of the last 100 actions that resemble the item (not in the paper)"},
-	{name: "PinnerFormer + real-time", settings: "user: " + longTerm + ", tower: mean, match: true", what: "embedding, and counts of the last 100 actions that resemble the item (not in the paper)"},
-	{name: "PinnerFormer + encoder + match counts", settings: "user: " + longTerm + ", tower: transformer, match: true", what: "embedding, transformer and counts"},
-	{name: "PinnerFormer + TransAct", settings: "user: " + longTerm + ", tower: transact, match: false", what: "embedding, and a transformer that reads each of the last actions together with the item"},
+	{
+		name: "PinnerSage", settings: "user: pinnersage, tower: none, match: false",
+		what: "weighted average of 20 clusters of the user's items",
+	},
+	{
+		name: "PinnerFormer", settings: "user: " + longTerm + ", tower: none, match: false",
+		what: "embedding as of the start of the day", paper: "+7.5 % repins, +9.1 % ad clicks",
+	},
+	{
+		name: "PinnerFormer + encoder", settings: "user: " + longTerm + ", tower: transformer, match: false",
+		what:  "embedding, and the last 100 actions through the paper's transformer",
+		paper: "+12.5 % repins, +14.0 % ad clicks",
+	},
+	{
+		name: "PinnerSage + real-time", settings: "user: pinnersage, tower: mean, match: true",
+		what: "clusters, and counts of the last 100 actions that resemble the item (not in the paper)",
+	},
+	{
+		name: "PinnerFormer + real-time", settings: "user: " + longTerm + ", tower: mean, match: true",
+		what: "embedding, and counts of the last 100 actions that resemble the item (not in the paper)",
+	},
+	{
+		name:     "PinnerFormer + encoder + match counts",
+		settings: "user: " + longTerm + ", tower: transformer, match: true", what: "embedding, transformer and counts",
+	},
+	{
+		name: "PinnerFormer + TransAct", settings: "user: " + longTerm + ", tower: transact, match: false",
+		what: "embedding, and a transformer that reads each of the last actions together with the item",
+	},
 }
 
 // RunRanking trains a model of embeddings, and then every ranker once for each seed. It compares
 // them on the requests that no ranker trained. Finished runs in o.Dir are used again.
-func RunRanking(ctx context.Context, o Options, log io.Writer) (_ *RankingReport, err error) {
+func RunRanking(ctx context.Context, o Options, log io.Writer) (r *RankingReport, err error) {
 	arms, err := selectRankingArms(o.Arms)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
-	unlock, err := o.openDir()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, unlock()) }()
-	folder, err := o.addLongTermVectors(ctx, log)
-	if err != nil {
-		return nil, err
-	}
-	if o.ValidationDays > 0 {
-		if folder, err = o.cutValidationDays(ctx, folder); err != nil {
-			return nil, err
-		}
-	}
-	l, err := o.openRankerLab(ctx, log, folder)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
+	err = o.withRankerLab(ctx, log, o.makeRankingData, func(l *rankerLab) (err error) {
+		r, err = l.compareArms(ctx, arms)
+		return err
+	})
+	return r, err
+}
+
+// compareArms trains the arms, and compares them with one another, with the scores of other
+// programs and with popularity.
+func (l *rankerLab) compareArms(ctx context.Context, arms []rankingArm) (*RankingReport, error) {
 	var rankers []ranking.Ranker
 	for _, a := range arms {
 		trained, err := l.trainSeeds(ctx, a)
@@ -80,7 +92,7 @@ func RunRanking(ctx context.Context, o Options, log io.Writer) (_ *RankingReport
 		}
 		rankers = append(rankers, r)
 	}
-	for _, text := range o.Scores {
+	for _, text := range l.o.Scores {
 		s, err := l.shown.ReadScores(text)
 		if err != nil {
 			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--scores %w", err))
@@ -91,12 +103,13 @@ func RunRanking(ctx context.Context, o Options, log io.Writer) (_ *RankingReport
 	if err != nil {
 		return nil, err
 	}
-	c, err := o.Opener.LoadCheckpoint(ctx, filepath.Join(o.Dir, longTerm), io.Discard)
+	c, err := l.o.Opener.LoadCheckpoint(ctx, filepath.Join(l.o.Dir, longTerm), io.Discard)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", longTerm, err)
 	}
 	r := &RankingReport{LongTerm: c.State.Step}
-	r.Report = l.shown.Compare(l.data.Meta().Name, append(rankers, ranking.Ranker{Name: popular.Name, Seeds: []*ranking.Scores{popular}, Plain: true})...)
+	r.Report = l.shown.Compare(l.data.Meta().Name,
+		append(rankers, ranking.Ranker{Name: popular.Name, Seeds: []*ranking.Scores{popular}, Plain: true})...)
 	r.Claims = judgeClaims(arms, r.Labels[0].Rankers)
 	for _, a := range arms {
 		r.Explained = append(r.Explained, a.name+"\t"+a.what)
@@ -107,71 +120,65 @@ func RunRanking(ctx context.Context, o Options, log io.Writer) (_ *RankingReport
 // selectRankingArms returns the arms with the given names, or all without names. The first one is
 // always there, because the others are compared with it.
 func selectRankingArms(names []string) (arms []rankingArm, err error) {
+	var known []string
 	for i, a := range rankingArms {
+		known = append(known, a.name)
 		if i == 0 || len(names) == 0 || slices.Contains(names, a.name) {
 			arms = append(arms, a)
 		}
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(rankingArms, func(a rankingArm) bool { return a.name == name }) {
-			var known []string
-			for _, a := range rankingArms {
-				known = append(known, a.name)
-			}
+		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("--arms %q: allowed: %s", name, strings.Join(known, ", "))
 		}
 	}
 	return arms, nil
 }
 
-// addLongTermVectors trains the model of embeddings, and returns the folder of a copy of the data
-// set with its user vectors.
-func (o *Options) addLongTermVectors(ctx context.Context, log io.Writer) (folder string, err error) {
-	folder = filepath.Join(o.Dir, "data")
-	if _, err := o.Opener.ReadDataMeta(ctx, folder); err == nil {
-		return folder, nil
+// makeRankingData returns the folder of the data set on which rankers train and are judged.
+func (o *Options) makeRankingData(ctx context.Context, log io.Writer) (string, error) {
+	whole, err := o.writeOnce(ctx, "data", func(folder string) error { return o.addLongTermVectors(ctx, folder, log) })
+	if err == nil && o.ValidationDays > 0 {
+		name := fmt.Sprintf("validation-%g-days", o.ValidationDays)
+		return o.writeOnce(ctx, name, func(folder string) error { return o.cutValidationDays(ctx, whole, folder) })
 	}
-	if o.Data, err = absoluteURL(o.Data); err != nil {
-		return "", err
-	}
-	g := &grid{o: *o}
-	g.o.Set = nil // it changes the rankers
-	if g.meta, err = o.Opener.ReadDataMeta(ctx, o.Data); err != nil {
-		return "", fmt.Errorf("--data %s: %w", o.Data, err)
+	return whole, err
+}
+
+// addLongTermVectors trains the model of embeddings, and writes a copy of the data set with its
+// user vectors.
+func (o *Options) addLongTermVectors(ctx context.Context, folder string, log io.Writer) error {
+	g, err := o.newGrid(ctx)
+	if err != nil {
+		return err
 	}
 	if g.meta.Ranking == nil {
-		return "", exitcode.With(exitcode.Input, fmt.Errorf("--data %s: it has no ranking requests; import it with --requests", o.Data))
+		return exitcode.With(exitcode.Input,
+			fmt.Errorf("--data %s: it has no ranking requests; import it with --requests", g.o.Data))
 	}
+	g.o.Set = nil // it changes the rankers
 	if err := g.loadBaseJob(ctx); err != nil {
-		return "", err
+		return err
 	}
 	began, dir := time.Now(), filepath.Join(o.Dir, longTerm)
 	if _, _, err := trainJob(ctx, o.Opener, g.base, dir, o.Workers); err != nil {
-		return "", err
+		return err
 	}
 	fmt.Fprintf(log, "%s: trained %d steps in %.0f s\n", longTerm, g.base.LastStep(), time.Since(began).Seconds())
-	// an interrupted copy; AddUserVectors reports a folder that is still there
-	_ = os.RemoveAll(folder)
-	_, err = runs.AddUserVectors(ctx, o.Opener, dir, o.Data, folder, longTerm, log)
-	return folder, err
+	_, err = runs.AddUserVectors(ctx, o.Opener, dir, g.o.Data, folder, longTerm, log)
+	return err
 }
 
-// cutValidationDays returns the folder of a copy of the data set, which ends where the evaluation
-// begins. Rankers are judged on its last days.
-func (o *Options) cutValidationDays(ctx context.Context, from string) (folder string, err error) {
-	folder = filepath.Join(o.Dir, fmt.Sprintf("validation-%g-days", o.ValidationDays))
-	if _, err := o.Opener.ReadDataMeta(ctx, folder); err == nil {
-		return folder, nil
-	}
+// cutValidationDays writes a copy of a data set, which ends where the evaluation begins. Rankers
+// are judged on its last days.
+func (o *Options) cutValidationDays(ctx context.Context, from, folder string) error {
 	data, closeData, err := o.Opener.OpenData(ctx, from)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer func() { err = errors.Join(err, closeData()) }()
-	// an interrupted copy; CutRequests reports a folder that is still there
-	_ = os.RemoveAll(folder)
-	if _, err = dataset.CutRequests(ctx, data, from, folder, data.Meta().Ranking.CutMS-int64(o.ValidationDays*24*60*60*1000)); err != nil {
+	cut := data.Meta().Ranking.CutMS - int64(o.ValidationDays*24*60*60*1000)
+	if _, err = dataset.CutRequests(ctx, data, from, folder, cut); err != nil {
 		err = exitcode.With(exitcode.Usage, fmt.Errorf("--validation-days %g: %w", o.ValidationDays, err))
 	}
-	return folder, err
+	return errors.Join(err, closeData())
 }

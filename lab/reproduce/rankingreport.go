@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/ringleader-dev/ringleader"
@@ -42,7 +41,8 @@ func judgeClaims(arms []rankingArm, figures []ranking.Figure) (claims []RankingC
 		for s, hits := range f.SeedHits {
 			seeds = append(seeds, hits-figures[0].SeedHits[s])
 		}
-		claims = append(claims, RankingClaim{a.name, a.paper, f.Lift, f.LiftInterval, reproduction.DecideVerdict(f.LiftInterval, seeds)})
+		claims = append(claims,
+			RankingClaim{a.name, a.paper, f.Lift, f.LiftInterval, reproduction.DecideVerdict(f.LiftInterval, seeds)})
 	}
 	order := []reproduction.Verdict{reproduction.Failed, reproduction.CantTell, reproduction.Held}
 	slices.SortStableFunc(claims, func(a, b RankingClaim) int {
@@ -53,25 +53,21 @@ func judgeClaims(arms []rankingArm, figures []ranking.Figure) (claims []RankingC
 
 // Print writes the report as tables for a terminal.
 func (r *RankingReport) Print(w io.Writer) error {
-	var b strings.Builder
-	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) // a line without a tab ends a table
 	if len(r.Claims) > 0 {
 		fmt.Fprintf(t, "Better than %s?\there: HIT@3 of %s, 95 %%\t\tpaper, online\n", r.Base, r.Labels[0].Label)
-	}
-	for _, c := range r.Claims {
-		fmt.Fprintf(t, "%s\t%+.1f %% (%+.1f to %+.1f)\t%s\t%s\n", c.Arm, 100*c.Lift, 100*c.Interval[0], 100*c.Interval[1], c.Verdict, c.Paper)
-	}
-	_ = t.Flush() // a strings.Builder returns no errors
-	if len(r.Claims) > 0 {
-		b.WriteString("A result held, or did not hold, if the interval and at least 2 seeds agree.\n\n")
+		for _, c := range r.Claims {
+			fmt.Fprintf(t, "%s\t%+.1f %% (%+.1f to %+.1f)\t%s\t%s\n",
+				c.Arm, 100*c.Lift, 100*c.Interval[0], 100*c.Interval[1], c.Verdict, c.Paper)
+		}
+		fmt.Fprint(t, "A result held, or did not hold, if the interval and at least 2 seeds agree.\n\n")
 	}
 	fmt.Fprintln(t, "ranker\twhat it knows of the user")
 	for _, line := range r.Explained {
 		fmt.Fprintln(t, line)
 	}
-	_ = t.Flush()
-	fmt.Fprintf(&b, "The model of PinnerFormer's embeddings was trained %d steps.\n\n", r.LongTerm)
-	if _, err := io.WriteString(w, b.String()); err != nil {
+	fmt.Fprintf(t, "The model of PinnerFormer's embeddings was trained %d steps.\n\n", r.LongTerm)
+	if err := t.Flush(); err != nil {
 		return fmt.Errorf("write ranking: %w", err)
 	}
 	return r.Report.Print(w)

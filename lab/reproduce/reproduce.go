@@ -1,6 +1,6 @@
 // Package reproduce trains and evaluates the arms of the paper's tables. Each arm is a job: the
 // base job with some fields changed. Every job is trained with several seeds. Package reproduction
-// then compares the arms.
+// then compares the arms. Begin with Run; RunRanking and RunVisits make the two tables of rankers.
 package reproduce
 
 import (
@@ -44,11 +44,23 @@ type Options struct {
 // DefaultCoverageUsers is the limit that ringleader evaluate uses.
 const DefaultCoverageUsers = 4096
 
+// prepareOptions checks the options, and makes Dir absolute.
+func (o *Options) prepareOptions() (err error) {
+	if err := o.checkOptions(); err != nil {
+		return exitcode.With(exitcode.Usage, err)
+	}
+	o.Dir, err = filepath.Abs(o.Dir)
+	return err
+}
+
 func (o *Options) checkOptions() error {
 	for _, x := range []struct {
 		flag         string
 		value, limit int
-	}{{"--seeds", o.Seeds, 1000}, {"--workers", o.Workers, 1 << 12}, {"--parallel", o.Parallel, 1 << 10}, {"--coverage-users", o.CoverageUsers, 1 << 30}} {
+	}{
+		{"--seeds", o.Seeds, 1000}, {"--workers", o.Workers, 1 << 12},
+		{"--parallel", o.Parallel, 1 << 10}, {"--coverage-users", o.CoverageUsers, 1 << 30},
+	} {
 		if x.value < 1 || x.value > x.limit {
 			return fmt.Errorf("%s %d: allowed: 1..%d", x.flag, x.value, x.limit)
 		}
@@ -60,7 +72,8 @@ func (o *Options) checkOptions() error {
 		return fmt.Errorf("--data %s: want none, because the table %s makes its data", o.Data, o.Table)
 	}
 	if o.ValidationDays < 0 || o.ValidationDays > 0 && o.Table != RankingTable {
-		return fmt.Errorf("--validation-days %g: allowed: more than 0, for the table %s", o.ValidationDays, RankingTable)
+		return fmt.Errorf("--validation-days %g: allowed: more than 0, for the table %s",
+			o.ValidationDays, RankingTable)
 	}
 	if o.Steps < 0 {
 		return fmt.Errorf("--steps %d: allowed: at least 1, or 0 for the base job's", o.Steps)
@@ -90,7 +103,7 @@ func Run(ctx context.Context, o Options, log io.Writer) (_ *reproduction.Report,
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	e := &executor{grid: g, data: data, dev: dev, log: &progressLog{w: log, total: len(g.runs)}}
+	e := &executor{grid: g, data: data, dev: dev, log: log}
 	if err := e.finishRuns(ctx); err != nil {
 		return nil, err
 	}
@@ -112,7 +125,8 @@ func lockDir(dir string) (unlock func() error, err error) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: another process uses the directory: %w", dir, err)), f.Close())
+		err = fmt.Errorf("--dir %s: another process uses the directory: %w", dir, err)
+		return nil, errors.Join(exitcode.With(exitcode.Input, err), f.Close())
 	}
 	return f.Close, nil
 }

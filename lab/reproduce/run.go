@@ -24,7 +24,6 @@ import (
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -32,7 +31,6 @@ import (
 type run struct {
 	arm       string // the first arm that has this job
 	seed      uint64
-	set       []string
 	spec      job.Spec
 	staleness []evaluation.Staleness
 	result    *runResult // nil until the run is evaluated
@@ -66,7 +64,8 @@ func readResult(file string) (*runResult, error) {
 	}
 	var x runResult
 	if err := json.Unmarshal(text, &x); err != nil || x.Evaluation == nil {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("result %s: ringleader reproduce did not write this file (%v); remove it to evaluate the run again", file, err))
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("result %s: ringleader reproduce did not write "+
+			"this file (%v); remove it to evaluate the run again", file, err))
 	}
 	return &x, nil
 }
@@ -85,7 +84,10 @@ type executor struct {
 	*grid
 	data *dataset.Dataset
 	dev  device.Device
-	log  *progressLog
+
+	mu       sync.Mutex
+	log      io.Writer // receives a line for each finished run
+	finished int
 }
 
 // finishRuns finishes all runs, Options.Parallel at the same time. After the first error, no
@@ -117,7 +119,7 @@ func (e *executor) finishRun(ctx context.Context, r *run) error {
 		return err
 	}
 	if r.result != nil && r.result.Coverage == e.o.CoverageUsers && r.result.hasStaleness(r.staleness) {
-		e.log.addFinished(r, "finished before")
+		e.logFinished(r, "finished before")
 		return nil
 	}
 	began := time.Now()
@@ -126,16 +128,21 @@ func (e *executor) finishRun(ctx context.Context, r *run) error {
 		return err
 	}
 	trained := time.Since(began).Seconds()
-	report, err := evaluation.Run(ctx, evaluation.Options{Data: e.data, Job: r.spec.What, Params: state.Params, Device: e.dev, Threads: e.o.Workers,
-		SkipBaselines: true, TowersOnly: true, Staleness: r.staleness, CoverageUsers: e.o.CoverageUsers, PerUser: true})
+	report, err := evaluation.Run(ctx, evaluation.Options{
+		Data: e.data, Job: r.spec.What, Params: state.Params, Device: e.dev, Threads: e.o.Workers,
+		SkipBaselines: true, TowersOnly: true, Staleness: r.staleness, CoverageUsers: e.o.CoverageUsers, PerUser: true,
+	})
 	if err != nil {
 		return err
 	}
-	r.result = &runResult{Arm: r.arm, Seed: r.seed, StateDigest: state.Digest().String(), Seconds: trained, Coverage: e.o.CoverageUsers, Evaluation: report}
+	r.result = &runResult{
+		Arm: r.arm, Seed: r.seed, StateDigest: state.Digest().String(), Seconds: trained, Coverage: e.o.CoverageUsers,
+		Evaluation: report,
+	}
 	if err := writeJSON(filepath.Join(dir, resultName), r.result); err != nil {
 		return err
 	}
-	e.log.addFinished(r, fmt.Sprintf("trained from step %d in %.1f s, evaluated in %.1f s: Recall@10 %.4f, new only %.4f",
+	e.logFinished(r, fmt.Sprintf("trained from step %d in %.1f s, evaluated in %.1f s: Recall@10 %.4f, new only %.4f",
 		from, trained, time.Since(began).Seconds()-trained, report.RecallAt10, report.NewOnly.RecallAt10))
 	return nil
 }
@@ -161,7 +168,9 @@ func (g *grid) runDir(r *run) (string, error) {
 
 // trainJob trains a job to its end in dir, from the newest checkpoint there. It returns the first
 // step and the last state.
-func trainJob(ctx context.Context, opener backends.Opener, spec job.Spec, dir string, workers int) (from ringleader.Step, _ *checkpoints.State, _ error) {
+func trainJob(
+	ctx context.Context, opener backends.Opener, spec job.Spec, dir string, workers int,
+) (from ringleader.Step, _ *checkpoints.State, _ error) {
 	o := cluster.Options{Job: spec, Dir: dir, Coordinators: 1, Workers: min(workers, spec.What.Shards)}
 	c, err := opener.LoadCheckpoint(ctx, dir, io.Discard)
 	switch {
@@ -178,7 +187,7 @@ func trainJob(ctx context.Context, opener backends.Opener, spec job.Spec, dir st
 	default:
 		return 0, nil, err
 	}
-	if _, err := cluster.Run(ctx, opener, o, progress.New(io.Discard, false, time.Now)); err != nil {
+	if _, err := cluster.Run(ctx, opener, o, nil); err != nil {
 		return from, nil, err
 	}
 	if c, err = opener.LoadCheckpoint(ctx, dir, io.Discard); err != nil {
@@ -195,7 +204,8 @@ func (e *executor) evaluateBaselines(ctx context.Context) (map[string]evaluation
 	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &all) == nil {
 		return all, nil
 	}
-	all, err := evaluation.Baselines(ctx, evaluation.Options{Data: e.data, Threads: e.o.Workers, CoverageUsers: e.o.CoverageUsers})
+	all, err := evaluation.Baselines(ctx,
+		evaluation.Options{Data: e.data, Threads: e.o.Workers, CoverageUsers: e.o.CoverageUsers})
 	if err != nil {
 		return nil, err
 	}
@@ -210,16 +220,9 @@ func writeJSON(file string, v any) error {
 	return atomicfile.WriteFile(file, append(text, '\n'), 0o644)
 }
 
-// progressLog writes a line for each finished run.
-type progressLog struct {
-	mu          sync.Mutex
-	w           io.Writer
-	done, total int
-}
-
-func (l *progressLog) addFinished(r *run, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.done++
-	fmt.Fprintf(l.w, "%d/%d %s seed %d: %s\n", l.done, l.total, r.arm, r.seed, text)
+func (e *executor) logFinished(r *run, text string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.finished++
+	fmt.Fprintf(e.log, "%d/%d %s seed %d: %s\n", e.finished, len(e.runs), r.arm, r.seed, text)
 }

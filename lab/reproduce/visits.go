@@ -2,11 +2,8 @@ package reproduce
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
@@ -40,46 +37,42 @@ func (r VisitsReport) Print(w io.Writer) error { return ranking.WriteText(w, r..
 
 // RunVisits generates visits, and trains rankers with and without the mask. Finished runs in o.Dir
 // are used again.
-func RunVisits(ctx context.Context, o Options, log io.Writer) (_ VisitsReport, err error) {
+func RunVisits(ctx context.Context, o Options, log io.Writer) (r VisitsReport, err error) {
 	if o.JobFile != "" || o.Steps != 0 || len(o.Arms)+len(o.Scores) > 0 {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("the table %s takes no --job, --steps, --arms or --scores", o.Table))
+		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("the table %s takes no --job, --steps, --arms or --scores",
+			o.Table))
 	}
-	unlock, err := o.openDir()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, unlock()) }()
-	folder := filepath.Join(o.Dir, "visits")
-	if _, err := o.Opener.ReadDataMeta(ctx, folder); err != nil {
-		if err := os.RemoveAll(folder); err != nil { // an interrupted generation
-			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
+	err = o.withRankerLab(ctx, log, o.makeVisits, func(l *rankerLab) error {
+		for _, tower := range visitTowers {
+			parts, err := l.compareMasks(ctx, tower)
+			if err != nil {
+				return err
+			}
+			r = append(r, parts...)
 		}
-		if _, err := synth.WriteVisits(folder, synth.Visits{Users: visitUsers}); err != nil {
-			return nil, err
-		}
-	}
-	l, err := o.openRankerLab(ctx, log, folder)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
-	var out VisitsReport
-	for _, tower := range visitTowers {
-		parts, err := l.compareMasks(ctx, tower)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, parts...)
-	}
-	return out, nil
+		return nil
+	})
+	return r, err
+}
+
+// makeVisits returns the folder of the generated visits.
+func (o *Options) makeVisits(ctx context.Context, _ io.Writer) (string, error) {
+	return o.writeOnce(ctx, "visits", func(folder string) error {
+		_, err := synth.WriteVisits(folder, synth.Visits{Users: visitUsers})
+		return err
+	})
 }
 
 // compareMasks trains a ranker without and with the mask, and compares both for each delay.
 func (l *rankerLab) compareMasks(ctx context.Context, tower rankingArm) (parts []*ranking.Report, err error) {
-	masks := []rankingArm{{name: "without mask", settings: tower.settings + ", mask_hours: 0"}, {name: "with mask", settings: tower.settings + ", mask_hours: 24"}}
+	masks := []rankingArm{
+		{name: "without mask", settings: tower.settings + ", mask_hours: 0"},
+		{name: "with mask", settings: tower.settings + ", mask_hours: 24"},
+	}
 	trained := make([][]trainedRanker, len(masks))
 	for i, m := range masks {
-		if trained[i], err = l.trainSeeds(ctx, rankingArm{name: tower.name + " " + m.name, settings: m.settings}); err != nil {
+		m.name = tower.name + " " + m.name
+		if trained[i], err = l.trainSeeds(ctx, m); err != nil {
 			return nil, err
 		}
 	}
