@@ -16,7 +16,6 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -46,7 +45,8 @@ func (o *Options) Check(planOnly bool) error {
 		return fmt.Errorf("--store %q: allowed: directory, s3, both", o.Store)
 	}
 	if o.Store != "directory" && o.Minio == "" && !planOnly {
-		return fmt.Errorf("--store %s without --minio: want a MinIO server to start (scripts/minio.sh prints the path of one)", o.Store)
+		return fmt.Errorf("--store %s without --minio: want a MinIO server to start "+
+			"(scripts/minio.sh prints the path of one)", o.Store)
 	}
 	return nil
 }
@@ -103,7 +103,8 @@ func Run(ctx context.Context, opener backends.Opener, o Options, log io.Writer) 
 		return report, err
 	}
 	if report.Differences > 0 {
-		return report, fmt.Errorf("chaos: %d of %d rounds went wrong; they are in %s", report.Differences, len(report.Rounds), c.dir)
+		return report, fmt.Errorf("chaos: %d of %d rounds went wrong; they are in %s",
+			report.Differences, len(report.Rounds), c.dir)
 	}
 	return report, os.RemoveAll(c.dir)
 }
@@ -158,7 +159,7 @@ how:
 		return err
 	}
 	dir := filepath.Join(c.dir, "undisturbed")
-	report, err := cluster.Run(ctx, c.opener, cluster.Options{Job: c.job, Dir: dir, Coordinators: 1, Workers: 1}, hideProgress())
+	report, err := cluster.Run(ctx, c.opener, cluster.Options{Job: c.job, Dir: dir, Coordinators: 1, Workers: 1}, nil)
 	if err != nil {
 		return fmt.Errorf("undisturbed run: %w", err)
 	}
@@ -167,16 +168,19 @@ how:
 	return err
 }
 
-func hideProgress() *progress.Display { return progress.New(io.Discard, false, time.Now) }
-
 // runFaults runs the job with the faults of a schedule, and returns the names of the checkpoints
 // that the faults damaged.
-func (c *chaos) runFaults(ctx context.Context, dir string, round int, s Schedule) (*cluster.Report, map[string]bool, error) {
+func (c *chaos) runFaults(
+	ctx context.Context, dir string, round int, s Schedule,
+) (*cluster.Report, map[string]bool, error) {
 	faults, err := parseFaults(s.Faults)
 	if err != nil {
 		return cluster.NewReport(), nil, err
 	}
-	o := cluster.Options{Job: c.job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults), RaftHeartbeat: raftHeartbeat, RingClear: s.Clear}
+	o := cluster.Options{
+		Job: c.job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults),
+		RaftHeartbeat: raftHeartbeat, RingClear: s.Clear,
+	}
 	o.Job.How.Verify.Every = s.VerifyEvery
 	if s.S3 {
 		o.Job.How.Store = fmt.Sprintf("s3://%s/round-%d", bucket, round)
@@ -184,7 +188,7 @@ func (c *chaos) runFaults(ctx context.Context, dir string, round int, s Schedule
 			o.Environment = append(o.Environment, name+"="+value)
 		}
 	}
-	plan, err := cluster.NewPlan(ctx, c.opener, o, hideProgress())
+	plan, err := cluster.NewPlan(ctx, c.opener, o, nil)
 	if err != nil {
 		return cluster.NewReport(), nil, err
 	}
@@ -248,7 +252,8 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 
 // explainRepetition prints what was wrong about a round, and the commands that repeat the round.
 func (c *chaos) explainRepetition(r *RoundReport) {
-	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s\n", strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store)
+	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s\n",
+		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store)
 	if !r.S3 && !r.Clear {
 		fmt.Fprintf(c.log, "  or:    ringleader local --job %s --dir again %s\n", c.jobFile, r.Flags())
 	}

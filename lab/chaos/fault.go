@@ -1,5 +1,5 @@
 // Package chaos injects faults into runs of package cluster, and checks that the runs end with the
-// bits of an undisturbed run.
+// bits of an undisturbed run. Begin with RunFaults, which injects given faults; Run draws them.
 package chaos
 
 import (
@@ -210,7 +210,8 @@ func checkFaults(faults []fault, workers int, first, last ringleader.Step) error
 		case last > 0 && f.step > last:
 			return fmt.Errorf("--fault %q: the run ends at step %d", f.spec, last)
 		case f.kind == "join" && f.step == last:
-			return fmt.Errorf("--fault %q: the run ends at step %d, and no later step could include the worker", f.spec, last)
+			return fmt.Errorf("--fault %q: the run ends at step %d, and no later step could include the worker",
+				f.spec, last)
 		case f.kind == "join":
 			workers++
 		case f.target == targetWorker && f.worker >= workers:

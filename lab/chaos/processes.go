@@ -24,13 +24,12 @@ var errNoTarget = errors.New("no target")
 func (i *injector) injectFault(ctx context.Context, c *cluster.Cluster, n *injection) (err error) {
 	switch n.target {
 	case targetWorkers:
-		return i.restartWorkers(c)
+		return i.restartProcesses(c, slices.DeleteFunc(slices.Clone(c.Workers), isGone)...)
 	case targetCoordinators:
 		return i.restartCoordinators(ctx, c)
 	case targetStore:
-		order := map[string]string{"fail": inject.FailStore, "hang": inject.HangStore}[n.kind]
 		for _, w := range c.Workers {
-			w.Send(order + " " + n.duration.String())
+			w.Send(n.formatOrder())
 		}
 		return nil
 	case targetCheckpoint:
@@ -56,19 +55,35 @@ func (i *injector) injectFault(ctx context.Context, c *cluster.Cluster, n *injec
 	return i.injectProcessFault(ctx, c, c.Workers[n.worker], n.fault)
 }
 
-// timedOrders are the orders for faults that a process injects into itself for a time.
-var timedOrders = map[string]string{"cut": inject.Disconnect, "slow": inject.Delay, "lossy": inject.Lose, "skew": inject.SkewClock}
+// isGone tells whether a process has ended or is about to.
+func isGone(p *cluster.Process) bool { return !p.Alive() || p.Dismissed }
+
+// orders has the order for each kind of fault that a process injects into itself. Other such
+// kinds have the name of their order.
+var orders = map[string]string{
+	"cut": inject.Disconnect, "slow": inject.Delay, "lossy": inject.Lose, "garble": inject.FlipSent,
+	"skew": inject.SkewClock, "fail": inject.FailStore, "hang": inject.HangStore, "flip": inject.FlipState,
+}
+
+// formatOrder returns the order that injects a fault, with its duration or else its place.
+func (f fault) formatOrder() string {
+	order := cmp.Or(orders[f.kind], f.kind)
+	if f.duration > 0 {
+		return fmt.Sprintf("%s %v", order, f.duration)
+	}
+	return fmt.Sprintf("%s %d", order, f.placeSeed())
+}
 
 // injectProcessFault injects a fault into one worker or coordinator.
 func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, target *cluster.Process, f fault) error {
-	if !target.Alive() || target.Dismissed {
+	if isGone(target) {
 		return fmt.Errorf("%s does not run: %w", target.Name, errNoTarget)
 	}
 	switch f.kind {
 	case "kill":
 		return target.Kill()
 	case "restart":
-		return i.restartProcess(c, target)
+		return i.restartProcesses(c, target)
 	case "lose":
 		return i.loseDisk(ctx, c, target)
 	case "drain":
@@ -78,8 +93,6 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		return target.Signal(syscall.SIGSTOP)
 	case "part":
 		partitionCoordinator(c, target, f.duration)
-	case "garble":
-		target.Send(inject.FlipSent)
 	case "flip", "flip-sum", falseGradient:
 		if at, waits := i.waiting[target]; !waits || at.Size < 2 {
 			return fmt.Errorf("%s has no other member that could notice the fault: %w", target.Name, errNoTarget)
@@ -88,40 +101,27 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 			return fmt.Errorf("how.verify.every is not 1, so no other member computes the gradient: %w", errNoTarget)
 		}
 		if f.kind == falseGradient && i.plan.Job.What.Task == job.TaskRank {
-			return fmt.Errorf("what.task is %s, and the fault changes only gradients of models that find items: %w", job.TaskRank, errNoTarget)
+			return fmt.Errorf("what.task is %s, and the fault changes only gradients of models that find items: %w",
+				job.TaskRank, errNoTarget)
 		}
-		order := cmp.Or(map[string]string{"flip": inject.FlipState, "flip-sum": inject.FlipSum}[f.kind], f.kind)
-		target.Send(fmt.Sprintf("%s %d", order, f.placeSeed()))
-	case falseStep, falseDigest, falseCheckpoint:
-		target.Send(fmt.Sprintf("%s %d", f.kind, f.placeSeed()))
+		target.Send(f.formatOrder())
 	default:
-		target.Send(timedOrders[f.kind] + " " + f.duration.String())
+		target.Send(f.formatOrder())
 	}
 	return nil
 }
 
-func (i *injector) restartProcess(c *cluster.Cluster, p *cluster.Process) error {
-	if err := p.Kill(); err != nil {
-		return err
-	}
-	delete(i.waiting, p)
-	return c.Replace(p, i.WorkerFlags()...)
-}
-
-// restartWorkers kills all workers before it starts the first one again, so that the state is lost.
-func (i *injector) restartWorkers(c *cluster.Cluster) error {
-	var killed []*cluster.Process
-	for _, w := range c.Workers {
-		if w.Alive() && !w.Dismissed {
-			if err := w.Kill(); err != nil {
-				return err
-			}
-			killed = append(killed, w)
+// restartProcesses kills all processes before it starts the first one again, so that their state is
+// lost.
+func (i *injector) restartProcesses(c *cluster.Cluster, processes ...*cluster.Process) error {
+	for _, p := range processes {
+		if err := p.Kill(); err != nil {
+			return err
 		}
 	}
-	for _, w := range killed {
-		delete(i.waiting, w)
-		if err := c.Replace(w, i.WorkerFlags()...); err != nil {
+	for _, p := range processes {
+		delete(i.waiting, p)
+		if err := c.Replace(p, i.WorkerFlags()...); err != nil {
 			return err
 		}
 	}
@@ -154,7 +154,7 @@ func (i *injector) restartNextCoordinator(ctx context.Context, c *cluster.Cluste
 	}
 	next := c.Coordinators[i.restarts[0]]
 	i.restarts = i.restarts[1:]
-	if err := i.restartProcess(c, next); err != nil {
+	if err := i.restartProcesses(c, next); err != nil {
 		return err
 	}
 	c.After(restartPause, func(ctx context.Context) error { return i.restartNextCoordinator(ctx, c) })
@@ -194,7 +194,8 @@ func (i *injector) loseDisk(ctx context.Context, c *cluster.Cluster, target *clu
 		return ""
 	}
 	lost := ""
-	if err := c.WaitUntil(ctx, "a leader", func(info *rpcpb.ClusterResponse) bool { lost = voterID(info); return lost != "" }); err != nil {
+	votes := func(info *rpcpb.ClusterResponse) bool { lost = voterID(info); return lost != "" }
+	if err := c.WaitUntil(ctx, "a leader", votes); err != nil {
 		return err
 	}
 	if err := target.Kill(); err != nil {

@@ -46,10 +46,8 @@ func (c *chaos) countFaults(r *RoundReport, report *cluster.Report) {
 			continue
 		}
 		c.report.Faults++
-		what, _, _ := strings.Cut(spec, "@")
-		kind, target, _ := strings.Cut(what, ":")
-		target, _, _ = strings.Cut(target, ":") // without the index of the worker
-		c.report.ByKind[kind+":"+target]++
+		f, _ := parseFault(spec) // it was parsed before it was injected
+		c.report.ByKind[f.kind+":"+f.target]++
 	}
 }
 
@@ -65,17 +63,20 @@ func (r *RoundReport) String() string {
 	if r.Clear {
 		cluster += ", gradients in clear"
 	}
-	return fmt.Sprintf("round %d: %d workers%s; %s: %d generations, %.1f s, %s", r.Round, r.Workers, cluster, strings.Join(r.Faults, " "), r.Generations, r.Seconds, result)
+	return fmt.Sprintf("round %d: %d workers%s; %s: %d generations, %.1f s, %s",
+		r.Round, r.Workers, cluster, strings.Join(r.Faults, " "), r.Generations, r.Seconds, result)
 }
 
 // Print writes the report for people.
 func (r *Report) Print(w io.Writer) error {
-	fmt.Fprintf(w, "seed %d: %d faults in %d clusters (%d more had no target), %.0f s\n", r.Seed, r.Faults, len(r.Rounds), r.Missed, r.Seconds)
+	fmt.Fprintf(w, "seed %d: %d faults in %d clusters (%d more had no target), %.0f s\n",
+		r.Seed, r.Faults, len(r.Rounds), r.Missed, r.Seconds)
 	var kinds []string
 	for kind, n := range r.ByKind {
 		kinds = append(kinds, fmt.Sprintf("%s %d", kind, n))
 	}
 	slices.Sort(kinds)
-	_, err := fmt.Fprintf(w, "%s\nstate digest %s; %d differences\n", strings.Join(kinds, ", "), r.StateDigest, r.Differences)
+	_, err := fmt.Fprintf(w, "%s\nstate digest %s; %d differences\n",
+		strings.Join(kinds, ", "), r.StateDigest, r.Differences)
 	return err
 }
