@@ -1,5 +1,6 @@
 // Package backends opens stores, runs, checkpoints, data sets, job files and devices that a command
 // line names. The package selects the implementation of each interface. Its errors have exit codes.
+// Begin with Opener.
 package backends
 
 import (
@@ -80,7 +81,8 @@ func (o Opener) findAllowed(storeURL string) (limit string, err error) {
 			}
 		}
 	}
-	return "", exitcode.With(exitcode.Input, fmt.Errorf("store %s: %w: allowed are stores below %s", storeURL, checkpoints.ErrDenied, strings.Join(o.Allowed, ", ")))
+	return "", exitcode.With(exitcode.Input, fmt.Errorf("store %s: %w: allowed are stores below %s",
+		storeURL, checkpoints.ErrDenied, strings.Join(o.Allowed, ", ")))
 }
 
 func (o Opener) openS3(ctx context.Context, storeURL string) (checkpoints.Store, error) {
@@ -139,8 +141,8 @@ func FindPlace(storeURL string) string {
 	}
 }
 
-// SplitURL splits a path or URL at its last slash.
-func SplitURL(storeURL string) (parent, name string) {
+// splitURL splits a path or URL at its last slash.
+func splitURL(storeURL string) (parent, name string) {
 	i := strings.LastIndexByte(storeURL, '/')
 	if i < 0 {
 		return ".", storeURL

@@ -142,8 +142,8 @@ func TestURLs(t *testing.T) {
 		}
 	}
 	for url, want := range map[string][2]string{"a": {".", "a"}, "/a": {"/", "a"}, "a/b": {"a", "b"}, "s3://b/c": {"s3://b", "c"}} {
-		if parent, name := SplitURL(url); parent != want[0] || name != want[1] {
-			t.Errorf("SplitURL(%q) is %q, %q, want %q", url, parent, name, want)
+		if parent, name := splitURL(url); parent != want[0] || name != want[1] {
+			t.Errorf("splitURL(%q) is %q, %q, want %q", url, parent, name, want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (o Opener) ProbeStore(ctx context.Context, storeURL string) error {
 	return nil
 }
 
-// CheckOwner returns an OwnerError if the newest checkpoint of a store belongs to another job. Two
+// CheckOwner returns an error if the newest checkpoint of a store belongs to another job. Two
 // jobs in one store would look like one run. An empty store is accepted.
 func (o Opener) CheckOwner(ctx context.Context, storeURL string, digest ringleader.Digest) error {
 	store, err := o.OpenStore(ctx, storeURL)
@@ -51,7 +51,7 @@ func checkOwner(ctx context.Context, store checkpoints.Store, digest ringleader.
 			return WithStoreCode(err)
 		}
 		if m.Job != digest {
-			return exitcode.With(exitcode.Input, &OwnerError{f.Dir, m.Job, digest})
+			return exitcode.With(exitcode.Input, &ownerError{f.Dir, m.Job, digest})
 		}
 		return nil
 	}
@@ -67,19 +67,20 @@ func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Wri
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(*OwnerError)), ctx.Err() != nil:
+	case errors.As(err, new(*ownerError)), ctx.Err() != nil:
 		return fmt.Errorf("how.store %s: %w", spec.How.Store, err)
 	}
 	fmt.Fprintf(warn, "note: how.store %s cannot be read from here: %v\n", spec.How.Store, err)
 	return nil
 }
 
-// OwnerError says that a store holds the checkpoints of another job.
-type OwnerError struct {
+// ownerError says that a store holds the checkpoints of another job.
+type ownerError struct {
 	Dir         string            // newest checkpoint
 	Owner, Want ringleader.Digest // job digests
 }
 
-func (e *OwnerError) Error() string {
-	return fmt.Sprintf("its newest checkpoint, %s, is of the job with digest %s, this job's is %s; want a store for each job", e.Dir, e.Owner, e.Want)
+func (e *ownerError) Error() string {
+	return fmt.Sprintf("its newest checkpoint, %s, is of the job with digest %s, this job's is %s; "+
+		"want a store for each job", e.Dir, e.Owner, e.Want)
 }

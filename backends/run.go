@@ -27,7 +27,7 @@ const (
 // the store, and empty for a run.
 func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
 	runURL = strings.TrimRight(runURL, "/")
-	if parent, name := SplitURL(runURL); checkpoints.IsDir(name) {
+	if parent, name := splitURL(runURL); checkpoints.IsDir(name) {
 		store, err = o.OpenStore(ctx, parent)
 		return store, name, err
 	}
@@ -101,7 +101,8 @@ func (o Opener) LoadCheckpoint(ctx context.Context, runURL string, warn io.Write
 	if err != nil {
 		return nil, WithStoreCode(fmt.Errorf("run %s: %w", runURL, err))
 	}
-	return &Checkpoint{State: state, Manifest: m, URL: JoinURL(store.URL(), checkpoints.Dir(state.Step, state.Digest())), RunURL: runURL}, nil
+	dir = checkpoints.Dir(state.Step, state.Digest())
+	return &Checkpoint{State: state, Manifest: m, URL: JoinURL(store.URL(), dir), RunURL: runURL}, nil
 }
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.
@@ -135,9 +136,11 @@ func (o Opener) readJob(ctx context.Context, c *Checkpoint) error {
 func (o Opener) CheckModel(c *Checkpoint) error {
 	switch w := c.Job.What; {
 	case w.HasProgram() && w.Data == "":
-		return exitcode.With(exitcode.Input, errors.New("its network is a program with data of its own; want a model of users and items. Python opens the checkpoint: docs/programs.md"))
+		return exitcode.With(exitcode.Input, errors.New("its network is a program with data of its own; "+
+			"want a model of users and items. Python opens the checkpoint: docs/programs.md"))
 	case w.HasProgram() && !o.Programs:
-		return exitcode.With(exitcode.Usage, errors.New("its network is a program, which is code of those who trained it; run it with --allow-programs"))
+		return exitcode.With(exitcode.Usage,
+			errors.New("its network is a program, which is code of those who trained it; run it with --allow-programs"))
 	}
 	return nil
 }
