@@ -62,14 +62,37 @@ func (r *Report) describeJob() api.Job {
 
 // listCurves returns the loss of each step, and the speed averaged over several steps.
 func (r *Report) listCurves() []api.Curve {
-	loss, speed := api.Curve{Name: "loss"}, api.Curve{Name: "users_per_s"}
+	loss := api.Curve{Name: "loss"}
 	for _, s := range r.Trace {
 		loss.Steps, loss.Values = append(loss.Steps, int64(s.Step)), append(loss.Values, s.Loss)
 	}
-	for _, w := range averageSpeed(r.Trace) {
-		speed.Steps, speed.Values = append(speed.Steps, int64(w.last)), append(speed.Values, w.speed)
+	return []api.Curve{loss, averageSpeed(r.Trace)}
+}
+
+// A window of the speed curve has at least speedSteps steps, so that the curve shows the speed of
+// the gang and not the jitter of single steps. The curve of a long run has up to speedWindows
+// windows.
+const (
+	speedSteps   = 5
+	speedWindows = 64
+)
+
+// averageSpeed returns the users per second in windows of equally many steps. Each window begins
+// and ends with the completion of a step. Windows of equal duration would differ by a whole step.
+func averageSpeed(trace []CompletedStep) api.Curve {
+	speed := api.Curve{Name: "users_per_s"}
+	intervals := len(trace) - 1
+	size := max(speedSteps, (intervals+speedWindows-1)/speedWindows)
+	for first := 0; first < intervals; {
+		last := first + size
+		if intervals-last < size {
+			last = intervals // the last window also takes the rest
+		}
+		speed.Steps = append(speed.Steps, int64(trace[last].Step))
+		speed.Values = append(speed.Values, usersPerSecond(trace[first:last+1]))
+		first = last
 	}
-	return []api.Curve{loss, speed}
+	return speed
 }
 
 func (r *Report) writePageFile(dir string) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -84,7 +85,9 @@ func TestPage(t *testing.T) {
 	recovery := .25
 	r := &Report{Steps: 100, Faults: []*FaultCost{{Fault: "kill:worker:1@5", RecoverySeconds: &recovery}, {Fault: "flip:worker:0@6", Missed: "why"}}}
 	for step := range 100 {
-		r.Trace = append(r.Trace, CompletedStep{At: time.Duration(step+1) * 70 * time.Millisecond, Users: 7, Workers: 3})
+		r.Trace = append(r.Trace, CompletedStep{
+			At: time.Duration(step+1) * 70 * time.Millisecond, Users: 7, Workers: 3, Step: ringleader.Step(step + 1),
+		})
 	}
 	var page bytes.Buffer
 	noError(t, r.WritePage(&page))
@@ -96,13 +99,13 @@ func TestPage(t *testing.T) {
 	if strings.Contains(page.String(), "%!") {
 		t.Errorf("a wrong format:\n%s", page.String())
 	}
-	windows := averageSpeed(r.Trace)
-	if len(windows) < 10 || windows[0].from != r.Trace[0].At || windows[len(windows)-1].to != r.Trace[99].At {
-		t.Fatalf("windows %v: want at least 10, from the first step to the last", windows)
+	speed := averageSpeed(r.Trace)
+	if n := len(speed.Steps); n < 10 || speed.Steps[n-1] != 100 {
+		t.Fatalf("windows end at %v: want at least 10, up to the last step", speed.Steps)
 	}
-	for i, w := range windows {
-		if w.speed < 99.99 || w.speed > 100.01 || i > 0 && w.from != windows[i-1].to {
-			t.Errorf("window %d is %v, want 100 users/s without a gap", i, w)
+	for i, end := range speed.Steps {
+		if x := speed.Values[i]; x < 99.99 || x > 100.01 || end < 100 && end != int64(1+(i+1)*speedSteps) {
+			t.Errorf("window %d ends at step %d with %v users/s, want 100 users/s without a gap", i, end, x)
 		}
 	}
 }

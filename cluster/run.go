@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -46,7 +46,8 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		return r.report, err
 	}
 	submission.Key = "local"
-	if err := atomicfile.WriteFile(filepath.Join(p.Dir, backends.RunJob), slices.Concat(submission.Spec, []byte("\n")), 0o666); err != nil {
+	text := slices.Concat(submission.Spec, []byte("\n"))
+	if err := atomicfile.WriteFile(filepath.Join(p.Dir, backends.RunJob), text, 0o666); err != nil {
 		return r.report, err
 	}
 	if r.losses, err = runs.OpenLossLog(p.Dir); err != nil {
@@ -84,7 +85,8 @@ type run struct {
 func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest) (err error) {
 	p := r.plan
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
-		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil})
+		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
+		RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil})
 	if err != nil {
 		return err
 	}
@@ -207,7 +209,8 @@ func (r *run) handleMessage(ctx context.Context, m Message) error {
 	if m.Name == "step" && m.Step > r.report.Steps {
 		r.report.addStep(m.At.Sub(r.submitted), m.Event)
 		r.losses.AddRow(runs.LossRow{Step: m.Step, Loss: m.Loss, Users: m.Users,
-			LearningRate: m.LearningRate, GradientNorm: m.GradientNorm, UsersPerS: float64(m.Users) / max(m.Seconds, 1e-9)})
+			LearningRate: m.LearningRate, GradientNorm: m.GradientNorm,
+			UsersPerS: float64(m.Users) / max(m.Seconds, 1e-9)})
 		r.shown.Step, r.shown.Loss = m.Step, m.Loss
 		r.show.Update(r.shown)
 	}
@@ -225,27 +228,14 @@ func (r *run) showJob() {
 			r.show.Note(e.Text)
 		}
 	}
-	r.shown.Steps = ringleader.Step(r.job.Steps)
-	if last := r.plan.Job.LastStep(); last > 0 {
-		r.shown.Steps = last
+	s := progress.DescribeJob(r.job)
+	s.Steps, s.ExampleNoun = cmp.Or(r.plan.Job.LastStep(), s.Steps), r.plan.Job.What.ExampleNoun()
+	// The job may have ended before this run.
+	s.Step, s.Loss = max(r.shown.Step, s.Checkpoint), r.shown.Loss
+	if r.job.Progress == nil { // a new leader has no report yet
+		s.UsersPerSecond, s.TokensPerSecond = r.shown.UsersPerSecond, r.shown.TokensPerSecond
 	}
-	if n := len(r.job.Generations); n > 0 {
-		g := r.job.Generations[n-1]
-		r.shown.Generation, r.shown.Workers = ringleader.Generation(g.Number), len(g.Members)
-	}
-	if n := len(r.job.Checkpoints); n > 0 {
-		r.shown.Checkpoint = ringleader.Step(r.job.Checkpoints[n-1].Step)
-		// The job may have ended before this run.
-		r.shown.Step = max(r.shown.Step, r.shown.Checkpoint)
-	}
-	r.shown.Waiting = ""
-	if r.job.State == rpcpb.JobState_JOB_STATE_QUEUED {
-		r.shown.Waiting = r.job.Reason
-	}
-	if p := r.job.Progress; p != nil {
-		r.shown.UsersPerSecond, r.shown.TokensPerSecond = p.UsersPerS, p.TokensPerS
-		r.shown.ExampleNoun = r.plan.Job.What.ExampleNoun()
-	}
+	r.shown = s
 	r.show.Update(r.shown)
 }
 

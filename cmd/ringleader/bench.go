@@ -15,7 +15,8 @@ import (
 func newBench() *cobra.Command {
 	return newGroup("bench", "Measure training steps, sums, checkpoints, recovery and servers on this machine", "",
 		"  ringleader bench step\n  ringleader bench train --data demo-run/data",
-		benchStep(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(), benchCheckpoint(), benchRecovery(), benchSchedule(), benchServe(), benchPlacements())
+		benchStep(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(), benchCheckpoint(),
+		benchRecovery(), benchSchedule(), benchServe(), benchPlacements())
 }
 
 // addBenchFlags adds the flags of benchmarks that compute steps.
@@ -35,15 +36,18 @@ A step has the same parts as a step of a gang with one worker: gradients of all
 shards, their sum in fixed point, checks, the update, and hashes. The preset
 peer is a workload that other programs implement too: 16 users of 255 tokens
 with 4096 negatives. The other presets train full windows of generated users.`,
-		Example: "  ringleader bench step --threads 2 --json step.json\n  ringleader bench step --preset small --shards 4",
+		Example: "  ringleader bench step --threads 2 --json step.json\n" +
+			"  ringleader bench step --preset small --shards 4",
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Preset, "preset", bench.PeerPreset, "NAME: workload to measure: "+strings.Join(bench.StepPresets(), ", "))
+	f.StringVar(&o.Preset, "preset", bench.PeerPreset,
+		"NAME: workload to measure: "+strings.Join(bench.StepPresets(), ", "))
 	f.StringVar(&o.DType, "dtype", "float32", "TYPE: precision of matrix products: float32, bfloat16")
 	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+backends.DeviceNames)
 	f.IntVar(&o.Shards, "shards", 0, "N: shards of a step (default: one for each thread)")
 	f.IntVar(&o.Users, "users", 0, "N: users of each shard (default: the preset's; peer has 16 in all shards together)")
-	f.BoolVar(&o.Witness, "witness", false, "also hash the optimizer's moments before the update, as a gang of two does")
+	f.BoolVar(&o.Witness, "witness", false,
+		"also hash the optimizer's moments before the update, as a gang of two does")
 	addBenchFlags(cmd, &o.Common)
 	return reportCommand(cmd, &o, bench.MeasureSteps)
 }
@@ -109,7 +113,8 @@ pool of negatives; a user's own positives are masked there.
 
 The same run compares the results with float64: all results of a small problem,
 and some of the measured one. If they differ too much, the exit code is 1.`,
-		Example: "  ringleader bench loss --users 16 --json loss.json\n  ringleader bench loss --device cuda:0 --dtype bfloat16",
+		Example: "  ringleader bench loss --users 16 --json loss.json\n" +
+			"  ringleader bench loss --device cuda:0 --dtype bfloat16",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := bench.MeasureLoss(cmd.Context(), o)
 			if err != nil {
@@ -129,7 +134,8 @@ and some of the measured one. If they differ too much, the exit code is 1.`,
 	f.IntVar(&o.Targets, "targets", 64, "N: positives of each position")
 	f.IntVar(&o.Pool, "pool", 13192, "N: negatives of each shard")
 	f.IntVar(&o.Dim, "dim", 256, "N: width of an embedding")
-	f.IntVar(&o.Shards, "shards", 0, "N: shards to spread the users over (default: one for each thread, at most one for each user)")
+	f.IntVar(&o.Shards, "shards", 0,
+		"N: shards to spread the users over (default: one for each thread, at most one for each user)")
 	addBenchFlags(cmd, &o.Common)
 	addJSONFlag(cmd, &jsonFile)
 	return cmd
@@ -137,7 +143,6 @@ and some of the measured one. If they differ too much, the exit code is 1.`,
 
 func benchAllreduce() *cobra.Command {
 	o := bench.AllreduceOptions{Program: version}
-	var jsonFile string
 	cmd := &cobra.Command{
 		Use:   "allreduce",
 		Short: "Time sums of float32 vectors over processes on this machine",
@@ -150,34 +155,30 @@ A round takes as long as its slowest member. CPU seconds are those of all
 members together.`,
 		Example: "  ringleader bench allreduce --workers 2,3,4 --mib 1,16,64 --codec float32,exact64\n" +
 			"  ringleader bench allreduce --workers 2 --mib 64 --path tcp --json allreduce.json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(*cobra.Command, []string) error {
 			program, err := os.Executable()
-			if err != nil {
-				return err
-			}
 			o.Member = []string{program, "bench", "allreduce", "member"}
-			report, err := bench.MeasureAllreduce(cmd.Context(), o)
-			if err != nil {
-				return err
-			}
-			return printReport(cmd, jsonFile, report)
+			return err
 		},
 	}
 	f := cmd.Flags()
 	f.IntSliceVar(&o.Workers, "workers", []int{2, 3, 4}, "N,...: sizes of the ring")
 	f.IntSliceVar(&o.MiB, "mib", []int{1, 16, 64, 256}, "N,...: sizes of the vector in MiB")
-	f.StringSliceVar(&o.Codecs, "codec", []string{"float32"}, "TYPE,...: words that travel: "+strings.Join(bench.CodecNames(), ", "))
-	f.StringVar(&o.Path, "path", bench.RingPaths()[0], "NAME: transport: "+strings.Join(bench.RingPaths(), ", ")+" (auto: as workers of one machine)")
+	f.StringSliceVar(&o.Codecs, "codec", []string{"float32"},
+		"TYPE,...: words that travel: "+strings.Join(bench.CodecNames(), ", "))
+	f.StringVar(&o.Path, "path", bench.RingPaths()[0],
+		"NAME: transport: "+strings.Join(bench.RingPaths(), ", ")+" (auto: as workers of one machine)")
 	f.IntVar(&o.Rounds, "rounds", 9, "N: sums to measure, after one to warm up")
-	f.StringSliceVar(&o.Namespaces, "namespaces", nil, "NAME,...: network namespaces of the members, as on machines of their own (needs root)")
-	addJSONFlag(cmd, &jsonFile)
+	f.StringSliceVar(&o.Namespaces, "namespaces", nil,
+		"NAME,...: network namespaces of the members, as on machines of their own (needs root)")
 	cmd.AddCommand(&cobra.Command{
-		Use: "member", Short: "Run one member of the measured ring", Example: "  ringleader bench allreduce", Hidden: true,
+		Use: "member", Short: "Run one member of the measured ring", Example: "  ringleader bench allreduce",
+		Hidden: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return bench.RunMember(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	})
-	return cmd
+	return reportCommand(cmd, &o, bench.MeasureAllreduce)
 }
 
 func benchCheckpoint() *cobra.Command {
@@ -198,7 +199,9 @@ measurement. scripts/minio.sh installs one and prints its path.`,
 	f := cmd.Flags()
 	f.IntVar(&o.MiB, "mib", 192, "N: size of the state (parameters and both moments) in MiB")
 	f.IntVar(&o.Trials, "trials", 7, "N: repetitions of each measurement")
-	f.StringVar(&o.Store, "store", "", "URL: store to write to: a path, file:///PATH, s3://BUCKET/PREFIX (default: a new MinIO server)")
-	f.StringVar(&o.MinIO, "minio", os.Getenv(minio.Variable), "FILE: program of a MinIO server to start (default: $"+minio.Variable+")")
+	f.StringVar(&o.Store, "store", "",
+		"URL: store to write to: a path, file:///PATH, s3://BUCKET/PREFIX (default: a new MinIO server)")
+	f.StringVar(&o.MinIO, "minio", os.Getenv(minio.Variable),
+		"FILE: program of a MinIO server to start (default: $"+minio.Variable+")")
 	return reportCommand(cmd, &o, bench.MeasureCheckpoints)
 }

@@ -19,7 +19,8 @@ local", or the store of a job: a path, file:///PATH, or s3://BUCKET/PREFIX.
 
 For a run, the commands use the newest good checkpoint.`,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
-		checkpointList(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(), checkpointImport())
+		checkpointList(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
+		checkpointImport())
 }
 
 func checkpointList() *cobra.Command {
@@ -32,12 +33,13 @@ func checkpointList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printList(cmd.OutOrStdout(), asJSON, list, "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tDIRECTORY", func(c runs.ListedCheckpoint) string {
+			const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tDIRECTORY"
+			return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
 				if c.Error != "" {
 					return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s (%s)", c.Step, c.Directory, c.Error)
 				}
-				return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s",
-					c.Step, c.StateDigest, c.JobDigest, float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
+				return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
+					float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
 			})
 		},
 	}
@@ -45,22 +47,30 @@ func checkpointList() *cobra.Command {
 	return cmd
 }
 
+// withCheckpoint returns a command's RunE, which loads the checkpoint that the argument names.
+func withCheckpoint(do func(io.Writer, *backends.Checkpoint) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := opener.LoadCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
+		if err != nil {
+			return err
+		}
+		return do(cmd.OutOrStdout(), c)
+	}
+}
+
 func checkpointShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show URL", Short: "Show the state, the files and the tensors of a checkpoint", Example: "  ringleader checkpoint show demo-run/faulted",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := opener.LoadCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
-			if err != nil {
-				return err
-			}
-			return printCheckpoint(cmd.OutOrStdout(), c)
-		},
+		Use: "show URL", Short: "Show the state, the files and the tensors of a checkpoint",
+		Example: "  ringleader checkpoint show demo-run/faulted",
+		RunE:    withCheckpoint(printCheckpoint),
 	}
 }
 
 func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
-	fmt.Fprintf(w, "checkpoint      %s\nstep            %d\nstate digest    %s\njob digest      %s\nnumerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
-		c.URL, c.State.Step, c.State.Digest(), c.Manifest.Job, c.Manifest.Numerics, c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
+	fmt.Fprintf(w, "checkpoint      %s\nstep            %d\nstate digest    %s\njob digest      %s\n",
+		c.URL, c.State.Step, c.State.Digest(), c.Manifest.Job)
+	fmt.Fprintf(w, "numerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
+		c.Manifest.Numerics, c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, f := range c.Manifest.Files {
 		fmt.Fprintf(t, "file\t%s\t%d bytes\tsha256 %s\n", f.Name, f.Size, f.SHA256)
@@ -81,8 +91,9 @@ func checkpointVerify() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use: "verify URL", Short: "Read a checkpoint, and compare each file with the manifest's hash",
-		Long:    "If a checkpoint is damaged, the exit code is 3.",
-		Example: "  ringleader checkpoint verify s3://bucket/run/step-00000300-1234abcd\n  ringleader checkpoint verify s3://bucket/run --all",
+		Long: "If a checkpoint is damaged, the exit code is 3.",
+		Example: "  ringleader checkpoint verify s3://bucket/run/step-00000300-1234abcd\n" +
+			"  ringleader checkpoint verify s3://bucket/run --all",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runs.VerifyCheckpoints(cmd.Context(), opener, args[0], all, cmd.OutOrStdout())
 		},
@@ -96,14 +107,10 @@ func checkpointDigest() *cobra.Command {
 		Use: "digest URL", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := opener.LoadCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), c.State.Digest())
+		RunE: withCheckpoint(func(w io.Writer, c *backends.Checkpoint) error {
+			_, err := fmt.Fprintln(w, c.State.Digest())
 			return err
-		},
+		}),
 	}
 }
 
@@ -113,17 +120,14 @@ func checkpointExport() *cobra.Command {
 		Use: "export URL", Short: "Write the parameters of a checkpoint to a safetensors file",
 		Long:    "Tensors are float32 and have the model's names.",
 		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := opener.LoadCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
-			if err != nil {
-				return err
-			}
+		RunE: withCheckpoint(func(w io.Writer, c *backends.Checkpoint) error {
 			if err := runs.ExportWeights(c, out); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d tensors of step %d, from %s\n", out, len(c.State.Params), c.State.Step, c.URL)
+			_, err := fmt.Fprintf(w, "%s: %d tensors of step %d, from %s\n",
+				out, len(c.State.Params), c.State.Step, c.URL)
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&out, "out", "", "FILE: new file to write (required)")
 	return cmd
@@ -150,7 +154,8 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d parameters at step 0 of job %s\n", checkpointURL, m.Size(), spec.What.Digest())
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d parameters at step 0 of job %s\n",
+				checkpointURL, m.Size(), spec.What.Digest())
 			return err
 		},
 	}

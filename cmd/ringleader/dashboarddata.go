@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -12,19 +11,10 @@ import (
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
-// storeOfJob returns the store that the job's spec names.
-func storeOfJob(j api.Job) string {
-	var spec struct {
-		How struct{ Store string }
-	}
-	_ = json.Unmarshal(j.Spec, &spec) // without a store, opening it fails
-	return spec.How.Store
-}
-
 // readStoredCurves returns the curves in the store of a job, which the person of the dashboard can
 // read.
 func readStoredCurves(ctx context.Context, j api.Job) ([]api.Curve, error) {
-	stored, err := runs.ReadCurves(ctx, opener, storeOfJob(j))
+	stored, err := runs.ReadCurves(ctx, opener, j.Store())
 	var list []api.Curve
 	for _, s := range stored {
 		c := api.Curve{Name: s.Name, Values: s.Values}
@@ -38,7 +28,7 @@ func readStoredCurves(ctx context.Context, j api.Job) ([]api.Curve, error) {
 
 // readStoredLogs returns log lines in the store of a job.
 func readStoredLogs(ctx context.Context, j api.Job, worker string, after time.Time) ([]runlog.Line, error) {
-	return readLogs(ctx, storeOfJob(j), worker, after)
+	return readLogs(ctx, j.Store(), worker, after)
 }
 
 // isBelow reports whether a store lies in the place that the administrator of a cluster has chosen
@@ -52,7 +42,7 @@ func isBelow(place, store string) bool {
 // readCurvesBelow returns a reader of the curves in stores below a place. Other jobs have none.
 func readCurvesBelow(place string) func(context.Context, api.Job) ([]api.Curve, error) {
 	return func(ctx context.Context, j api.Job) ([]api.Curve, error) {
-		if !isBelow(place, storeOfJob(j)) {
+		if !isBelow(place, j.Store()) {
 			return nil, nil
 		}
 		return readStoredCurves(ctx, j)

@@ -14,7 +14,6 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // listFlags choose the jobs of job list.
@@ -33,7 +32,8 @@ func jobList() *cobra.Command {
 		PreRunE: func(*cobra.Command, []string) error { return exitcode.With(exitcode.Usage, choice.check()) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&choice.states, "state", nil, "STATE,...: only jobs in these states: "+strings.Join(api.StateNames(), ", "))
+	f.StringSliceVar(&choice.states, "state", nil,
+		"STATE,...: only jobs in these states: "+strings.Join(api.StateNames(), ", "))
 	f.StringVar(&choice.owner, "owner", "", "NAME: only jobs that this person submitted")
 	f.StringVar(&choice.name, "name", "", "NAME: only jobs with this name")
 	f.IntVar(&choice.limit, "limit", 0, "N: only the newest N of these jobs (default: all)")
@@ -43,11 +43,11 @@ func jobList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		jobs = choice.chooseJobs(jobs)
-		if asJSON {
-			return writeJSON(out, "-", api.DescribeJobs(jobs))
-		}
-		return printJobs(out, jobs, time.Now())
+		const header = "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tREASON"
+		return printList(out, asJSON, choice.chooseJobs(api.DescribeJobs(jobs)), header, func(j api.Job) string {
+			age := formatAge(time.Since(j.Submitted))
+			return strings.Join([]string{j.ID, j.Name, j.Owner, j.State, formatStep(j, "/"), age, j.Reason}, "\t")
+		})
 	})
 }
 
@@ -64,26 +64,15 @@ func (c *listFlags) check() error {
 }
 
 // chooseJobs returns the jobs to list, oldest first.
-func (c *listFlags) chooseJobs(jobs []*rpcpb.JobInfo) (chosen []*rpcpb.JobInfo) {
-	for _, j := range jobs {
-		if (len(c.states) == 0 || slices.Contains(c.states, api.StateName(j.State))) && (c.owner == "" || c.owner == j.Owner) && (c.name == "" || c.name == j.Name) {
-			chosen = append(chosen, j)
-		}
-	}
+func (c *listFlags) chooseJobs(jobs []api.Job) []api.Job {
+	jobs = slices.DeleteFunc(jobs, func(j api.Job) bool {
+		return len(c.states) > 0 && !slices.Contains(c.states, j.State) ||
+			c.owner != "" && c.owner != j.Owner || c.name != "" && c.name != j.Name
+	})
 	if c.limit > 0 {
-		chosen = chosen[max(0, len(chosen)-c.limit):]
+		return jobs[max(0, len(jobs)-c.limit):]
 	}
-	return chosen
-}
-
-func printJobs(w io.Writer, jobs []*rpcpb.JobInfo, now time.Time) error {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tREASON")
-	for _, j := range jobs {
-		age := formatAge(now.Sub(time.UnixMilli(j.SubmittedMs)))
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", j.Id, j.Name, j.Owner, api.StateName(j.State), formatStep(j, "/"), age, j.Reason)
-	}
-	return t.Flush()
+	return jobs
 }
 
 // formatAge returns a time in its largest unit: 40s, 5m, 3h, 12d. The clocks of the coordinators
@@ -103,20 +92,21 @@ func formatAge(age time.Duration) string {
 
 // formatStep returns the job's step and, after a separator, its last step. Coordinators do not know
 // the last step of a job that counts epochs.
-func formatStep(j *rpcpb.JobInfo, separator string) string {
+func formatStep(j api.Job, separator string) string {
 	if j.Steps == 0 {
-		return fmt.Sprint(api.CurrentStep(j))
+		return fmt.Sprint(j.Step)
 	}
-	return fmt.Sprint(api.CurrentStep(j), separator, j.Steps)
+	return fmt.Sprint(j.Step, separator, j.Steps)
 }
 
 func jobShow() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "show ID", Short: "Show the state, workers, checkpoints and history of a job", Example: "  ringleader job show job-abcdefghij",
+		Use: "show ID", Short: "Show the state, workers, checkpoints and history of a job",
+		Example: "  ringleader job show job-abcdefghij",
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
+	show := func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Get(ctx, args[0])
 		if err != nil {
 			return err
@@ -124,19 +114,21 @@ func jobShow() *cobra.Command {
 		if asJSON {
 			return writeJSON(out, "-", api.DescribeJob(j))
 		}
-		return printJob(out, j)
-	})
+		return printJob(out, api.DescribeJob(j))
+	}
+	return clusterCommand(cmd, listJobIDs, show)
 }
 
-func printJob(w io.Writer, j *rpcpb.JobInfo) error {
+func printJob(w io.Writer, j api.Job) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintf(t, "job\t%s\nkey\t%s\nname\t%s\nowner\t%s\nstate\t%s\nreason\t%s\njob digest\t%s\nstep\t%s\nstore\t%s\n",
-		j.Id, j.Key, j.Name, j.Owner, api.StateName(j.State), j.Reason, j.JobDigest, formatStep(j, " of "), storeOfJob(api.DescribeJob(j)))
-	if n := len(j.Generations); n > 0 && j.EndedMs == 0 {
-		g, p := j.Generations[n-1], j.GetProgress()
+	fmt.Fprintf(t,
+		"job\t%s\nkey\t%s\nname\t%s\nowner\t%s\nstate\t%s\nreason\t%s\njob digest\t%s\nstep\t%s\nstore\t%s\n",
+		j.ID, j.Key, j.Name, j.Owner, j.State, j.Reason, j.JobDigest, formatStep(j, " of "), j.Store())
+	if n := len(j.Generations); n > 0 && j.Ended.IsZero() {
+		g, p := j.Generations[n-1], j.Progress
 		for rank, id := range g.Members {
 			speed := ""
-			if p.GetGeneration() == g.Number && rank < len(p.ShardSeconds) {
+			if p != nil && p.Generation == g.Number && rank < len(p.ShardSeconds) {
 				speed = fmt.Sprintf(", %.3g s a shard", p.ShardSeconds[rank])
 			}
 			fmt.Fprintf(t, "rank %d\t%s%s\n", rank, id, speed)
@@ -147,8 +139,7 @@ func printJob(w io.Writer, j *rpcpb.JobInfo) error {
 	}
 	fmt.Fprintln(t)
 	for _, e := range j.Events {
-		at := time.UnixMilli(e.TimeMs).UTC()
-		fmt.Fprintf(t, "%s\t+%.1f s\t%s\n", at.Format(time.DateTime), at.Sub(time.UnixMilli(j.SubmittedMs)).Seconds(), e.Text)
+		fmt.Fprintf(t, "%s\t+%.1f s\t%s\n", e.Time.Format(time.DateTime), e.Time.Sub(j.Submitted).Seconds(), e.Text)
 	}
 	return t.Flush()
 }

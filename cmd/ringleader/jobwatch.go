@@ -14,7 +14,6 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -93,7 +92,8 @@ func (w *waitFlags) waitForJob(cmd *cobra.Command, cl *client.Client, id string)
 	case cmd.Context().Err() != nil:
 		return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; job %s %s", id, fate))
 	case ctx.Err() != nil:
-		return exitcode.With(exitcode.Unreachable, fmt.Errorf("job %s has not ended after %v (--timeout), and %s", id, w.timeout, fate))
+		return exitcode.With(exitcode.Unreachable, fmt.Errorf("job %s has not ended after %v (--timeout), and %s",
+			id, w.timeout, fate))
 	case w.cancelOnExit:
 		return exitcode.WithStatus(fmt.Errorf("%w; job %s %s", err, id, fate))
 	}
@@ -106,13 +106,15 @@ func judgeJob(j *rpcpb.JobInfo, id string) error {
 	case rpcpb.JobState_JOB_STATE_FAILED:
 		return fmt.Errorf("job %s failed: %s", id, j.Reason)
 	case rpcpb.JobState_JOB_STATE_CANCELLED:
-		return fmt.Errorf("job %s was cancelled at step %s", id, formatStep(j, " of "))
+		return fmt.Errorf("job %s was cancelled at step %s", id, formatStep(api.DescribeJob(j), " of "))
 	}
 	return nil
 }
 
 // followProgress shows events and progress on standard error. It returns the job when it has ended.
-func followProgress(ctx context.Context, cmd *cobra.Command, cl *client.Client, id string) (last *rpcpb.JobInfo, err error) {
+func followProgress(
+	ctx context.Context, cmd *cobra.Command, cl *client.Client, id string,
+) (last *rpcpb.JobInfo, err error) {
 	show := newDisplay(cmd.ErrOrStderr())
 	defer show.Done()
 	var shown uint64
@@ -124,7 +126,9 @@ func followProgress(ctx context.Context, cmd *cobra.Command, cl *client.Client, 
 				show.Note(e.Text)
 			}
 		}
-		show.Update(jobProgress(j))
+		s := progress.DescribeJob(j)
+		s.Step, s.Loss = ringleader.Step(api.CurrentStep(j)), j.GetProgress().GetLoss()
+		show.Update(s)
 		return nil
 	})
 	return last, err
@@ -132,7 +136,9 @@ func followProgress(ctx context.Context, cmd *cobra.Command, cl *client.Client, 
 
 // followJSON writes a line to standard output whenever the state, the reason or the history of the
 // job has changed. A line has only the events since the line before, and no spec.
-func followJSON(ctx context.Context, cmd *cobra.Command, cl *client.Client, id string) (last *rpcpb.JobInfo, err error) {
+func followJSON(
+	ctx context.Context, cmd *cobra.Command, cl *client.Client, id string,
+) (last *rpcpb.JobInfo, err error) {
 	var shown uint64
 	out := json.NewEncoder(cmd.OutOrStdout())
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {
@@ -151,23 +157,4 @@ func followJSON(ctx context.Context, cmd *cobra.Command, cl *client.Client, id s
 		return out.Encode(line)
 	})
 	return last, err
-}
-
-func jobProgress(j *rpcpb.JobInfo) progress.State {
-	p := j.GetProgress()
-	s := progress.State{Step: ringleader.Step(api.CurrentStep(j)), Steps: ringleader.Step(j.Steps), Loss: p.GetLoss(), UsersPerSecond: p.GetUsersPerS(), TokensPerSecond: p.GetTokensPerS()}
-	if spec, err := job.FromCanonical(j.Spec); err == nil {
-		s.ExampleNoun = spec.What.ExampleNoun()
-	}
-	if n := len(j.Generations); n > 0 {
-		s.Generation, s.Workers = ringleader.Generation(j.Generations[n-1].Number), len(j.Generations[n-1].Members)
-	}
-	if n := len(j.Checkpoints); n > 0 {
-		s.Checkpoint = ringleader.Step(j.Checkpoints[n-1].Step)
-	}
-	switch j.State {
-	case rpcpb.JobState_JOB_STATE_QUEUED, rpcpb.JobState_JOB_STATE_PAUSED:
-		s.Waiting = j.Reason
-	}
-	return s
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -240,7 +241,7 @@ func TestFormatStep(t *testing.T) {
 		// A job that counts epochs.
 		"7": {Progress: &rpcpb.Progress{Step: 7}},
 	} {
-		if got := formatStep(j, "/"); got != want {
+		if got := formatStep(api.DescribeJob(j), "/"); got != want {
 			t.Errorf("%v: %q, want %q", j, got, want)
 		}
 	}

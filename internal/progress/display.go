@@ -89,7 +89,11 @@ func (d *Display) Update(s State) {
 	now := d.now()
 	d.state, d.fresh = s, true
 	d.speed.addPoint(now, s.Step)
-	if every := d.drawInterval(); d.drawn.IsZero() || now.Sub(d.drawn) >= every {
+	every := printEvery
+	if d.terminal {
+		every = redrawEvery
+	}
+	if d.drawn.IsZero() || now.Sub(d.drawn) >= every {
 		d.drawLine(now)
 	}
 }
@@ -134,13 +138,6 @@ func (d *Display) Done() error {
 	}
 	d.done = true
 	return d.err
-}
-
-func (d *Display) drawInterval() time.Duration {
-	if d.terminal {
-		return redrawEvery
-	}
-	return printEvery
 }
 
 func (d *Display) drawLine(now time.Time) {

@@ -26,15 +26,17 @@ type field struct {
 // no bar. An eta of 0 is unknown.
 func formatLine(s State, eta time.Duration, width int) string {
 	fields := fieldsOf(s, eta)
-	if width > 0 {
-		if b := formatBar(s); b != "" {
-			fields = slices.Insert(fields, 1, field{b, 0})
-		}
-		for lineLength(fields) > width && len(fields) > 1 {
-			fields = dropLeast(fields)
-		}
+	if width <= 0 {
+		return joinFields(fields)
 	}
-	return truncate(joinFields(fields), width)
+	if s.Steps > 0 {
+		fields = slices.Insert(fields, 1, field{formatBar(s), 0})
+	}
+	for utf8.RuneCountInString(joinFields(fields)) > width && len(fields) > 1 {
+		least := slices.MinFunc(fields, func(a, b field) int { return cmp.Compare(a.worth, b.worth) })
+		fields = slices.DeleteFunc(fields, func(f field) bool { return f == least })
+	}
+	return fmt.Sprintf("%.*s", width, joinFields(fields))
 }
 
 func fieldsOf(s State, eta time.Duration) []field {
@@ -49,7 +51,8 @@ func fieldsOf(s State, eta time.Duration) []field {
 	add(4, moving && s.UsersPerSecond > 0, "%s %s/s", formatRate(s.UsersPerSecond), cmp.Or(s.ExampleNoun, "users"))
 	countsTokens := s.TokensPerSecond != s.UsersPerSecond // a program does not
 	add(1, moving && s.TokensPerSecond > 0 && countsTokens, "%s tokens/s", formatRate(s.TokensPerSecond))
-	add(6, s.Workers > 0, "%s", formatCount(s.Workers, "worker"))
+	add(6, s.Workers == 1, "1 worker")
+	add(6, s.Workers > 1, "%d workers", s.Workers)
 	add(2, s.Generation > 0, "generation %d", s.Generation)
 	add(3, s.Checkpoint > 0, "checkpoint %d", s.Checkpoint)
 	add(7, moving && eta > 0, "ETA %s", formatDuration(eta))
@@ -74,18 +77,8 @@ func percentDone(s State) int {
 }
 
 func formatBar(s State) string {
-	if s.Steps <= 0 {
-		return ""
-	}
 	full := percentDone(s) * barLength / 100
 	return "[" + strings.Repeat("#", full) + strings.Repeat("-", barLength-full) + "]"
-}
-
-func formatCount(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func joinFields(fields []field) string {
@@ -94,25 +87,6 @@ func joinFields(fields []field) string {
 		texts[i] = f.text
 	}
 	return strings.Join(texts, gap)
-}
-
-func lineLength(fields []field) int { return utf8.RuneCountInString(joinFields(fields)) }
-
-func dropLeast(fields []field) []field {
-	least := 0
-	for i, f := range fields {
-		if f.worth < fields[least].worth {
-			least = i
-		}
-	}
-	return slices.Delete(fields, least, least+1)
-}
-
-func truncate(s string, width int) string {
-	if width <= 0 || utf8.RuneCountInString(s) <= width {
-		return s
-	}
-	return string([]rune(s)[:width])
 }
 
 // formatRate formats a positive number with three significant digits: 8.25, 950, 12.5k, 1.25M.
