@@ -93,16 +93,20 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	err = r.runJob(ctx, submission)
 	r.report.Addresses = r.cluster.Addresses
 	r.summarizeJob()
+	var hookErr error
 	if r.hook != nil {
-		err = errors.Join(err, r.hook.FinishRun(r.report, err == nil))
+		hookErr = r.hook.FinishRun(r.report, err == nil)
 	}
-	err = errors.Join(err, r.cluster.Stop())
+	stopErr := r.cluster.Stop()
+	if errors.Is(err, errInterrupted) { // workers may store a checkpoint while they stop
+		err = p.explainInterruption(ctx)
+	}
 	for _, p := range slices.Concat(r.cluster.Workers, r.cluster.Coordinators) {
 		if p.Killed {
 			r.report.Killed = append(r.report.Killed, p.Name)
 		}
 	}
-	return err
+	return errors.Join(err, hookErr, stopErr)
 }
 
 func (r *run) runJob(ctx context.Context, submission *rpcpb.SubmitJobRequest) (err error) {
@@ -137,8 +141,7 @@ func (r *run) followJob(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			r.cancelFinishing(ctx)
-			return exitcode.With(exitcode.Interrupted,
-				errors.New("interrupted; the last checkpoint is in "+r.plan.Job.How.Store))
+			return errInterrupted
 		case err = <-watched:
 			if err != nil {
 				return exitcode.With(exitcode.Unreachable, fmt.Errorf("watch job: %w", err))
@@ -186,19 +189,6 @@ func (r *run) watchJob(ctx context.Context, id string, updates chan *rpcpb.JobIn
 		updates <- j
 		return nil
 	})
-}
-
-// cancelFinishing cancels an interrupted job that waits only for its final checkpoint. Otherwise
-// its workers would try to store the checkpoint for as long as they may.
-func (r *run) cancelFinishing(ctx context.Context) {
-	if r.job.State != rpcpb.JobState_JOB_STATE_FINISHING {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StopLimit/2)
-	defer cancel()
-	if _, err := r.cluster.Client.Control(ctx, r.job.Id, rpcpb.JobAction_JOB_ACTION_CANCEL); err != nil {
-		r.show.Note("cancel the job: " + err.Error())
-	}
 }
 
 // handleMessage records completed steps, and fails the run if a process has ended unexpectedly.

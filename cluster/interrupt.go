@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// errInterrupted says that the context of a run ended before its job.
+var errInterrupted = errors.New("interrupted")
+
+// cancelFinishing cancels an interrupted job that waits only for its final checkpoint. Otherwise
+// its workers would try to store the checkpoint for as long as they may.
+func (r *run) cancelFinishing(ctx context.Context) {
+	if r.job.State != rpcpb.JobState_JOB_STATE_FINISHING {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StopLimit/2)
+	defer cancel()
+	if _, err := r.cluster.Client.Control(ctx, r.job.Id, rpcpb.JobAction_JOB_ACTION_CANCEL); err != nil {
+		r.show.Note("cancel the job: " + err.Error())
+	}
+}
+
+// listLimit bounds how long an interrupted run looks for checkpoints. A person waits for it.
+const listLimit = 3 * time.Second
+
+// explainInterruption returns the error of an interrupted run whose workers have ended. The error
+// says whether the store has a checkpoint to resume from.
+func (p *Plan) explainInterruption(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listLimit)
+	defer cancel()
+	var found []checkpoints.Found
+	store, err := p.Opener.OpenStore(ctx, p.Job.How.Store)
+	if err == nil {
+		defer store.Close()
+		found, err = checkpoints.List(ctx, store, "")
+	}
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w; list checkpoints in %s: %w", errInterrupted, p.Job.How.Store, err)
+	case slices.ContainsFunc(found, func(f checkpoints.Found) bool { return f.Committed }):
+		err = fmt.Errorf("%w; the last checkpoint is in %s", errInterrupted, p.Job.How.Store)
+	default:
+		err = fmt.Errorf("%w; there is no checkpoint in %s", errInterrupted, p.Job.How.Store)
+	}
+	return exitcode.With(exitcode.Interrupted, err)
+}
