@@ -51,6 +51,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		SharedMemory:  true,
 		Outliers:      true,
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
+		EarlyOverflow: "lower what.examples_per_shard",
 	}
 	return s, nil
 }

@@ -39,6 +39,9 @@ func (s *sampled[B]) Model() training.Model {
 		Tensors: s.Tensors(), Spans: s.Spans(), Steps: s.sampler.Steps(), Notes: s.Notes(),
 		StateSettings: "what.model.width, what.model.layers or what.model.item_hidden",
 		ShardSettings: "what.users_per_shard, what.model.window or what.negatives",
+		// A narrow item tower that starts as the identity maps some items to nearly 0. Scaling
+		// these to length 1 has a huge gradient.
+		EarlyOverflow: "lower what.users_per_shard; for a tensor of items, set what.model.init to normal",
 	}
 }
 

@@ -27,6 +27,9 @@ type Model struct {
 	// The settings of the job that decide how much memory the state needs, and how much a lane
 	// needs for a shard. Errors name them when a device has too little memory.
 	StateSettings, ShardSettings string
+	// EarlyOverflow says what to do about a gradient that overflows in the first steps, when the
+	// learning rate is not to blame. It may be empty.
+	EarlyOverflow string
 }
 
 // Size returns the number of parameters, which is the length of the flat vector.

@@ -24,7 +24,13 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 		return errTooNarrow
 	}
 	value := fmt.Sprintf("infinity or a value beyond the range of %s (%g)", e.what.Reduction, e.sum.maxLimit())
-	return &training.JobError{Err: fmt.Errorf("step %d: %s; lower what.optimizer.lr, or, if the first step fails, what.users_per_shard", e.step+1, describeNonFinite(value, found, tensors))}
+	advice := "lower what.optimizer.lr"
+	if e.model.EarlyOverflow != "" {
+		advice += ", or, in the first steps, " + e.model.EarlyOverflow
+	}
+	return &training.JobError{
+		Err: fmt.Errorf("step %d: %s; %s", e.step+1, describeNonFinite(value, found, tensors), advice),
+	}
 }
 
 // applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Nothing
