@@ -20,30 +20,30 @@ import (
 const contentBytes = 16
 
 // hashUser sets h to the hash of one user.
-func (b *block) hashUser(h hash.Hash, u int) {
+func (s *sequences) hashUser(h hash.Hash, u int) {
 	h.Reset()
-	from, to := b.offset[u], b.offset[u+1]
-	hashText(h, b.id[u])
-	hashColumn(h, b.time[from:to])
-	hashColumn(h, b.item[from:to])
-	hashColumn(h, b.action[from:to])
-	if len(b.surface) > 0 {
-		hashColumn(h, b.surface[from:to])
+	q := s.actions(u)
+	hashColumn(h, s.id[s.idOffset[u]:s.idOffset[u+1]])
+	hashColumn(h, q.TimeMS)
+	hashColumn(h, q.Item)
+	hashColumn(h, q.Action)
+	if q.Surface != nil {
+		hashColumn(h, q.Surface)
 	}
-	if len(b.duration) > 0 {
-		hashColumn(h, b.duration[from:to])
+	if q.Duration != nil {
+		hashColumn(h, q.Duration)
 	}
 }
 
 // describe completes the description of a file of sequences.
-func (b *block) describe(f File) File {
+func (s *sequences) describe(f File) File {
 	h, sum, term := sha256.New(), new(big.Int), new(big.Int)
 	var buf [sha256.Size]byte
-	for u := range b.id {
-		b.hashUser(h, u)
+	for u := range s.hash {
+		s.hashUser(h, u)
 		sum.Add(sum, term.SetBytes(h.Sum(buf[:0])[:contentBytes]))
 	}
-	f.Users, f.Actions, f.Content = len(b.id), int64(len(b.time)), formatContent(sum)
+	f.Users, f.Actions, f.Content = len(s.hash), int64(len(s.time)), formatContent(sum)
 	return f
 }
 
@@ -83,11 +83,6 @@ func (v *Vectors) describe(f File) File {
 	}
 	f.Content = hex.EncodeToString(h.Sum(nil)[:contentBytes])
 	return f
-}
-
-func hashText(h hash.Hash, text string) {
-	h.Write(binary.LittleEndian.AppendUint64(nil, uint64(len(text))))
-	h.Write([]byte(text))
 }
 
 // hashColumn hashes the length and the values of a column. Values are hashed in little-endian

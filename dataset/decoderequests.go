@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 
@@ -15,19 +14,91 @@ func readRequests(ctx context.Context, src Source, f RequestFile, m *Meta) (*Req
 	if err != nil {
 		return nil, err
 	}
-	q := &requestDecoder{meta: m, to: &RequestPart{Offset: []int32{0}}}
-	for _, group := range t.file.RowGroups() {
-		if err := ctx.Err(); err != nil {
+	p := &RequestPart{}
+	for _, c := range []column{
+		{"user", plainColumn, indexKinds, putIndex(&p.User, m.Users, "users")},
+		{"time_ms", plainColumn, int64Kind, putInt64(&p.TimeMS)},
+		{"chunk", plainColumn, int64Kind, putInt64(&p.Chunk)},
+	} {
+		starts, err := t.readColumn(ctx, c)
+		if err != nil {
 			return nil, err
 		}
-		if err := q.decodeGroup(t, group); err != nil {
-			return nil, err
+		if rows := starts.rows(); starts[rows] != int64(rows) {
+			return nil, fmt.Errorf("%s: want a user, a time and a chunk in every row", f.Name)
 		}
 	}
-	if n := len(q.to.User); n != f.Requests {
+	if err := p.readLists(ctx, t, m); err != nil {
+		return nil, err
+	}
+	if n := len(p.User); n != f.Requests {
 		return nil, fmt.Errorf("%s holds %d requests, %s says %d", f.Name, n, MetaName, f.Requests)
 	}
-	return q.to, q.checkOrder(f)
+	return p, p.checkOrder(f, m)
+}
+
+// readLists reads the impressions and the user vectors of the requests.
+func (p *RequestPart) readLists(ctx context.Context, t *table, m *Meta) error {
+	items, err := t.readColumn(ctx, column{"item", listColumn, indexKinds, putIndex(&p.Item, m.Items, "items")})
+	if err != nil {
+		return err
+	}
+	r := m.Ranking
+	for _, c := range []struct {
+		column
+		perImpression, perRequest int // values
+	}{
+		{column{"surface", listColumn, indexKinds, putIndex(&p.Surface, len(r.Surfaces), "surfaces")}, 1, 0},
+		{column{"labels", listColumn, indexKinds, putIndex(&p.Labels, 1<<len(r.Labels), "combinations of labels")}, 1, 0},
+		{column{"counters", listColumn, float32Kind, putFloat(&p.Counters)}, len(r.Counters), 0},
+		{column{"user_vectors", listColumn, float32Kind, putFloat(&p.UserVectors)}, 0, r.userDims()},
+	} {
+		starts, err := t.readColumn(ctx, c.column)
+		if err != nil {
+			return err
+		}
+		for row := range items.rows() {
+			want := int64(c.perImpression)*items.length(row) + int64(c.perRequest)
+			if got := starts.length(row); got != want {
+				return fmt.Errorf("%s: row %d: %s has %d values: want %d", t.name, row, c.name, got, want)
+			}
+		}
+	}
+	p.Offset = []int32{0}
+	for row := range items.rows() {
+		if items.length(row) == 0 {
+			return fmt.Errorf("%s: request %d has no items", t.name, row)
+		}
+		p.Offset = append(p.Offset, int32(items[row+1]))
+	}
+	return nil
+}
+
+func putFloat(to *[]float32) putFunc {
+	return func(_ int, v *parquet.Value) error {
+		x := v.Float()
+		if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
+			return fmt.Errorf("value %g: want a finite number", x)
+		}
+		*to = append(*to, x)
+		return nil
+	}
+}
+
+// checkOrder checks the users, the times and the order of the requests.
+func (p *RequestPart) checkOrder(f RequestFile, m *Meta) error {
+	for r, u := range p.User {
+		t := p.TimeMS[r]
+		if int(u) < f.FirstUser || r > 0 && (u < p.User[r-1] || u == p.User[r-1] && t < p.TimeMS[r-1]) {
+			return fmt.Errorf("%s: request %d: user %d at %d: want the order of users and times, from user %d on",
+				f.Name, r, u, t, f.FirstUser)
+		}
+		if until := m.Ranking.UntilMS; t < m.CutMS || t >= until {
+			return fmt.Errorf("%s: request %d: time_ms %d: want %d to %d, from the data set's cut to before until_ms",
+				f.Name, r, t, m.CutMS, until-1)
+		}
+	}
+	return nil
 }
 
 // checkRequests checks all files of requests, and the item vectors in the spaces of the users, if
@@ -45,140 +116,17 @@ func checkRequests(ctx context.Context, src Source, m *Meta) error {
 		impressions += int64(len(p.Item))
 	}
 	if impressions != m.Ranking.Impressions {
-		return fmt.Errorf("%s holds %d impressions, %s says %d", RequestsDir, impressions, MetaName, m.Ranking.Impressions)
+		return fmt.Errorf("%s holds %d impressions, %s says %d",
+			RequestsDir, impressions, MetaName, m.Ranking.Impressions)
 	}
 	for _, v := range m.Ranking.Users {
 		if v.Items == nil {
 			continue
 		}
-		if err := withMatrix(ctx, src, v.Items.file(), "", func(items Vectors) error { return m.checkSpace(v, items) }); err != nil {
+		err := withMatrix(ctx, src, v.Items.file(), "", func(items Vectors) error { return m.checkSpace(v, items) })
+		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// requestDecoder decodes a file of requests.
-type requestDecoder struct {
-	meta *Meta
-	to   *RequestPart
-}
-
-func (q *requestDecoder) decodeGroup(t *table, group parquet.RowGroup) error {
-	to, m, first := q.to, q.meta.Ranking, len(q.to.User)
-	integer := []parquet.Kind{parquet.Int32, parquet.Int64}
-	err := errors.Join(
-		t.decodeColumn(group, "user", false, integer, func(_ int, v *parquet.Value) error { return putIndex(&to.User, v, q.meta.Users, "users") }),
-		t.decodeColumn(group, "time_ms", false, []parquet.Kind{parquet.Int64}, func(_ int, v *parquet.Value) error { to.TimeMS = append(to.TimeMS, v.Int64()); return nil }),
-		t.decodeColumn(group, "chunk", false, []parquet.Kind{parquet.Int64}, func(_ int, v *parquet.Value) error { to.Chunk = append(to.Chunk, v.Int64()); return nil }),
-	)
-	if err != nil {
-		return err
-	}
-	rows := len(to.User) - first
-	if len(to.TimeMS) != len(to.User) || len(to.Chunk) != len(to.User) {
-		return fmt.Errorf("%s: want a user, a time and a chunk in every row", t.name)
-	}
-	items, err := t.decodeList(group, "item", rows, integer, func(v *parquet.Value) error { return putIndex(&to.Item, v, q.meta.Items, "items") })
-	if err != nil {
-		return err
-	}
-	for _, c := range []requestColumn{
-		{"surface", 1, false, integer, func(v *parquet.Value) error { return putIndex(&to.Surface, v, len(m.Surfaces), "surfaces") }},
-		{"labels", 1, false, integer, func(v *parquet.Value) error {
-			return putIndex(&to.Labels, v, 1<<len(m.Labels), "combinations of labels")
-		}},
-		{"counters", len(m.Counters), false, []parquet.Kind{parquet.Float}, func(v *parquet.Value) error { return putFloat(&to.Counters, v) }},
-		{"user_vectors", m.userDims(), true, []parquet.Kind{parquet.Float}, func(v *parquet.Value) error { return putFloat(&to.UserVectors, v) }},
-	} {
-		if err := c.decode(t, group, items); err != nil {
-			return err
-		}
-	}
-	base := to.Offset[first]
-	for r := range rows {
-		if items[r+1] == items[r] {
-			return fmt.Errorf("%s: request %d has no items", t.name, first+r)
-		}
-		to.Offset = append(to.Offset, base+int32(items[r+1]))
-	}
-	return nil
-}
-
-// requestColumn is a list column with a fixed number of values for each impression, or for each
-// request.
-type requestColumn struct {
-	name       string
-	values     int
-	perRequest bool
-	kinds      []parquet.Kind
-	put        func(*parquet.Value) error
-}
-
-// decode decodes the column of a row group. items has where the impressions of each request begin.
-func (c *requestColumn) decode(t *table, group parquet.RowGroup, items []int64) error {
-	lengths, err := t.decodeList(group, c.name, len(items)-1, c.kinds, c.put)
-	if err != nil {
-		return err
-	}
-	for r := range len(items) - 1 {
-		want := int64(c.values)
-		if !c.perRequest {
-			want *= items[r+1] - items[r]
-		}
-		if got := lengths[r+1] - lengths[r]; got != want {
-			return fmt.Errorf("%s: row %d: %s has %d values: want %d", t.name, r, c.name, got, want)
-		}
-	}
-	return nil
-}
-
-// checkOrder checks the users, the times and the order of the requests.
-func (q *requestDecoder) checkOrder(f RequestFile) error {
-	to := q.to
-	for r, u := range to.User {
-		if int(u) < f.FirstUser || r > 0 && (u < to.User[r-1] || u == to.User[r-1] && to.TimeMS[r] < to.TimeMS[r-1]) {
-			return fmt.Errorf("%s: request %d: user %d at %d: want the order of users and times, from user %d on", f.Name, r, u, to.TimeMS[r], f.FirstUser)
-		}
-		if t, until := to.TimeMS[r], q.meta.Ranking.UntilMS; t < q.meta.CutMS || t >= until {
-			return fmt.Errorf("%s: request %d: time_ms %d: want %d to %d, from the data set's cut to before until_ms", f.Name, r, t, q.meta.CutMS, until-1)
-		}
-	}
-	return nil
-}
-
-func putFloat(to *[]float32, v *parquet.Value) error {
-	x := v.Float()
-	if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
-		return fmt.Errorf("value %g: want a finite number", x)
-	}
-	*to = append(*to, x)
-	return nil
-}
-
-// decodeColumn calls f for each value of a column.
-func (t *table) decodeColumn(group parquet.RowGroup, name string, list bool, kinds []parquet.Kind, f valueFunc) error {
-	c, err := t.requireColumn(name, list, kinds...)
-	if err != nil {
-		return err
-	}
-	_, err = c.eachValue(group, f)
-	return err
-}
-
-// decodeList calls put for each value of a list column, and returns where the values of each row
-// begin.
-func (t *table) decodeList(group parquet.RowGroup, name string, rows int, kinds []parquet.Kind, put func(*parquet.Value) error) ([]int64, error) {
-	lengths := make([]int64, rows+1)
-	err := t.decodeColumn(group, name, true, kinds, func(row int, v *parquet.Value) error {
-		if row >= rows {
-			return fmt.Errorf("row %d: the other columns have %d rows", row, rows)
-		}
-		lengths[row+1]++
-		return put(v)
-	})
-	for r := range rows {
-		lengths[r+1] += lengths[r]
-	}
-	return lengths, err
 }

@@ -35,11 +35,10 @@ func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vect
 		return m, err
 	}
 	added := ranking.Users[len(ranking.Users)-1].Items
-	f, err := os.Create(filepath.Join(to, filepath.FromSlash(added.Name)))
-	if err != nil {
+	if err := writeVectorsFile(filepath.Join(to, filepath.FromSlash(added.Name)), items); err != nil {
 		return m, err
 	}
-	if err := errors.Join(WriteVectors(f, items), f.Close(), added.seal(to)); err != nil {
+	if err := added.seal(to); err != nil {
 		return m, err
 	}
 	m.Ranking = ranking

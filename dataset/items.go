@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -21,23 +22,27 @@ type texts struct {
 // interest may be missing or null.
 var itemColumns = [3]string{"id", "text", "interest"}
 
+func (t *texts) count() int { return len(t.offset) / 3 }
+
+// column returns column c of item i.
+func (t *texts) column(i, c int) []byte { return t.bytes[t.offset[3*i+c]:t.offset[3*i+c+1]] }
+
+func (t *texts) item(i int) (id, text, interest string) {
+	return string(t.column(i, 0)), string(t.column(i, 1)), string(t.column(i, 2))
+}
+
 // openVectors fetches and maps the vectors and the popularity of the items. The vectors keep the
 // precision of their file, and may be larger than the memory.
 func (d *Dataset) openVectors(ctx context.Context) (err error) {
-	f := d.meta.findFile(VectorsName)
-	d.vectors, err = flatFile{d.cacheDir, d.flatName(f), 2, func(write func(...[]byte) error) error {
-		popularity, err := readPopularity(ctx, d.src, &d.meta)
-		if err != nil {
-			return err
-		}
-		return withMatrix(ctx, d.src, f, d.cacheDir, func(v Vectors) error {
-			if err := d.meta.checkMatrix(f, v, d.meta.VectorDim); err != nil {
-				return err
-			}
-			if v.Half != nil {
-				return write(littleendian.Bytes(v.Half), littleendian.Bytes(popularity))
-			}
-			return write(littleendian.Bytes(v.Data), littleendian.Bytes(popularity))
+	name := d.flatName(d.meta.findFile(VectorsName))
+	d.vectors, err = flatFile{d.cacheDir, name, 2, func(write func(...[]byte) error) error {
+		return d.meta.withItemMatrix(ctx, d.src, PopularityName, 1, d.cacheDir, func(popularity Vectors) error {
+			return d.meta.withItemMatrix(ctx, d.src, VectorsName, d.meta.VectorDim, d.cacheDir, func(v Vectors) error {
+				if v.Half != nil {
+					return write(littleendian.Bytes(v.Half), littleendian.Bytes(popularity.flatten()))
+				}
+				return write(littleendian.Bytes(v.Data), littleendian.Bytes(popularity.flatten()))
+			})
 		})
 	}}.open(ctx)
 	return err
@@ -50,7 +55,8 @@ func (d *Dataset) loadTexts(ctx context.Context) (err error) {
 	if d.texts != nil {
 		return nil
 	}
-	d.texts, err = flatFile{d.cacheDir, d.flatName(d.meta.findFile(ItemsName)), 2, func(write func(...[]byte) error) error {
+	name := d.flatName(d.meta.findFile(ItemsName))
+	d.texts, err = flatFile{d.cacheDir, name, 2, func(write func(...[]byte) error) error {
 		t, err := readItems(ctx, d.src, &d.meta)
 		if err != nil {
 			return err
@@ -60,28 +66,31 @@ func (d *Dataset) loadTexts(ctx context.Context) (err error) {
 	return err
 }
 
-// readItems fetches and decodes items.parquet.
+// readItems fetches and decodes items.parquet, and compares it with dataset.json.
 func readItems(ctx context.Context, src Source, meta *Meta) (*texts, error) {
 	f := meta.findFile(ItemsName)
+	t, err := readTexts(ctx, src, f)
+	if err != nil {
+		return nil, err
+	}
+	if t.count() != meta.Items {
+		return nil, fmt.Errorf("%s holds %d items, %s says %d", ItemsName, t.count(), MetaName, meta.Items)
+	}
+	return t, checkContent(f, t.describe(f))
+}
+
+// readTexts fetches and decodes a file of items.
+func readTexts(ctx context.Context, src Source, f File) (*texts, error) {
 	t, err := fetchTable(ctx, src, f)
 	if err != nil {
 		return nil, err
 	}
-	out, err := t.readTexts()
-	if err != nil {
-		return nil, err
-	}
-	if n := len(out.offset) / 3; n != meta.Items {
-		return nil, fmt.Errorf("%s holds %d items, %s says %d", ItemsName, n, MetaName, meta.Items)
-	}
-	return out, checkContent(f, out.describe(f))
-}
-
-func (t *table) readTexts() (*texts, error) {
 	var columns [3][]string
-	var err error
-	for c, column := range itemColumns {
-		if columns[c], err = t.readStrings(column, c == 0); err != nil {
+	for c, name := range itemColumns {
+		if c > 0 && !slices.Contains(t.fieldNames(), name) {
+			continue
+		}
+		if columns[c], err = t.readStrings(ctx, name); err != nil {
 			return nil, err
 		}
 	}
@@ -100,90 +109,56 @@ func (t *table) readTexts() (*texts, error) {
 	return out, nil
 }
 
-// readPopularity fetches the popularity of the items.
-func readPopularity(ctx context.Context, src Source, meta *Meta) (popularity []float32, err error) {
-	f := meta.findFile(PopularityName)
-	raw, err := fetchFile(ctx, src, f)
+// readStrings reads a column of texts. Nulls become empty strings.
+func (t *table) readStrings(ctx context.Context, name string) ([]string, error) {
+	var out []string
+	skipNulls := func(row int) { out = append(out, make([]string, row-len(out))...) }
+	starts, err := t.readColumn(ctx, column{name, plainColumn, textKind, func(row int, v *parquet.Value) error {
+		skipNulls(row)
+		out = append(out, string(v.ByteArray()))
+		return nil
+	}})
 	if err != nil {
 		return nil, err
 	}
-	v, err := parseMatrix(f, raw)
-	if err == nil {
-		err = meta.checkMatrix(f, v, 1)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return v.flatten(), nil
+	skipNulls(starts.rows())
+	return out, nil
 }
 
-// checkMatrix compares a matrix with the description of its file.
-func (m *Meta) checkMatrix(f File, v Vectors, columns int) error {
-	if v.Rows != m.Items || v.Cols != columns {
-		return fmt.Errorf("%s is %d x %d: want %d x %d, according to %s", f.Name, v.Rows, v.Cols, m.Items, columns, MetaName)
-	}
-	return checkContent(f, v.describe(f))
-}
-
-// withMatrix fetches a file with a matrix to a temporary file in dir, and calls use. The matrix is
-// mapped memory, which is valid until use returns.
-func withMatrix(ctx context.Context, src Source, f File, dir string, use func(v Vectors) error) error {
-	return withMappedFile(ctx, src, f, dir, func(raw []byte) error {
-		v, err := parseMatrix(f, raw)
-		if err != nil {
+// withItemMatrix is withMatrix for a file with a row for each item. It compares the matrix with
+// dataset.json.
+func (m *Meta) withItemMatrix(
+	ctx context.Context, src Source, name string, columns int, dir string, use func(Vectors) error,
+) error {
+	f := m.findFile(name)
+	return withMatrix(ctx, src, f, dir, func(v Vectors) error {
+		if v.Rows != m.Items || v.Cols != columns {
+			return fmt.Errorf("%s is %d x %d: want %d x %d, according to %s",
+				name, v.Rows, v.Cols, m.Items, columns, MetaName)
+		}
+		if err := checkContent(f, v.describe(f)); err != nil {
 			return err
 		}
 		return use(v)
 	})
 }
 
-// parseMatrix reads a file with a matrix of finite numbers.
-func parseMatrix(f File, raw []byte) (Vectors, error) {
-	v, err := parseVectors(raw)
-	if err != nil {
-		return v, fmt.Errorf("%s: %w", f.Name, err)
-	}
-	scratch := make([]float32, v.Cols)
-	for i := range v.Rows {
-		for c, x := range v.ReadRow(i, scratch) {
-			if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
-				return v, fmt.Errorf("%s: row %d, column %d is %g: want finite numbers", f.Name, i, c, x)
-			}
-		}
-	}
-	return v, nil
-}
-
-// readStrings reads a text column. Nulls become empty strings. It returns nil for a missing column,
-// or an error if the column is required.
-func (t *table) readStrings(name string, must bool) ([]string, error) {
-	find := t.findColumn
-	if must {
-		find = t.requireColumn
-	}
-	c, err := find(name, false, parquet.ByteArray)
-	if err != nil || c == nil {
-		return nil, err
-	}
-	out := make([]string, 0, min(t.file.NumRows(), 1<<20))
-	for _, group := range t.file.RowGroups() {
-		base := len(out)
-		rows, err := c.eachValue(group, func(row int, v *parquet.Value) error {
-			for len(out) < base+row {
-				out = append(out, "")
-			}
-			out = append(out, string(v.ByteArray()))
-			return nil
-		})
+// withMatrix fetches a file with a matrix of finite numbers to a temporary file in dir, and calls
+// use. The matrix is mapped memory, which is valid until use returns.
+func withMatrix(ctx context.Context, src Source, f File, dir string, use func(Vectors) error) error {
+	return withMappedFile(ctx, src, f, dir, func(raw []byte) error {
+		v, err := parseVectors(raw)
 		if err != nil {
-			return nil, err
+			return fmt.Errorf("%s: %w", f.Name, err)
 		}
-		for len(out) < base+rows {
-			out = append(out, "")
+		scratch := make([]float32, v.Cols)
+		for i := range v.Rows {
+			for c, x := range v.ReadRow(i, scratch) {
+				if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
+					return fmt.Errorf("%s: row %d, column %d is %g: want finite numbers", f.Name, i, c, x)
+				}
+			}
 		}
-	}
-	if int64(len(out)) != t.file.NumRows() {
-		return nil, fmt.Errorf("%s: column %q has %d rows, the file %d", t.name, name, len(out), t.file.NumRows())
-	}
-	return out, nil
+		return use(v)
+	})
 }

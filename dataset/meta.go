@@ -223,7 +223,11 @@ func (m *Meta) sequenceFiles() []File {
 	return parts
 }
 
+// findFile returns the description of a file. If the file is not listed, which Validate refuses,
+// reading the file fails.
 func (m *Meta) findFile(name string) File {
-	i := slices.IndexFunc(m.Files, func(f File) bool { return f.Name == name })
-	return m.Files[i] // Validate has checked that there is one
+	if i := slices.IndexFunc(m.Files, func(f File) bool { return f.Name == name }); i >= 0 {
+		return m.Files[i]
+	}
+	return File{Name: name}
 }

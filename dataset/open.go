@@ -98,7 +98,7 @@ func (d *Dataset) Load(ctx context.Context, from, to int) error {
 			continue
 		}
 		group.Go(func() error {
-			s, err := d.openSequences(ctx, i)
+			s, err := openSequences(ctx, d.src, d.files[i], &d.meta, d.cacheDir, d.flatName(d.files[i]))
 			if err == nil {
 				d.sequence[i].Store(s)
 			}
@@ -180,9 +180,7 @@ func (d *Dataset) Users() int { return d.meta.Users }
 // User returns all actions of user i, which must be loaded.
 func (d *Dataset) User(i int) Sequence {
 	f, u := d.find(i)
-	s := f.actions(u)
-	s.ID = f.userID(u)
-	return s
+	return f.user(u)
 }
 
 // userActions is like User, but without the id, which costs an allocation.
@@ -203,9 +201,8 @@ func (d *Dataset) Heldout(i int) bool { return i < d.meta.HeldoutUsers }
 // Item returns the row of item i in items.parquet, 0 <= i < Meta().Items. LoadAll must have loaded
 // the texts.
 func (d *Dataset) Item(i int) (id, text, interest string) {
-	offset, bytes := sectionAs[int64](d.texts, 0), d.texts.sections[1]
-	column := func(c int) string { return string(bytes[offset[3*i+c]:offset[3*i+c+1]]) }
-	return column(0), column(1), column(2)
+	t := texts{sectionAs[int64](d.texts, 0), d.texts.sections[1]}
+	return t.item(i)
 }
 
 // Vectors returns the items' content vectors.

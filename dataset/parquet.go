@@ -28,150 +28,174 @@ func fetchTable(ctx context.Context, src Source, f File) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := parquetfile.Open(bytes.NewReader(raw), int64(len(raw)), parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+	file, err := parquetfile.Open(bytes.NewReader(raw), int64(len(raw)),
+		parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Name, err)
 	}
 	return &table{f.Name, file}, nil
 }
 
-// leaf is a column with values. A list column has one level of repetition, a plain column none.
-type leaf struct {
-	table *table
-	name  string
-	parquet.LeafColumn
+// Kinds of values that columns may have.
+var (
+	textKind    = []parquet.Kind{parquet.ByteArray}
+	int64Kind   = []parquet.Kind{parquet.Int64}
+	indexKinds  = []parquet.Kind{parquet.Int32, parquet.Int64}
+	float32Kind = []parquet.Kind{parquet.Float}
+	floatKinds  = []parquet.Kind{parquet.Float, parquet.Double}
+)
+
+// Levels of repetition of a column.
+const (
+	plainColumn = 0
+	listColumn  = 1
+)
+
+// column describes the column that a reader wants.
+type column struct {
+	name   string
+	levels int
+	kinds  []parquet.Kind
+	put    putFunc
 }
 
-// findColumn finds the column of a top-level field and checks its type. It returns nil if there is
-// no such field.
-func (t *table) findColumn(name string, list bool, kinds ...parquet.Kind) (*leaf, error) {
-	var found *leaf
+// putFunc stores a value of a row. It is not called for nulls and for empty lists. v is valid
+// during the call; a copy for each call would be slow.
+type putFunc func(row int, v *parquet.Value) error
+
+// rowStarts has where the values of each row of a column begin, and then the number of all values.
+type rowStarts []int64
+
+func (s rowStarts) rows() int { return len(s) - 1 }
+
+// length returns the number of values in a row.
+func (s rowStarts) length(row int) int64 { return s[row+1] - s[row] }
+
+// fieldNames returns the names of the file's top-level fields.
+func (t *table) fieldNames() (names []string) {
+	for _, f := range t.file.Schema().Fields() {
+		names = append(names, f.Name())
+	}
+	return names
+}
+
+// findColumn finds the column of a top-level field and checks its type.
+func (t *table) findColumn(c column) (leaf parquet.LeafColumn, err error) {
 	for _, path := range t.file.Schema().Columns() {
-		if path[0] != name {
+		if path[0] != c.name {
 			continue
 		}
-		c, ok := t.file.Schema().Lookup(path...)
-		if !ok || found != nil {
-			return nil, fmt.Errorf("%s: column %q has several fields: want one list or value", t.name, name)
+		found, ok := t.file.Schema().Lookup(path...)
+		if !ok || leaf.Node != nil {
+			return leaf, errors.New("has several fields: want one list or value")
 		}
-		found = &leaf{t, name, c}
+		leaf = found
 	}
-	if found == nil {
-		return nil, nil
-	}
-	if isList := found.MaxRepetitionLevel == 1; found.MaxRepetitionLevel > 1 || isList != list {
-		return nil, fmt.Errorf("%s: column %q is nested %d deep: want %d", t.name, name, found.MaxRepetitionLevel, listLevels(list))
-	}
-	if have := found.Node.Type().Kind(); !slices.Contains(kinds, have) {
-		return nil, fmt.Errorf("%s: column %q is of kind %s: want %s", t.name, name, have, kindNames(kinds))
-	}
-	return found, nil
-}
-
-func listLevels(list bool) int {
-	if list {
-		return 1
-	}
-	return 0
-}
-
-func kindNames(kinds []parquet.Kind) string {
-	var names []string
-	for _, k := range kinds {
-		names = append(names, k.String())
-	}
-	return strings.Join(names, " or ")
-}
-
-// requireColumn is like findColumn, but a missing column is an error, which lists the columns of
-// the file.
-func (t *table) requireColumn(name string, list bool, kinds ...parquet.Kind) (*leaf, error) {
-	c, err := t.findColumn(name, list, kinds...)
-	if err == nil && c == nil {
-		var have []string
-		for _, f := range t.file.Schema().Fields() {
-			have = append(have, f.Name())
+	switch {
+	case leaf.Node == nil:
+		return leaf, fmt.Errorf("is missing; there are: %s", strings.Join(t.fieldNames(), ", "))
+	case leaf.MaxRepetitionLevel != c.levels:
+		return leaf, fmt.Errorf("is nested %d deep: want %d", leaf.MaxRepetitionLevel, c.levels)
+	case !slices.Contains(c.kinds, leaf.Node.Type().Kind()):
+		var names []string
+		for _, k := range c.kinds {
+			names = append(names, k.String())
 		}
-		err = fmt.Errorf("%s: column %q is missing; there are: %s", t.name, name, strings.Join(have, ", "))
+		return leaf, fmt.Errorf("is of kind %s: want %s", leaf.Node.Type().Kind(), strings.Join(names, " or "))
 	}
-	return c, err
+	return leaf, nil
 }
 
-// valueFunc is called for each value, with the number of its row in the row group. It is not called
-// for nulls and for empty lists. v is valid during the call; a copy for each call would be slow.
-type valueFunc func(row int, v *parquet.Value) error
-
-// eachValue calls f for the values of one row group and returns the number of rows.
-func (c *leaf) eachValue(group parquet.RowGroup, f valueFunc) (rows int, err error) {
-	err = parquetfile.CatchPanic(func() (err error) {
-		pages := group.ColumnChunks()[c.ColumnIndex].Pages()
-		defer func() { err = errors.Join(err, pages.Close()) }()
-		rows, err = c.readPages(pages, f)
-		return err
-	})
+// readColumn passes all values of a column to c.put. All columns that it reads from a file have the
+// same number of rows.
+func (t *table) readColumn(ctx context.Context, c column) (rowStarts, error) {
+	leaf, err := t.findColumn(c)
 	if err != nil {
-		return 0, fmt.Errorf("%s: column %q: %w", c.table.name, c.name, err)
+		return nil, fmt.Errorf("%s: column %q %w", t.name, c.name, err)
 	}
-	return rows, nil
+	r := columnReader{LeafColumn: leaf, put: c.put}
+	for _, group := range t.file.RowGroups() {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if err := parquetfile.CatchPanic(func() error { return r.readGroup(group) }); err != nil {
+			return nil, fmt.Errorf("%s: column %q: %w", t.name, c.name, err)
+		}
+	}
+	if rows := len(r.starts); int64(rows) != t.file.NumRows() {
+		return nil, fmt.Errorf("%s: column %q has %d rows, the file %d", t.name, c.name, rows, t.file.NumRows())
+	}
+	return append(r.starts, r.values), nil
 }
 
-func (c *leaf) readPages(pages parquet.Pages, f valueFunc) (rows int, err error) {
-	var buf [512]parquet.Value
-	row := -1
+// columnReader reads a column from its beginning.
+type columnReader struct {
+	parquet.LeafColumn
+	put    putFunc
+	starts rowStarts // of the rows so far
+	values int64     // so far
+	buf    [512]parquet.Value
+}
+
+func (r *columnReader) readGroup(group parquet.RowGroup) (err error) {
+	pages := group.ColumnChunks()[r.ColumnIndex].Pages()
+	defer func() { err = errors.Join(err, pages.Close()) }()
 	for {
 		page, err := pages.ReadPage()
 		if errors.Is(err, io.EOF) {
-			return row + 1, nil
+			return nil
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
-		row, err = c.readPage(page, row, buf[:], f)
+		err = r.readPage(page)
 		parquet.Release(page)
 		if err != nil {
-			return 0, err
+			return err
 		}
 	}
 }
 
-func (c *leaf) readPage(page parquet.Page, row int, buf []parquet.Value, f valueFunc) (int, error) {
+func (r *columnReader) readPage(page parquet.Page) error {
 	values := page.Values()
 	for {
-		n, err := values.ReadValues(buf)
+		n, err := values.ReadValues(r.buf[:])
 		for i := range n {
-			v := &buf[i]
+			v := &r.buf[i]
 			if v.RepetitionLevel() == 0 {
-				row++
+				r.starts = append(r.starts, r.values)
 			}
+			row := len(r.starts) - 1
 			if v.IsNull() {
 				// A null list and an empty list have no values. A null in a list is an error,
 				// because the list would no longer match the other columns.
-				if c.MaxRepetitionLevel > 0 && v.DefinitionLevel() >= c.elementLevel() {
-					return row, fmt.Errorf("row %d holds a null", row)
+				if r.MaxRepetitionLevel > 0 && v.DefinitionLevel() >= r.elementLevel() {
+					return fmt.Errorf("row %d holds a null", row)
 				}
 				continue
 			}
 			if row < 0 {
-				return row, fmt.Errorf("values before the first row")
+				return errors.New("values before the first row")
 			}
-			if err := f(row, v); err != nil {
-				return row, err
+			if err := r.put(row, v); err != nil {
+				return err
 			}
+			r.values++
 		}
 		if errors.Is(err, io.EOF) {
-			return row, nil
+			return nil
 		}
 		if err != nil {
-			return row, err
+			return err
 		}
 	}
 }
 
 // elementLevel returns the smallest definition level of a list element. A null element has this
 // level, an empty list has a lower one.
-func (c *leaf) elementLevel() int {
-	if c.Node.Optional() {
-		return c.MaxDefinitionLevel - 1
+func (r *columnReader) elementLevel() int {
+	if r.Node.Optional() {
+		return r.MaxDefinitionLevel - 1
 	}
-	return c.MaxDefinitionLevel
+	return r.MaxDefinitionLevel
 }

@@ -43,11 +43,7 @@ func readFolderItems(ctx context.Context, dir string) (*texts, File, error) {
 	if err != nil {
 		return nil, f, err
 	}
-	table, err := fetchTable(ctx, Dir(dir), f)
-	if err != nil {
-		return nil, f, err
-	}
-	t, err := table.readTexts()
+	t, err := readTexts(ctx, Dir(dir), f)
 	if err != nil {
 		return nil, f, err
 	}
@@ -60,9 +56,9 @@ func ReadDraftTexts(ctx context.Context, dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]string, len(t.offset)/3)
+	out := make([]string, t.count())
 	for i := range out {
-		out[i] = string(t.bytes[t.offset[3*i+1]:t.offset[3*i+2]])
+		out[i] = string(t.column(i, 1))
 	}
 	return out, nil
 }
@@ -75,19 +71,12 @@ func ReadDraftUsers(ctx context.Context, dir string, m Meta, use func(Sequence))
 		return err
 	}
 	for _, f := range files {
-		bad := &problems{max: 1}
-		b, err := readSequences(ctx, Dir(dir), f, &m, bad)
-		if problem := bad.firstProblem(); problem != nil {
-			return problem
+		s, problems := readSequences(ctx, Dir(dir), f, &m)
+		if len(problems) > 0 {
+			return problems[0]
 		}
-		if err != nil {
-			return err
-		}
-		s := sequences{offset: b.offset, time: b.time, item: b.item, action: b.action, surface: b.surface, duration: b.duration}
-		for u, id := range b.id {
-			q := s.actions(u)
-			q.ID = id
-			use(q)
+		for u := range s.hash {
+			use(s.user(u))
 		}
 	}
 	return nil
@@ -95,12 +84,12 @@ func ReadDraftUsers(ctx context.Context, dir string, m Meta, use func(Sequence))
 
 // describeFolder fills in all fields of dataset.json that the files determine.
 func describeFolder(ctx context.Context, dir string, m Meta) (Meta, error) {
-	m.Version, m.Files = Version, nil
+	m.Version = Version
 	texts, items, err := readFolderItems(ctx, dir)
 	if err != nil {
 		return m, err
 	}
-	m.Items = len(texts.offset) / 3
+	m.Items = texts.count()
 	if err := m.summarizeSequences(ctx, dir); err != nil {
 		return m, err
 	}
@@ -140,21 +129,15 @@ func (m *Meta) summarizeSequences(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	bad := &problems{max: 1}
-	s, err := surveySequences(ctx, Dir(dir), m, files, bad)
-	if err == nil {
-		err = bad.firstProblem()
-	}
+	s, err := surveySequences(ctx, Dir(dir), m, files)
 	if err != nil {
 		return err
 	}
-	s.writeTo(m)
-	m.Files = s.files
-	f, err := os.Create(filepath.Join(dir, PopularityName))
-	if err != nil {
-		return err
+	if len(s.problems) > 0 {
+		return s.problems[0]
 	}
-	return errors.Join(WriteVectors(f, s.popularityMatrix()), f.Close())
+	*m = s.found
+	return writeVectorsFile(filepath.Join(dir, PopularityName), s.popularityMatrix())
 }
 
 // describeSequenceFiles describes the files of sequences in the order of their users.

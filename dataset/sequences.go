@@ -6,9 +6,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
-// sequences is a decoded file of sequences in mapped memory.
+// sequences is a decoded file of sequences: the columns of all actions, and the users.
 type sequences struct {
-	mapping  *mapping
+	mapping  *mapping // that has the slices; nil if they are not in a flat file
 	offset   []int64  // len(hash)+1: where a user's actions begin
 	hash     []uint64 // Meta.HashUser by user
 	time     []int64
@@ -23,28 +23,22 @@ type sequences struct {
 // sequenceSections is the number of sections in a flat file of sequences.
 const sequenceSections = 9
 
-// openSequences fetches, decodes and maps a file of sequences.
-func (d *Dataset) openSequences(ctx context.Context, file int) (*sequences, error) {
-	f := d.files[file]
-	return openDecoded(ctx, d.src, f, &d.meta, d.cacheDir, d.flatName(f))
-}
-
-// openDecoded fetches and decodes a file of sequences, and maps the result, which is a flat file in
+// openSequences fetches and decodes a file of sequences, and maps the result, which is a flat file in
 // dir. Files of version 1 have no content hash to compare.
-func openDecoded(ctx context.Context, src Source, f File, meta *Meta, dir, name string) (*sequences, error) {
+func openSequences(ctx context.Context, src Source, f File, meta *Meta, dir, name string) (*sequences, error) {
 	mp, err := flatFile{dir, name, sequenceSections, func(write func(...[]byte) error) error {
-		bad := &problems{max: 1}
-		b, err := readSequences(ctx, src, f, meta, bad)
-		if problem := bad.firstProblem(); problem != nil {
-			return problem
+		s, problems := readSequences(ctx, src, f, meta)
+		if len(problems) > 0 {
+			return problems[0]
 		}
-		if err == nil && f.Content != "" {
-			err = checkContent(f, b.describe(f))
+		if f.Content != "" {
+			if err := checkContent(f, s.describe(f)); err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return err
-		}
-		return write(b.sections()...)
+		return write(littleendian.Bytes(s.offset), littleendian.Bytes(s.hash), littleendian.Bytes(s.time),
+			littleendian.Bytes(s.item), littleendian.Bytes(s.action), littleendian.Bytes(s.surface),
+			littleendian.Bytes(s.duration), littleendian.Bytes(s.idOffset), s.id)
 	}}.open(ctx)
 	if err != nil {
 		return nil, err
@@ -52,37 +46,32 @@ func openDecoded(ctx context.Context, src Source, f File, meta *Meta, dir, name 
 	return &sequences{
 		mapping: mp, offset: sectionAs[int64](mp, 0), hash: sectionAs[uint64](mp, 1),
 		time: sectionAs[int64](mp, 2), item: sectionAs[int32](mp, 3), action: sectionAs[int32](mp, 4),
-		surface: sectionAs[int32](mp, 5), duration: sectionAs[float32](mp, 6), idOffset: sectionAs[int64](mp, 7), id: mp.sections[8],
+		surface: sectionAs[int32](mp, 5), duration: sectionAs[float32](mp, 6),
+		idOffset: sectionAs[int64](mp, 7), id: mp.sections[8],
 	}, nil
 }
 
 // flatName returns the name of the flat file for a file of the data set.
 func (d *Dataset) flatName(f File) string { return d.meta.Digest[:32] + "-" + f.Content + flatSuffix }
 
-// sections returns the columns in the order in which openSequences reads them.
-func (b *block) sections() [][]byte {
-	idOffset, ids := make([]int64, 1, len(b.id)+1), []byte(nil)
-	for _, id := range b.id {
-		ids = append(ids, id...)
-		idOffset = append(idOffset, int64(len(ids)))
-	}
-	return [][]byte{
-		littleendian.Bytes(b.offset), littleendian.Bytes(b.hash), littleendian.Bytes(b.time), littleendian.Bytes(b.item), littleendian.Bytes(b.action),
-		littleendian.Bytes(b.surface), littleendian.Bytes(b.duration), littleendian.Bytes(idOffset), ids,
-	}
-}
-
 // actions returns the actions of the file's user u, without the id.
-func (f *sequences) actions(u int) Sequence {
-	a, b := f.offset[u], f.offset[u+1]
-	s := Sequence{Item: f.item[a:b:b], TimeMS: f.time[a:b:b], Action: f.action[a:b:b]}
-	if f.surface != nil {
-		s.Surface = f.surface[a:b:b]
+func (s *sequences) actions(u int) Sequence {
+	a, b := s.offset[u], s.offset[u+1]
+	q := Sequence{Item: s.item[a:b:b], TimeMS: s.time[a:b:b], Action: s.action[a:b:b]}
+	if s.surface != nil {
+		q.Surface = s.surface[a:b:b]
 	}
-	if f.duration != nil {
-		s.Duration = f.duration[a:b:b]
+	if s.duration != nil {
+		q.Duration = s.duration[a:b:b]
 	}
-	return s
+	return q
 }
 
-func (f *sequences) userID(u int) string { return string(f.id[f.idOffset[u]:f.idOffset[u+1]]) }
+// user returns the actions of the file's user u, with the id.
+func (s *sequences) user(u int) Sequence {
+	q := s.actions(u)
+	q.ID = s.userID(u)
+	return q
+}
+
+func (s *sequences) userID(u int) string { return string(s.id[s.idOffset[u]:s.idOffset[u+1]]) }

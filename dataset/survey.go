@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,87 +18,65 @@ import (
 // every order.
 const popularityUnit = 1 << 32
 
-// survey has the facts that depend on all users. It reads all files of sequences, several at the
-// same time.
+// survey has the facts that depend on all users.
 type survey struct {
-	meta  *Meta
-	files []File // with Users, Actions and Content
-	found []fileFacts
+	problems   []error // in the data, in the order of the files; the other fields are then incomplete
+	popularity []int64 // by item, in popularityUnit; atomic
 
-	mu                 sync.Mutex // of the next two lines
-	firstMS, lastMS    int64
-	heldout, trainable int
-	popularity         []int64 // by item, in popularityUnit; atomic
+	mu    sync.Mutex
+	found Meta // with the counts and times of the files; Files has only the files of sequences
 }
 
-// fileFacts has what a file alone cannot decide.
-type fileFacts struct {
-	problems problems
-	ids      [2]string // of the first and last user
-	hashes   [2]uint64
-}
-
-// surveySequences reads the files of sequences. It adds errors in the data to bad, in the order of
-// the files, and returns other errors.
-func surveySequences(ctx context.Context, src Source, meta *Meta, files []File, bad *problems) (*survey, error) {
-	s := &survey{meta: meta, files: slices.Clone(files), found: make([]fileFacts, len(files)), popularity: make([]int64, meta.Items)}
-	s.firstMS, s.lastMS = maxTime, minTime
-	group, ctx := errgroup.WithContext(ctx)
+// surveySequences reads the files of sequences, several at the same time. Its error says that ctx
+// has ended.
+func surveySequences(ctx context.Context, src Source, m *Meta, files []File) (*survey, error) {
+	s := &survey{found: *m, popularity: make([]int64, m.Items)}
+	s.found.Users, s.found.HeldoutUsers, s.found.TrainableUsers, s.found.Actions = 0, 0, 0, 0
+	s.found.Files, s.found.FirstMS, s.found.LastMS = slices.Clone(files), maxTime, minTime
+	parts := make([]struct {
+		problems    []error
+		first, last string // ids of users
+	}, len(files))
+	var group errgroup.Group
 	group.SetLimit(runtime.GOMAXPROCS(0))
-	for i := range files {
-		s.found[i].problems.max = bad.max
-		group.Go(func() error { return s.readFile(ctx, src, i) })
+	for i, f := range files {
+		group.Go(func() error {
+			users, problems := readSequences(ctx, src, f, m)
+			if parts[i].problems = problems; len(problems) > 0 {
+				return context.Cause(ctx)
+			}
+			if n := len(users.hash); n > 0 {
+				parts[i].first, parts[i].last = users.userID(0), users.userID(n-1)
+			}
+			s.found.Files[i] = users.describe(f)
+			s.addUsers(users, m)
+			return context.Cause(ctx)
+		})
 	}
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	var last *fileFacts
-	for i := range s.found {
-		f := &s.found[i]
-		for _, err := range f.problems.list {
-			bad.addProblem(err)
-		}
-		if last != nil && f.ids[0] != "" {
-			if err := checkOrder(last.ids[1], f.ids[0], last.hashes[1], f.hashes[0]); err != nil {
-				bad.addProblem(fmt.Errorf("%s: %w", files[i].Name, err))
+	last := ""
+	for i, p := range parts {
+		s.problems = append(s.problems, p.problems...)
+		if last != "" && p.first != "" {
+			if err := checkOrder(last, p.first, m.HashUser(last), m.HashUser(p.first)); err != nil {
+				s.problems = append(s.problems, fmt.Errorf("%s: %w", files[i].Name, err))
 			}
 		}
-		if f.ids[0] != "" {
-			last = f
-		}
+		last = cmp.Or(p.last, last)
 	}
 	return s, nil
 }
 
-// readFile adds the facts of one file.
-func (s *survey) readFile(ctx context.Context, src Source, i int) error {
-	f := &s.found[i]
-	b, err := readSequences(ctx, src, s.files[i], s.meta, &f.problems)
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	if err != nil {
-		f.problems.addProblem(err)
-	}
-	if len(f.problems.list) > 0 {
-		return nil
-	}
-	s.files[i] = b.describe(s.files[i])
-	if n := len(b.id); n > 0 {
-		f.ids, f.hashes = [2]string{b.id[0], b.id[n-1]}, [2]uint64{b.hash[0], b.hash[n-1]}
-	}
-	s.addBlock(b)
-	return nil
-}
-
-func (s *survey) addBlock(b *block) {
-	limit := s.meta.heldoutLimit()
-	heldout, _ := slices.BinarySearch(b.hash, limit)
+// addUsers adds the facts of one file.
+func (s *survey) addUsers(users *sequences, m *Meta) {
+	heldout, _ := slices.BinarySearch(users.hash, m.heldoutLimit())
 	trainable := 0
 	var own []int32
-	for u := heldout; u < len(b.id); u++ {
-		from, to := b.offset[u], b.offset[u+1]
-		own = s.meta.appendTrainableItems(own[:0], b.time[from:to], b.item[from:to], b.action[from:to])
+	for u := heldout; u < len(users.hash); u++ {
+		q := users.actions(u)
+		own = m.appendTrainableItems(own[:0], q.TimeMS, q.Item, q.Action)
 		if len(own) == 0 {
 			continue
 		}
@@ -108,10 +87,12 @@ func (s *survey) addBlock(b *block) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heldout += heldout
-	s.trainable += trainable
-	for _, t := range b.time {
-		s.firstMS, s.lastMS = min(s.firstMS, t), max(s.lastMS, t)
+	s.found.Users += len(users.hash)
+	s.found.HeldoutUsers += heldout
+	s.found.TrainableUsers += trainable
+	s.found.Actions += int64(len(users.time))
+	for _, t := range users.time {
+		s.found.FirstMS, s.found.LastMS = min(s.found.FirstMS, t), max(s.found.LastMS, t)
 	}
 }
 
@@ -134,21 +115,11 @@ func (m *Meta) appendTrainableItems(own []int32, times []int64, items, actions [
 	return own[:start+len(slices.Compact(own[start:]))]
 }
 
-// writeTo sets the fields of dataset.json that describe all users.
-func (s *survey) writeTo(m *Meta) {
-	m.Users, m.Actions = 0, 0
-	for _, f := range s.files {
-		m.Users += f.Users
-		m.Actions += f.Actions
-	}
-	m.FirstMS, m.LastMS, m.HeldoutUsers, m.TrainableUsers = s.firstMS, s.lastMS, s.heldout, s.trainable
-}
-
 // popularityMatrix returns the popularity of the items; see Dataset.Popularity.
 func (s *survey) popularityMatrix() Vectors {
 	v := Vectors{Rows: len(s.popularity), Cols: 1, Data: make([]float32, len(s.popularity))}
 	for i, sum := range s.popularity {
-		v.Data[i] = float32(float64(sum) / popularityUnit / float64(max(s.trainable, 1)))
+		v.Data[i] = float32(float64(sum) / popularityUnit / float64(max(s.found.TrainableUsers, 1)))
 	}
 	return v
 }
@@ -161,34 +132,30 @@ func Check(ctx context.Context, src Source) []error {
 	if err != nil {
 		return []error{err}
 	}
-	bad := &problems{max: maxProblems}
-	s, err := surveySequences(ctx, src, &meta, meta.sequenceFiles(), bad)
+	s, err := surveySequences(ctx, src, &meta, meta.sequenceFiles())
 	if err != nil {
-		return append(bad.list, err)
+		return []error{err}
 	}
-	popularity, err := readPopularity(ctx, src, &meta)
-	if err == nil && len(bad.list) == 0 { // after other errors, the sums are also wrong
-		err = errors.Join(s.compare(&meta), comparePopularity(popularity, s.popularityMatrix()))
-	}
-	vectors := meta.findFile(VectorsName)
-	badVectors := withMatrix(ctx, src, vectors, "", func(v Vectors) error { return meta.checkMatrix(vectors, v, meta.VectorDim) })
-	for _, err := range []error{err, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta)} {
+	badSums := meta.withItemMatrix(ctx, src, PopularityName, 1, "", func(popularity Vectors) error {
+		if len(s.problems) > 0 {
+			return nil // after other errors, the sums are also wrong
+		}
+		return errors.Join(s.compare(&meta), comparePopularity(popularity.flatten(), s.popularityMatrix()))
+	})
+	badVectors := meta.withItemMatrix(ctx, src, VectorsName, meta.VectorDim, "", func(Vectors) error { return nil })
+	for _, err := range []error{badSums, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta)} {
 		if err != nil {
-			bad.addProblem(err)
+			s.problems = append(s.problems, err)
 		}
 	}
-	return bad.list
+	return s.problems[:min(len(s.problems), maxProblems)]
 }
-
-// maxProblems limits the list that Check returns.
-const maxProblems = 100
 
 // compare compares the facts with dataset.json.
 func (s *survey) compare(m *Meta) error {
-	got := *m
-	s.writeTo(&got)
+	got := &s.found
 	for i, f := range m.sequenceFiles() {
-		if err := checkContent(f, s.files[i]); err != nil {
+		if err := checkContent(f, got.Files[i]); err != nil {
 			return err
 		}
 	}
@@ -229,10 +196,10 @@ func checkItems(ctx context.Context, src Source, meta *Meta) error {
 	for i := range order {
 		order[i] = int32(i)
 	}
-	id := func(i int32) string { return string(t.bytes[t.offset[3*i]:t.offset[3*i+1]]) }
-	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(cmp.Compare(id(a), id(b)), cmp.Compare(a, b)) })
+	id := func(i int32) []byte { return t.column(int(i), 0) }
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(bytes.Compare(id(a), id(b)), cmp.Compare(a, b)) })
 	for k := 1; k < len(order); k++ {
-		if a, b := order[k-1], order[k]; id(a) == id(b) {
+		if a, b := order[k-1], order[k]; bytes.Equal(id(a), id(b)) {
 			return fmt.Errorf("%s: items %d and %d have the same id %q", ItemsName, a, b, id(a))
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 )
@@ -44,8 +43,9 @@ type fileV1 struct {
 	SHA256 string `json:"sha256"`
 }
 
-// readMetaV1 reads dataset.json of version 1 and checks its digest.
-func readMetaV1(ctx context.Context, src Source) (*metaV1, error) {
+// readMetaV1 reads dataset.json of version 1 and checks its digest. It returns the fields of the
+// present version that version 1 has, too.
+func readMetaV1(ctx context.Context, src Source) (*Meta, error) {
 	text, err := readMetaText(ctx, src)
 	if err != nil {
 		return nil, err
@@ -64,17 +64,18 @@ func readMetaV1(ctx context.Context, src Source) (*metaV1, error) {
 		return nil, fmt.Errorf("compute digest: %w", err)
 	}
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != m.Digest {
-		return nil, fmt.Errorf("check %s: digest %q: want %x; the document has changed since it was written", MetaName, m.Digest, sum)
+		return nil, fmt.Errorf("check %s: digest %q: want %x; the document has changed since it was written",
+			MetaName, m.Digest, sum)
 	}
-	return &m, nil
-}
-
-// upgraded returns the fields of the present version that version 1 has, too.
-func (m *metaV1) upgraded() Meta {
-	return Meta{
-		Name: m.Name, Former: m.Digest, Items: m.Items, Actions: m.Actions, CutMS: m.CutMS, EvalDays: m.EvalDays, Holdout: m.Holdout,
-		Types: m.Types, Positive: m.Positive, Surfaces: m.Surfaces, Durations: m.Durations, Source: m.Source,
+	old := &Meta{
+		Name: m.Name, Former: m.Digest, Items: m.Items, Actions: m.Actions, CutMS: m.CutMS, EvalDays: m.EvalDays,
+		Holdout: m.Holdout, Types: m.Types, Positive: m.Positive, Surfaces: m.Surfaces, Durations: m.Durations,
+		Vectors: m.Vectors, Source: m.Source,
 	}
+	for _, f := range m.Files {
+		old.Files = append(old.Files, File{Name: f.Name, Size: f.Size, SHA256: f.SHA256})
+	}
+	return old, nil
 }
 
 // Upgrade writes a data set of version 1 to an empty folder in the present version. The item
@@ -85,11 +86,11 @@ func Upgrade(ctx context.Context, src Source, dir, scratch string) (Meta, error)
 	if err != nil {
 		return Meta{}, fmt.Errorf("upgrade data set %s: %w", src.URL(), err)
 	}
-	w, err := NewWriter(dir, old.upgraded())
+	w, err := NewWriter(dir, *old)
 	if err != nil {
 		return Meta{}, err
 	}
-	for _, copyPart := range []func(context.Context, Source, *metaV1, string) error{w.copyItemsV1, w.copyUsersV1} {
+	for _, copyPart := range []func(context.Context, Source, *Meta, string) error{w.copyItemsV1, w.copyUsersV1} {
 		if err := copyPart(ctx, src, old, scratch); err != nil {
 			return Meta{}, errors.Join(fmt.Errorf("upgrade data set %s: %w", src.URL(), err), w.Abort())
 		}
@@ -98,31 +99,18 @@ func Upgrade(ctx context.Context, src Source, dir, scratch string) (Meta, error)
 }
 
 // copyItemsV1 copies the items and their vectors.
-func (w *Writer) copyItemsV1(ctx context.Context, src Source, old *metaV1, scratch string) error {
-	table, err := fetchTable(ctx, src, old.file(ItemsName))
+func (w *Writer) copyItemsV1(ctx context.Context, src Source, old *Meta, scratch string) error {
+	t, err := readTexts(ctx, src, old.findFile(ItemsName))
 	if err != nil {
 		return err
 	}
-	t, err := table.readTexts()
-	if err != nil {
-		return err
-	}
-	column := func(c int) string { return string(t.bytes[t.offset[c]:t.offset[c+1]]) }
-	for i := 0; i < len(t.offset)-1; i += 3 {
-		if err := w.Item(column(i), column(i+1), column(i+2)); err != nil {
+	for i := range t.count() {
+		if err := w.Item(t.item(i)); err != nil {
 			return err
 		}
 	}
-	return withMatrix(ctx, src, old.file(VectorsName), scratch, func(v Vectors) error { return w.Vectors(v, old.Vectors) })
-}
-
-func (m *metaV1) file(name string) File {
-	for _, f := range m.Files {
-		if f.Name == name {
-			return File{Name: f.Name, Size: f.Size, SHA256: f.SHA256}
-		}
-	}
-	return File{Name: name} // does not exist, which the error of its reader says
+	vectors := old.findFile(VectorsName)
+	return withMatrix(ctx, src, vectors, scratch, func(v Vectors) error { return w.Vectors(v, old.Vectors) })
 }
 
 // userV1 is the place of a user in the new data set and in the old files.
@@ -133,7 +121,7 @@ type userV1 struct {
 
 // copyUsersV1 copies the users in the order of the new data set. The decoded files are mapped, and
 // may be larger than the memory.
-func (w *Writer) copyUsersV1(ctx context.Context, src Source, old *metaV1, scratch string) (err error) {
+func (w *Writer) copyUsersV1(ctx context.Context, src Source, old *Meta, scratch string) (err error) {
 	format := w.meta
 	format.Version = 1
 	var files []*sequences
@@ -144,7 +132,7 @@ func (w *Writer) copyUsersV1(ctx context.Context, src Source, old *metaV1, scrat
 	}()
 	var users []userV1
 	for _, f := range old.sequenceFiles() {
-		s, err := openDecoded(ctx, src, f, &format, scratch, fmt.Sprintf("%d%s", len(files), flatSuffix))
+		s, err := openSequences(ctx, src, f, &format, scratch, fmt.Sprintf("%d%s", len(files), flatSuffix))
 		if err != nil {
 			return err
 		}
@@ -160,22 +148,9 @@ func (w *Writer) copyUsersV1(ctx context.Context, src Source, old *metaV1, scrat
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		q := files[u.file].actions(u.row)
-		q.ID = files[u.file].userID(u.row)
-		if err := w.User(q); err != nil {
+		if err := w.User(files[u.file].user(u.row)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// sequenceFiles lists the files of sequences in the order of their users.
-func (m *metaV1) sequenceFiles() (files []File) {
-	for _, f := range m.Files {
-		if isSequenceFile(f.Name) {
-			files = append(files, m.file(f.Name))
-		}
-	}
-	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
-	return files
 }

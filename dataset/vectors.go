@@ -2,9 +2,11 @@ package dataset
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math"
+	"os"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
@@ -72,6 +74,15 @@ func WriteVectors(w io.Writer, v Vectors) error {
 		return fmt.Errorf("write vectors: %w", err)
 	}
 	return nil
+}
+
+// writeVectorsFile creates a file with the vectors.
+func writeVectorsFile(path string, v Vectors) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return fmt.Errorf("write vectors: %w", err)
+	}
+	return errors.Join(WriteVectors(f, v), f.Close())
 }
 
 // ReadVectors reads a safetensors file with a matrix of float32 or float16: the tensor "vectors",

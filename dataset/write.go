@@ -132,14 +132,10 @@ func (w *Writer) Item(id, text, interest string) error {
 }
 
 // Vectors writes the items' vectors. Call it once. origin says where the vectors come from.
-func (w *Writer) Vectors(v Vectors, origin string) (err error) {
-	f, err := os.Create(filepath.Join(w.dir, VectorsName))
-	if err != nil {
-		return fmt.Errorf("write vectors: %w", err)
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	w.meta.Vectors, w.vectorsOK = origin, true
-	return WriteVectors(f, v.inHalfPrecision())
+func (w *Writer) Vectors(v Vectors, origin string) error {
+	err := writeVectorsFile(filepath.Join(w.dir, VectorsName), v.inHalfPrecision())
+	w.meta.Vectors, w.vectorsOK = origin, err == nil
+	return err
 }
 
 // SetRanking sets the description of the requests, which a RequestWriter has written to the same
