@@ -75,19 +75,13 @@ func (s *Sampler) usersOfV1() []userOfV1 {
 func (s *Sampler) epochOfV1(users []userOfV1, shard int, epoch int64, first, end ringleader.Step) (ledger uint64) {
 	perStep := s.w.UsersPerShard
 	perm := counter.Perm(counter.Key(s.w.Seed, counter.Order, uint64(epoch), uint64(shard)), len(users))
-	full := len(users) / perStep
 	var o shardOrder
 	for from, until := 0, 0; from*perStep < len(users); from = until {
-		until = from + 1
-		if from < full {
-			until = min(from+max(1, blockUsers/perStep), full)
-		}
+		_, until = findBlock(from, len(users), perStep)
 		o.sizes = o.sizes[:0]
 		for _, i := range perm[from*perStep : min(until*perStep, len(users))] {
-			o.ends = s.findEnds(o.ends[:0], int(users[i].user))
-			k := counter.Below(counter.Key(s.w.Seed, counter.Window, uint64(epoch), users[i].hash), 0, len(o.ends))
-			last := o.ends[len(o.ends)-1-k]
-			o.sizes = append(o.sizes, sizedVisit{visit{i, last}, min(int(last)+1, s.w.Model.Window)})
+			last, tokens := o.drawWindow(s, users[i].user, users[i].hash, epoch)
+			o.sizes = append(o.sizes, sizedVisit{visit{i, last}, tokens})
 		}
 		o.dealVisits(perStep)
 		for i, v := range o.visits {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -79,21 +80,15 @@ func (d *Dataset) rewriteRequests(ctx context.Context, dir string, r Ranking, ve
 	if err != nil {
 		return nil, err
 	}
-	before, counters := d.meta.Ranking.userDims(), len(r.Counters)
 	for i, ref := range refs {
-		if ref.TimeMS[ref.Index] >= r.UntilMS {
+		request := ref.request(d.meta.Ranking)
+		if request.TimeMS >= r.UntilMS {
 			continue
 		}
-		lo, hi := int(ref.Offset[ref.Index]), int(ref.Offset[ref.Index+1])
-		own := append([]float32(nil), ref.UserVectors[ref.Index*before:][:before]...)
 		if vectors.Rows > 0 {
-			own = append(own, vectors.Row(i)...)
+			request.UserVectors = slices.Concat(request.UserVectors, vectors.Row(i))
 		}
-		err := w.Add(&Request{
-			User: int(ref.User[ref.Index]), TimeMS: ref.TimeMS[ref.Index], Chunk: ref.Chunk[ref.Index], Item: ref.Item[lo:hi], Surface: ref.Surface[lo:hi],
-			Labels: ref.Labels[lo:hi], Counters: ref.Counters[lo*counters : hi*counters], UserVectors: own,
-		})
-		if err != nil {
+		if err := w.Add(&request); err != nil {
 			return nil, err
 		}
 	}

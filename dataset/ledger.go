@@ -40,19 +40,49 @@ func (s *Sampler) LedgerOf(b *Batch) (sum uint64) {
 // Audit computes from the data what the ledger must be after a number of steps. It opens all
 // shards.
 func (s *Sampler) Audit(ctx context.Context, steps ringleader.Step) (uint64, error) {
+	return sumLedger(ctx, len(s.shards), steps, s.OpenShards, s.Ledger)
+}
+
+// LedgerOf returns the number that the requests of a batch add to the ledger, see LedgerHash.
+func (s *RequestSampler) LedgerOf(b *RequestBatch) (sum uint64) {
+	for _, r := range b.Request {
+		sum += LedgerHash(uint64(r), b.Step)
+	}
+	return sum
+}
+
+// Audit computes from the data what the ledger must be after a number of steps. It opens all
+// shards.
+func (s *RequestSampler) Audit(ctx context.Context, steps ringleader.Step) (ledger uint64, err error) {
+	return sumLedger(ctx, len(s.shards), steps, s.OpenShards, s.ledgerAt)
+}
+
+// ledgerAt returns the number that a shard adds to the ledger at a step.
+func (s *RequestSampler) ledgerAt(step ringleader.Step, shard ringleader.Shard) (sum uint64) {
+	for _, r := range s.requestsOf(step, shard) {
+		sum += LedgerHash(uint64(r.Number()), step)
+	}
+	return sum
+}
+
+// sumLedger opens each shard, and adds its numbers of all steps.
+func sumLedger(
+	ctx context.Context, shards int, steps ringleader.Step,
+	open func(context.Context, ...ringleader.Shard) error, number func(ringleader.Step, ringleader.Shard) uint64,
+) (uint64, error) {
 	var ledger atomic.Uint64
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(runtime.GOMAXPROCS(0))
-	for shard := range ringleader.Shard(len(s.shards)) {
+	for shard := range ringleader.Shard(shards) {
 		group.Go(func() error {
-			if err := s.OpenShards(ctx, shard); err != nil {
+			if err := open(ctx, shard); err != nil {
 				return err
 			}
 			for step := range steps {
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				ledger.Add(s.Ledger(step, shard))
+				ledger.Add(number(step, shard))
 			}
 			return nil
 		})

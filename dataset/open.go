@@ -111,23 +111,18 @@ func (d *Dataset) Load(ctx context.Context, from, to int) error {
 	return nil
 }
 
-// userRange has the users from..to-1.
-type userRange struct{ from, to int }
-
-// unloadOthers unmaps the files that have no user of the ranges. No other method may run at the
-// same time.
-func (d *Dataset) unloadOthers(keep []userRange) (err error) {
-	unused := func(from, to int) bool {
-		return !slices.ContainsFunc(keep, func(k userRange) bool { return from < k.to && k.from < to })
-	}
+// unloadFiles unmaps the files of sequences and of requests, except those for whose users
+// first..end-1 keep is true. No other method may run at the same time.
+func (d *Dataset) unloadFiles(keep func(first, end int) bool) (err error) {
 	for i, f := range d.files {
-		if s := d.sequence[i].Load(); s != nil && unused(d.first[i], d.first[i]+f.Users) {
+		if s := d.sequence[i].Load(); s != nil && !keep(d.first[i], d.first[i]+f.Users) {
 			d.sequence[i].Store(nil)
 			err = errors.Join(err, s.mapping.close())
 		}
 	}
 	for i := range d.requests {
-		if p := d.requests[i].Load(); p != nil && (len(p.User) == 0 || unused(int(p.User[0]), int(p.User[len(p.User)-1])+1)) {
+		p := d.requests[i].Load()
+		if p != nil && (len(p.User) == 0 || !keep(int(p.User[0]), int(p.User[len(p.User)-1])+1)) {
 			d.requests[i].Store(nil)
 			err = errors.Join(err, p.mapping.close())
 		}
@@ -156,18 +151,7 @@ func (d *Dataset) find(user int) (*sequences, int) {
 
 // Close unmaps the data set.
 func (d *Dataset) Close() error {
-	err := errors.Join(d.vectors.close(), d.texts.close())
-	for i := range d.sequence {
-		if s := d.sequence[i].Swap(nil); s != nil {
-			err = errors.Join(err, s.mapping.close())
-		}
-	}
-	for i := range d.requests {
-		if p := d.requests[i].Swap(nil); p != nil {
-			err = errors.Join(err, p.mapping.close())
-		}
-	}
-	return err
+	return errors.Join(d.vectors.close(), d.texts.close(), d.unloadFiles(func(_, _ int) bool { return false }))
 }
 
 // Meta returns the content of dataset.json.

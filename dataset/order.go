@@ -18,12 +18,11 @@ type visit struct{ user, end int32 }
 // each step gets users with long windows and users with short ones, so that all shards have about
 // as many tokens at a step: a step takes as long as its slowest shard.
 type shardOrder struct {
-	mu     sync.Mutex
-	users  []int32 // that train; nil before the shard is open
-	epoch  int64   // -1 before the first one
-	perm   []int32 // indices of users
-	from   int     // the first step of the block; -1 without a block
-	visits []visit // of the block, step by step
+	mu    sync.Mutex
+	users []int32 // that train; nil before the shard is open
+	epochOrder
+	first  ringleader.Step // of the block; -1 without a block
+	visits []visit         // of the block, step by step
 	sizes  []sizedVisit
 	ends   []int32
 	loads  []stepTokens
@@ -36,7 +35,7 @@ func (o *shardOrder) open(s *Sampler, from, to int) {
 	if o.users != nil {
 		return
 	}
-	o.users, o.epoch = make([]int32, 0, to-from), -1
+	o.users, o.first = make([]int32, 0, to-from), -1
 	for u := from; u < to; u++ {
 		o.ends = s.findEnds(o.ends[:0], u)
 		if len(o.ends) > 0 {
@@ -78,39 +77,40 @@ func (s *Sampler) withVisits(step ringleader.Step, shard ringleader.Shard, use f
 		use(nil)
 		return
 	}
-	perEpoch := int64((len(o.users) + perStep - 1) / perStep)
-	epoch, k := int64(step)/perEpoch, int(int64(step)%perEpoch)
-	if o.epoch != epoch {
-		o.perm = counter.Permute(o.perm, counter.Key(s.w.Seed, counter.Order, uint64(epoch), uint64(shard)), len(o.users))
-		o.epoch, o.from = epoch, -1
-	}
-	from, until := k, k+1
-	if full := len(o.users) / perStep; k < full {
-		// an epoch's last step may have fewer users, and is a separate block
-		steps := max(1, blockUsers/perStep)
-		from = k / steps * steps
-		until = min(from+steps, full)
-	}
-	if o.from != from {
-		o.drawVisits(s, o.perm[from*perStep:min(until*perStep, len(o.users))])
+	k := o.seekStep(&s.w, step, shard, len(o.users))
+	from, until := findBlock(k, len(o.users), perStep)
+	if first := step - ringleader.Step(k-from); o.first != first {
+		o.first, o.sizes = first, o.sizes[:0]
+		for _, i := range o.perm[from*perStep : min(until*perStep, len(o.users))] {
+			u := o.users[i]
+			end, tokens := o.drawWindow(s, u, s.d.UserHash(int(u)), o.epoch)
+			o.sizes = append(o.sizes, sizedVisit{visit{u, end}, tokens})
+		}
 		o.dealVisits(perStep)
-		o.from = from
 	}
 	at := (k - from) * perStep
 	use(o.visits[at:min(at+perStep, len(o.visits))])
 }
 
-// drawVisits draws a window for each of the users with the given indices: all valid ends have the
-// same probability. The drawn number counts from the oldest end.
-func (o *shardOrder) drawVisits(s *Sampler, indices []int32) {
-	o.sizes = o.sizes[:0]
-	for _, i := range indices {
-		u := o.users[i]
-		o.ends = s.findEnds(o.ends[:0], int(u))
-		k := counter.Below(counter.Key(s.w.Seed, counter.Window, uint64(o.epoch), s.d.UserHash(int(u))), 0, len(o.ends))
-		end := o.ends[len(o.ends)-1-k] // ends are newest first
-		o.sizes = append(o.sizes, sizedVisit{visit{u, end}, min(int(end)+1, s.w.Model.Window)})
+// findBlock returns the steps from..until-1 of the block that has step k of an epoch. An epoch's
+// last step may have fewer users, and is then a separate block.
+func findBlock(k, users, perStep int) (from, until int) {
+	full := users / perStep
+	if k >= full {
+		return k, k + 1
 	}
+	steps := max(1, blockUsers/perStep)
+	from = k / steps * steps
+	return from, min(from+steps, full)
+}
+
+// drawWindow draws a window of the user with the given hash: all valid ends have the same
+// probability. The drawn number counts from the oldest end.
+func (o *shardOrder) drawWindow(s *Sampler, user int32, hash uint64, epoch int64) (end int32, tokens int) {
+	o.ends = s.findEnds(o.ends[:0], int(user))
+	k := counter.Below(counter.Key(s.w.Seed, counter.Window, uint64(epoch), hash), 0, len(o.ends))
+	end = o.ends[len(o.ends)-1-k] // ends are newest first
+	return end, min(int(end)+1, s.w.Model.Window)
 }
 
 // dealVisits distributes the drawn visits over the block's steps. It gives one visit to each step,
@@ -126,7 +126,9 @@ func (o *shardOrder) dealVisits(perStep int) {
 	}
 	for i, v := range o.sizes {
 		if i%len(o.loads) == 0 {
-			slices.SortFunc(o.loads, func(a, b stepTokens) int { return cmp.Or(cmp.Compare(a.tokens, b.tokens), cmp.Compare(a.step, b.step)) })
+			slices.SortFunc(o.loads, func(a, b stepTokens) int {
+				return cmp.Or(cmp.Compare(a.tokens, b.tokens), cmp.Compare(a.step, b.step))
+			})
 		}
 		l := &o.loads[i%len(o.loads)]
 		l.tokens += v.tokens

@@ -37,6 +37,17 @@ type RequestRef struct {
 // Number returns the number of the request among those of the data set.
 func (r RequestRef) Number() int { return r.First + r.Index }
 
+// request returns the request, with slices of the mapped memory. of describes the requests.
+func (r RequestRef) request(of *Ranking) Request {
+	i, counters, dims := r.Index, len(of.Counters), of.userDims()
+	lo, hi := int(r.Offset[i]), int(r.Offset[i+1])
+	return Request{
+		User: int(r.User[i]), TimeMS: r.TimeMS[i], Chunk: r.Chunk[i],
+		Item: r.Item[lo:hi], Surface: r.Surface[lo:hi], Labels: r.Labels[lo:hi],
+		Counters: r.Counters[lo*counters : hi*counters], UserVectors: r.UserVectors[i*dims : (i+1)*dims],
+	}
+}
+
 // LoadRequests loads the requests of the users from..to-1, and returns them in the order of (user,
 // time). The data set must have requests.
 func (d *Dataset) LoadRequests(ctx context.Context, from, to int) (refs []RequestRef, err error) {

@@ -48,11 +48,10 @@ type RequestSampler struct {
 
 // shardRequests are the requests of a shard that train.
 type shardRequests struct {
-	mu    sync.Mutex
-	open  bool
-	refs  []RequestRef
-	epoch int64
-	order []int32 // permutation of refs in the epoch; nil before the first step
+	mu   sync.Mutex
+	open bool
+	refs []RequestRef
+	epochOrder
 }
 
 // NewRequestSampler returns a sampler without open shards. It reads no requests.
@@ -121,13 +120,9 @@ func (s *RequestSampler) requestsOf(step ringleader.Step, shard ringleader.Shard
 	if len(o.refs) == 0 {
 		return nil
 	}
-	perEpoch := int64((len(o.refs) + perStep - 1) / perStep)
-	epoch, k := int64(step)/perEpoch, int(int64(step)%perEpoch)
-	if o.order == nil || o.epoch != epoch {
-		o.epoch, o.order = epoch, counter.Permute(o.order, counter.Key(s.w.Seed, counter.Order, uint64(epoch), uint64(shard)), len(o.refs))
-	}
+	k := o.seekStep(&s.w, step, shard, len(o.refs))
 	var refs []RequestRef
-	for _, i := range o.order[k*perStep : min((k+1)*perStep, len(o.refs))] {
+	for _, i := range o.perm[k*perStep : min((k+1)*perStep, len(o.refs))] {
 		refs = append(refs, o.refs[i])
 	}
 	return refs
@@ -153,12 +148,10 @@ func (s *RequestSampler) Pack(b *RequestBatch, requests []RequestRef, delayMS in
 // addRequest appends a request with the user's last actions before it, without those of the last
 // maskMS milliseconds.
 func (s *RequestSampler) addRequest(b *RequestBatch, r RequestRef, maskMS int64) {
-	lo, hi, n, at := int(r.Offset[r.Index]), int(r.Offset[r.Index+1]), len(s.r.Counters), r.Index*s.r.userDims()+s.vectorAt
-	q := s.d.userActions(int(r.User[r.Index]))
-	b.Add(r.Number(), &Request{
-		TimeMS: r.TimeMS[r.Index], Item: r.Item[lo:hi], Surface: r.Surface[lo:hi], Labels: r.Labels[lo:hi], Counters: r.Counters[lo*n : hi*n],
-		UserVectors: r.UserVectors[at : at+s.vector.Dim],
-	}, &q, s.w.Ranker.Past, maskMS)
+	request := r.request(s.r)
+	request.UserVectors = request.UserVectors[s.vectorAt:][:s.vector.Dim]
+	q := s.d.userActions(request.User)
+	b.Add(r.Number(), &request, &q, s.w.Ranker.Past, maskMS)
 }
 
 // Reset removes all requests.
@@ -186,32 +179,4 @@ func (b *RequestBatch) Add(number int, r *Request, q *Sequence, past int, maskMS
 		b.PastDuration = append(b.PastDuration, q.Duration[first:end]...)
 	}
 	b.PastOffset = append(b.PastOffset, int32(len(b.PastItem)))
-}
-
-// LedgerOf returns the number that the requests of a batch add to the ledger, see LedgerHash.
-func (s *RequestSampler) LedgerOf(b *RequestBatch) (sum uint64) {
-	for _, r := range b.Request {
-		sum += LedgerHash(uint64(r), b.Step)
-	}
-	return sum
-}
-
-// Audit computes from the data what the ledger must be after a number of steps. It opens all
-// shards.
-func (s *RequestSampler) Audit(ctx context.Context, steps ringleader.Step) (ledger uint64, err error) {
-	for i := range s.shards {
-		shard := ringleader.Shard(i)
-		if err := s.OpenShards(ctx, shard); err != nil {
-			return 0, err
-		}
-		for step := range steps {
-			if err := ctx.Err(); err != nil {
-				return 0, err
-			}
-			for _, r := range s.requestsOf(step, shard) {
-				ledger += LedgerHash(uint64(r.Number()), step)
-			}
-		}
-	}
-	return ledger, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
@@ -18,8 +17,6 @@ type Sampler struct {
 	d       *Dataset
 	w       job.What
 	horizon int64 // K, milliseconds
-	inBatch int
-	random  int
 	shards  []shardOrder
 }
 
@@ -29,9 +26,7 @@ func NewSampler(d *Dataset, w job.What) (*Sampler, error) {
 		return nil, fmt.Errorf("sample %s: no user can train: of %d users, with hold-out %g, none has a positive action after another one and before the cut",
 			d.meta.Name, d.meta.Users, d.meta.Holdout)
 	}
-	s := &Sampler{d: d, w: w, horizon: daysToMS(w.Loss.HorizonDays), inBatch: w.Negatives.InBatch, random: w.Negatives.Random}
-	s.shards = make([]shardOrder, w.Shards)
-	return s, nil
+	return &Sampler{d: d, w: w, horizon: daysToMS(w.Loss.HorizonDays), shards: make([]shardOrder, w.Shards)}, nil
 }
 
 // OpenShards loads the users of the shards that are not open yet. The users of a shard are
@@ -58,56 +53,6 @@ func (s *Sampler) OpenAll(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// loadShards loads the users of some shards, and calls open with the users from..to-1 of each.
-func (d *Dataset) loadShards(ctx context.Context, shards int, some []ringleader.Shard, open func(shard ringleader.Shard, from, to int) error) error {
-	for _, shard := range some {
-		from, to := d.meta.shardUsers(int(shard), shards)
-		if err := d.Load(ctx, from, to); err != nil {
-			return err
-		}
-		if err := open(shard, from, to); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// closeShards clears the shards of a sampler that are not in keep, and unloads their users.
-func closeShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
-	for shard := range shards {
-		if !slices.Contains(keep, ringleader.Shard(shard)) {
-			clear(shards[shard : shard+1])
-		}
-	}
-	return d.unloadOthers(d.meta.usersOf(keep, len(shards)))
-}
-
-// countSteps returns the steps of a job that trains a number of users or requests. An epoch has as
-// many steps as a shard needs on average to train each of them once.
-func countSteps(w job.What, trainable int) ringleader.Step {
-	if w.Epochs > 0 {
-		perStep := w.Shards * w.UsersPerShard
-		return ringleader.Step(w.Epochs * int64((trainable+perStep-1)/perStep))
-	}
-	return ringleader.Step(w.Steps)
-}
-
-// shardUsers returns the users from..to-1 of a shard. The sizes of two shards differ by at most
-// one.
-func (m *Meta) shardUsers(shard, shards int) (from, to int) {
-	users := m.Users - m.HeldoutUsers
-	return m.HeldoutUsers + shard*users/shards, m.HeldoutUsers + (shard+1)*users/shards
-}
-
-// usersOf returns the users of several shards.
-func (m *Meta) usersOf(list []ringleader.Shard, shards int) (users []userRange) {
-	for _, shard := range list {
-		from, to := m.shardUsers(int(shard), shards)
-		users = append(users, userRange{from, to})
-	}
-	return users
 }
 
 // Steps returns the number of steps of the job.
@@ -151,13 +96,13 @@ func (s *Sampler) drawNegatives(b *Batch) {
 	}
 	step, shard := uint64(b.Step), uint64(b.Shard)
 	key := counter.Key(s.w.Seed, counter.InBatch, step, shard)
-	for i := range s.inBatch {
+	for i := range s.w.Negatives.InBatch {
 		u := counter.Below(key, uint64(2*i), len(b.User))
 		from, to := b.OwnOffset[u], b.OwnOffset[u+1]
 		b.Negative = append(b.Negative, b.OwnItem[int(from)+counter.Below(key, uint64(2*i+1), int(to-from))])
 	}
 	key = counter.Key(s.w.Seed, counter.Random, step, shard)
-	for i := range s.random {
+	for i := range s.w.Negatives.Random {
 		b.Negative = append(b.Negative, int32(counter.Below(key, uint64(i), s.d.meta.Items)))
 	}
 }
@@ -170,7 +115,7 @@ func (s *Sampler) LogQ() []float32 {
 	q := make([]float64, s.d.meta.Items)
 	least := math.Inf(1)
 	for i, p := range s.d.Popularity() {
-		q[i] = float64(float64(s.inBatch)*float64(p)) + float64(s.random)/items
+		q[i] = float64(float64(s.w.Negatives.InBatch)*float64(p)) + float64(s.w.Negatives.Random)/items
 		if q[i] > 0 {
 			least = min(least, q[i])
 		}

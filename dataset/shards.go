@@ -1,0 +1,75 @@
+package dataset
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/counter"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// shardUsers returns the users from..to-1 of a shard. The sizes of two shards differ by at most
+// one.
+func (m *Meta) shardUsers(shard, shards int) (from, to int) {
+	users := m.Users - m.HeldoutUsers
+	return m.HeldoutUsers + shard*users/shards, m.HeldoutUsers + (shard+1)*users/shards
+}
+
+// loadShards loads the users of some shards, and calls open with the users from..to-1 of each.
+func (d *Dataset) loadShards(
+	ctx context.Context, shards int, some []ringleader.Shard, open func(shard ringleader.Shard, from, to int) error,
+) error {
+	for _, shard := range some {
+		from, to := d.meta.shardUsers(int(shard), shards)
+		if err := d.Load(ctx, from, to); err != nil {
+			return err
+		}
+		if err := open(shard, from, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeShards clears the shards of a sampler that are not in keep, and unloads their users.
+func closeShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
+	for shard := range shards {
+		if !slices.Contains(keep, ringleader.Shard(shard)) {
+			clear(shards[shard : shard+1])
+		}
+	}
+	return d.unloadFiles(func(first, end int) bool {
+		return slices.ContainsFunc(keep, func(shard ringleader.Shard) bool {
+			from, to := d.meta.shardUsers(int(shard), len(shards))
+			return first < to && from < end
+		})
+	})
+}
+
+// countSteps returns the steps of a job that trains a number of users or requests. An epoch has as
+// many steps as a shard needs on average to train each of them once.
+func countSteps(w job.What, trainable int) ringleader.Step {
+	if w.Epochs > 0 {
+		perStep := w.Shards * w.UsersPerShard
+		return ringleader.Step(w.Epochs * int64((trainable+perStep-1)/perStep))
+	}
+	return ringleader.Step(w.Steps)
+}
+
+// epochOrder is the random order of a shard's users, or requests, in an epoch.
+type epochOrder struct {
+	epoch int64
+	perm  []int32 // nil before the first step
+}
+
+// seekStep makes o the order of the epoch in which a shard with n users or requests makes a step.
+// It returns the number of the step in that epoch.
+func (o *epochOrder) seekStep(w *job.What, step ringleader.Step, shard ringleader.Shard, n int) int {
+	perEpoch := int64((n + w.UsersPerShard - 1) / w.UsersPerShard)
+	if epoch := int64(step) / perEpoch; o.perm == nil || o.epoch != epoch {
+		key := counter.Key(w.Seed, counter.Order, uint64(epoch), uint64(shard))
+		o.epoch, o.perm = epoch, counter.Permute(o.perm, key, n)
+	}
+	return int(int64(step) % perEpoch)
+}
