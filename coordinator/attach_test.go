@@ -119,3 +119,27 @@ func TestNoEventIsLost(t *testing.T) {
 		t.Errorf("%d events were handled, want %d", handled, want)
 	}
 }
+
+// TestEncryptionOfWorkers lists workers under --ring-encryption off. A gang of one sends no
+// gradients, so its worker shows the setting, like an idle one. A larger gang shows what it does:
+// these workers predate the setting, and encrypt.
+func TestEncryptionOfWorkers(t *testing.T) {
+	for size, wantClear := range map[int]bool{1: true, 2: false} {
+		testConfiguredCluster(t, 1, func(cfg *Config) { cfg.Policy.ClearRing = true }, func(t *testing.T, c *cluster) {
+			for i := range 3 {
+				c.startWorker(fmt.Sprint("w", i))
+			}
+			c.waitForState(c.submitJob("", newSpec(t, workerRange(size, size))).Id, rpcpb.JobState_JOB_STATE_RUNNING)
+			r, err := c.tool.Cluster(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, w := range r.Workers {
+				if want := w.JobId == "" || wantClear; w.RingClear != want {
+					t.Errorf("gang of %d: worker %s of job %q: clear is %t, want %t",
+						size, w.Id, w.JobId, w.RingClear, want)
+				}
+			}
+		})
+	}
+}

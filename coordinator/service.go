@@ -247,7 +247,10 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 			Attached: here, Draining: draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
 		}
 		if j := v.GangOf(w.Id); j != nil {
-			info.JobId, info.RingClear = j.Id, state.Current(j).RingClear
+			info.JobId = j.Id
+			if g := state.Current(j); len(g.Members) > 1 { // a gang of one sends no gradients
+				info.RingClear = g.RingClear
+			}
 		}
 		out.Workers = append(out.Workers, info)
 	}
