@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -39,12 +40,7 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Timeout == 0 {
-		o.Timeout = 15 * time.Second
-	}
-	if o.Attempt == 0 {
-		o.Attempt = 3 * time.Second
-	}
+	o.Timeout, o.Attempt = cmp.Or(o.Timeout, 15*time.Second), cmp.Or(o.Attempt, 3*time.Second)
 	if o.Dialer == nil {
 		o.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -122,7 +118,7 @@ func (c *Client) SubmitOnce(ctx context.Context, req *rpcpb.SubmitJobRequest) (*
 		req = proto.CloneOf(req)
 		req.Key = rand.Text()
 	}
-	return callMethod(ctx, c, "submit job", rpcpb.CoordinatorServiceClient.SubmitJob, req)
+	return callLeader(ctx, c, "submit job", rpcpb.CoordinatorServiceClient.SubmitJob, req)
 }
 
 // List returns all jobs, oldest first, without their histories.
@@ -133,25 +129,25 @@ func (c *Client) List(ctx context.Context) ([]*rpcpb.JobInfo, error) {
 
 // ListPage returns the jobs that a request selects, without their histories.
 func (c *Client) ListPage(ctx context.Context, req *rpcpb.ListJobsRequest) (*rpcpb.ListJobsResponse, error) {
-	return callMethod(ctx, c, "list jobs", rpcpb.CoordinatorServiceClient.ListJobs, req)
+	return callLeader(ctx, c, "list jobs", rpcpb.CoordinatorServiceClient.ListJobs, req)
 }
 
 // Get returns the present state of a job. This and the other calls about a job take its id or its
 // key.
 func (c *Client) Get(ctx context.Context, id string) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob, &rpcpb.GetJobRequest{Id: id})
+	out, err := callLeader(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob, &rpcpb.GetJobRequest{Id: id})
 	return out.GetJob(), err
 }
 
 // GetCurve returns the present state of a job, and the steps that the leader remembers.
 func (c *Client) GetCurve(ctx context.Context, id string) (*rpcpb.GetJobResponse, error) {
-	return callMethod(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob,
+	return callLeader(ctx, c, "get job "+id, rpcpb.CoordinatorServiceClient.GetJob,
 		&rpcpb.GetJobRequest{Id: id, Curve: true})
 }
 
 // Control pauses, resumes or cancels a job. Repeating an action is no error.
 func (c *Client) Control(ctx context.Context, id string, action rpcpb.JobAction) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "control job "+id, rpcpb.CoordinatorServiceClient.ControlJob,
+	out, err := callLeader(ctx, c, "control job "+id, rpcpb.CoordinatorServiceClient.ControlJob,
 		&rpcpb.ControlJobRequest{Id: id, Action: action})
 	return out.GetJob(), err
 }
@@ -159,48 +155,51 @@ func (c *Client) Control(ctx context.Context, id string, action rpcpb.JobAction)
 // Retry queues a failed or cancelled job again. The job continues from its newest checkpoint. Other
 // jobs stay as they are.
 func (c *Client) Retry(ctx context.Context, id string) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "retry job "+id, rpcpb.CoordinatorServiceClient.RetryJob,
+	out, err := callLeader(ctx, c, "retry job "+id, rpcpb.CoordinatorServiceClient.RetryJob,
 		&rpcpb.RetryJobRequest{Id: id})
 	return out.GetJob(), err
 }
 
 // Change changes fields of "how" of a job that has not ended, as in "how.priority=5".
 func (c *Client) Change(ctx context.Context, id string, assignments ...string) (*rpcpb.JobInfo, error) {
-	out, err := callMethod(ctx, c, "change job "+id, rpcpb.CoordinatorServiceClient.ChangeJob,
+	out, err := callLeader(ctx, c, "change job "+id, rpcpb.CoordinatorServiceClient.ChangeJob,
 		&rpcpb.ChangeJobRequest{Id: id, Assignments: assignments})
 	return out.GetJob(), err
 }
 
 // SetQueue creates a queue, or replaces the queue with this name.
 func (c *Client) SetQueue(ctx context.Context, q *rpcpb.Queue) error {
-	_, err := callMethod(ctx, c, "set queue "+q.GetName(), rpcpb.CoordinatorServiceClient.ChangeQueue,
+	_, err := callLeader(ctx, c, "set queue "+q.GetName(), rpcpb.CoordinatorServiceClient.ChangeQueue,
 		&rpcpb.ChangeQueueRequest{Queue: q})
 	return err
 }
 
 // DeleteQueue deletes a queue without unfinished jobs.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	_, err := callMethod(ctx, c, "delete queue "+name, rpcpb.CoordinatorServiceClient.ChangeQueue,
+	_, err := callLeader(ctx, c, "delete queue "+name, rpcpb.CoordinatorServiceClient.ChangeQueue,
 		&rpcpb.ChangeQueueRequest{Queue: &rpcpb.Queue{Name: name}, Delete: true})
 	return err
 }
 
 // ListQueues returns the queues. The default queue, which has no name, is the first.
 func (c *Client) ListQueues(ctx context.Context) ([]*rpcpb.Queue, error) {
-	out, err := callMethod(ctx, c, "list queues", rpcpb.CoordinatorServiceClient.ListQueues, &rpcpb.ListQueuesRequest{})
+	out, err := callLeader(ctx, c, "list queues", rpcpb.CoordinatorServiceClient.ListQueues, &rpcpb.ListQueuesRequest{})
 	return out.GetQueues(), err
 }
 
 // Cluster describes the cluster as the leader sees it.
 func (c *Client) Cluster(ctx context.Context) (*rpcpb.ClusterResponse, error) {
-	var out *rpcpb.ClusterResponse
-	err := c.callLeader(ctx, "describe cluster", func(ctx context.Context, s rpcpb.CoordinatorServiceClient, o ...grpc.CallOption) (err error) {
-		out, err = s.Cluster(ctx, &rpcpb.ClusterRequest{}, o...)
-		if err == nil && out.LeaderId != out.SelfId {
-			return &redirect{to: out.LeaderAddress}
-		}
-		return err
-	})
+	return callLeader(ctx, c, "describe cluster", describeAsLeader, &rpcpb.ClusterRequest{})
+}
+
+// describeAsLeader is the method Cluster, for which a coordinator that does not lead is no answer.
+func describeAsLeader(
+	s rpcpb.CoordinatorServiceClient, ctx context.Context, req *rpcpb.ClusterRequest, o ...grpc.CallOption,
+) (*rpcpb.ClusterResponse, error) {
+	out, err := s.Cluster(ctx, req, o...)
+	if err == nil && out.LeaderId != out.SelfId {
+		return nil, &redirect{to: out.LeaderAddress}
+	}
 	return out, err
 }
 
@@ -222,7 +221,7 @@ func (c *Client) ClusterAt(ctx context.Context, addr string) (*rpcpb.ClusterResp
 
 // AddCoordinator asks the leader to admit a new node.
 func (c *Client) AddCoordinator(ctx context.Context, id, addr string) error {
-	_, err := callMethod(ctx, c, "add coordinator "+addr,
+	_, err := callLeader(ctx, c, "add coordinator "+addr,
 		rpcpb.CoordinatorServiceClient.AddCoordinator, &rpcpb.AddCoordinatorRequest{Id: id, Address: addr})
 	return err
 }
@@ -230,27 +229,27 @@ func (c *Client) AddCoordinator(ctx context.Context, id, addr string) error {
 // RemoveCoordinator asks the leader to remove a stopped node. A repeated call returns NotFound if
 // the first call succeeded and its answer was lost.
 func (c *Client) RemoveCoordinator(ctx context.Context, addr string) error {
-	_, err := callMethod(ctx, c, "remove coordinator "+addr,
+	_, err := callLeader(ctx, c, "remove coordinator "+addr,
 		rpcpb.CoordinatorServiceClient.RemoveCoordinator, &rpcpb.RemoveCoordinatorRequest{Address: addr})
 	return err
 }
 
 // ListTokens returns the tokens that people have used lately, and the revoked ones.
 func (c *Client) ListTokens(ctx context.Context) ([]*rpcpb.TokenInfo, error) {
-	out, err := callMethod(ctx, c, "list tokens", rpcpb.CoordinatorServiceClient.ListTokens, &rpcpb.ListTokensRequest{})
+	out, err := callLeader(ctx, c, "list tokens", rpcpb.CoordinatorServiceClient.ListTokens, &rpcpb.ListTokensRequest{})
 	return out.GetTokens(), err
 }
 
 // RevokeToken revokes a person's token. The name is for lists, and may be empty.
 func (c *Client) RevokeToken(ctx context.Context, serial, name string) error {
-	_, err := callMethod(ctx, c, "revoke token "+serial, rpcpb.CoordinatorServiceClient.RevokeToken,
+	_, err := callLeader(ctx, c, "revoke token "+serial, rpcpb.CoordinatorServiceClient.RevokeToken,
 		&rpcpb.RevokeTokenRequest{Serial: serial, Name: name})
 	return err
 }
 
 // Drain tells an attached worker to leave its gang after its step and to end.
 func (c *Client) Drain(ctx context.Context, worker string) error {
-	_, err := callMethod(ctx, c, "drain worker "+worker, rpcpb.CoordinatorServiceClient.DrainWorker,
+	_, err := callLeader(ctx, c, "drain worker "+worker, rpcpb.CoordinatorServiceClient.DrainWorker,
 		&rpcpb.DrainWorkerRequest{Id: worker})
 	return err
 }

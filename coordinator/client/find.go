@@ -78,7 +78,7 @@ func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error
 		return err
 	}
 	to := ""
-	if r := (*redirect)(nil); errors.As(err, &r) && checkAddress(r.to) == nil && r.to != addr {
+	if r, ok := errors.AsType[*redirect](err); ok && checkAddress(r.to) == nil && r.to != addr {
 		to = r.to
 	}
 	s.c.mu.Lock()
@@ -142,14 +142,15 @@ func (s *leaderSearch) failureReport() error {
 // isFinal reports whether the error is a decision of the cluster, which other coordinators would
 // repeat.
 func isFinal(err error) bool {
-	if r := (*redirect)(nil); errors.As(err, &r) {
+	if errors.As(err, new(*redirect)) {
 		return false
 	}
 	if errors.As(err, new(refusedError)) {
 		return true
 	}
 	switch status.Code(err) {
-	case codes.Unauthenticated, codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted, codes.Unimplemented, codes.Unknown, codes.Internal:
+	case codes.Unauthenticated, codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted,
+		codes.Unimplemented, codes.Unknown, codes.Internal:
 		// Another program at this address answers with the last three codes.
 		return false
 	}
@@ -163,14 +164,18 @@ func explainError(err error) error {
 		return err
 	}
 	text := st.Message()
-	for _, frame := range []string{"transport: Error while dialing: ", "transport: authentication handshake failed: ", "error reading server preface: "} {
+	for _, frame := range []string{
+		"transport: Error while dialing: ", "transport: authentication handshake failed: ",
+		"error reading server preface: ",
+	} {
 		if _, cause, found := strings.Cut(text, frame); found {
 			text = strings.TrimSuffix(cause, `"`)
 		}
 	}
 	text = printable.Escape(text)
 	switch {
-	case strings.Contains(text, "does not look like a TLS handshake"), strings.Contains(text, "no application protocol"), strings.Contains(text, "unexpected HTTP status code"):
+	case strings.Contains(text, "does not look like a TLS handshake"),
+		strings.Contains(text, "no application protocol"), strings.Contains(text, "unexpected HTTP status code"):
 		text = "something that is not a Ringleader coordinator answers there: " + text
 	case text == "EOF", strings.Contains(text, "connection reset by peer"):
 		text = "it closed the connection without an answer"
@@ -207,61 +212,50 @@ func boundSilence(ctx context.Context, limit time.Duration) (_ context.Context, 
 	return ctx, silence, func() { silence.Stop(); cancel(nil) }
 }
 
-type operation func(context.Context, rpcpb.CoordinatorServiceClient, ...grpc.CallOption) error
+// method is a method of the service that has one answer.
+type method[Q, A any] func(rpcpb.CoordinatorServiceClient, context.Context, *Q, ...grpc.CallOption) (*A, error)
 
-// callLeader runs an operation at the leader and repeats it after a failure. Repeating the
-// operation must be safe.
-func (c *Client) callLeader(ctx context.Context, what string, op operation) error {
+// callLeader calls a method at the leader and repeats the call after a failure. Repeating the call
+// must be safe.
+func callLeader[Q, A any](ctx context.Context, c *Client, what string, m method[Q, A], req *Q) (*A, error) {
 	outer := ctx
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
 	s := c.newLeaderSearch()
 	for {
 		addr := s.nextAddress()
-		err := c.callOnce(ctx, addr, op)
+		answer, err := callOnce(ctx, c, addr, m, req)
 		if err == nil {
 			s.rememberLeader(addr)
-			return nil
+			return answer, nil
 		}
 		if err := s.handleFailure(ctx, addr, err); err != nil {
-			switch {
-			case outer.Err() != nil && errors.Is(outer.Err(), context.Canceled):
-				return fmt.Errorf("%s: %w", what, outer.Err())
-			case ctx.Err() != nil:
-				return fmt.Errorf("%s: %w", what, s.failureReport())
+			if errors.Is(outer.Err(), context.Canceled) {
+				err = outer.Err()
+			} else if ctx.Err() != nil {
+				err = s.failureReport()
 			}
-			return fmt.Errorf("%s: %w", what, err)
+			return nil, fmt.Errorf("%.300s: %w", what, err)
 		}
 	}
 }
 
-// callMethod is callLeader for a method of the service that has one answer.
-func callMethod[Q, A any](ctx context.Context, c *Client, what string, method func(rpcpb.CoordinatorServiceClient, context.Context, *Q, ...grpc.CallOption) (*A, error), req *Q) (answer *A, err error) {
-	err = c.callLeader(ctx, fmt.Sprintf("%.300s", what), func(ctx context.Context, s rpcpb.CoordinatorServiceClient, o ...grpc.CallOption) (err error) {
-		answer, err = method(s, ctx, req, o...)
-		return err
-	})
-	return answer, err
-}
-
-func (c *Client) callOnce(ctx context.Context, addr string, op operation) error {
+func callOnce[Q, A any](ctx context.Context, c *Client, addr string, m method[Q, A], req *Q) (*A, error) {
 	conn, err := c.connectionTo(addr)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
 	var trailer metadata.MD
-	return readAnswer(op(ctx, rpcpb.NewCoordinatorServiceClient(conn), grpc.Trailer(&trailer)), trailer)
+	answer, err := m(rpcpb.NewCoordinatorServiceClient(conn), ctx, req, grpc.Trailer(&trailer))
+	return answer, readAnswer(err, trailer)
 }
 
 // readAnswer turns the answer of a coordinator that does not lead into a redirect.
 func readAnswer(err error, trailer metadata.MD) error {
 	if names := trailer.Get(LeaderTrailer); status.Code(err) == codes.Unavailable && len(names) > 0 {
 		return &redirect{to: names[0]}
-	}
-	if err == nil {
-		return nil
 	}
 	return explainError(err)
 }
