@@ -130,9 +130,6 @@ type addressBook struct {
 func (b *addressBook) setAddress(id, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.byID == nil {
-		b.byID = map[string]string{}
-	}
 	b.byID[id] = addr
 }
 

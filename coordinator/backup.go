@@ -15,8 +15,8 @@ import (
 
 // BackUp implements the service.
 func (s *service) BackUp(_ *rpcpb.BackUpRequest, stream rpcpb.CoordinatorService_BackUpServer) error {
-	if s.confirmedLeadership() == nil {
-		return s.notLeader(stream.Context())
+	if _, err := s.confirmLeader(stream.Context()); err != nil {
+		return err
 	}
 	return s.c.fsm.View().WriteSnapshot(backUpWriter{stream})
 }
@@ -46,15 +46,13 @@ func BackUpDir(dir string, w io.Writer) (index uint64, err error) {
 	}
 	defer func() { err = errors.Join(err, d.close()) }()
 	f := newFSM(newBroadcast(), func(error) {})
-	if snaps, err := d.snapshots.List(); err != nil {
-		return 0, err
-	} else if len(snaps) > 0 {
-		_, r, err := d.snapshots.Open(snaps[0].ID)
+	if d.newest.ID != "" {
+		_, r, err := d.snapshots.Open(d.newest.ID)
 		if err == nil {
 			err = f.Restore(r)
 		}
 		if err != nil {
-			return 0, fmt.Errorf("read snapshot %s: %w", snaps[0].ID, err)
+			return 0, fmt.Errorf("read snapshot %s: %w", d.newest.ID, err)
 		}
 	}
 	last, err := d.log.LastIndex()
@@ -92,9 +90,7 @@ func RestoreDir(dir string, r io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
-	if snaps, err := d.snapshots.List(); err != nil {
-		return err
-	} else if last > 0 || len(snaps) > 0 {
+	if last > 0 || d.newest.ID != "" {
 		return fmt.Errorf("restore into %s: it contains a coordinator's log; want an empty directory", dir)
 	}
 	// Workers accept no assignment of an earlier term than the last one that they know. No cluster

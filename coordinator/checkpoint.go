@@ -76,7 +76,7 @@ func (g *partsOfGeneration) newestComplete(gen *logpb.Generation) (step int64, f
 // onParts records that a member has written its parts, unless the members contradict each other.
 func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
 	if c := l.committedCheckpoint(m.JobId, m.Step); c != nil && c.StateDigest == m.StateDigest && (c.Final || !m.Final) {
-		l.sendCommitted(sess, m.JobId, c, nil) // the answer to the first report was lost
+		sess.queueMessage(newCommitted(m.JobId, c, nil)) // the answer to the first report was lost
 		return nil
 	}
 	j := l.jobOfMember(m.JobId, m.Generation, sess.id)
@@ -116,10 +116,17 @@ func (l *leadership) onContradiction(j *logpb.Job, m *rpcpb.PartsWritten, text s
 // abandonCheckpoint forgets the parts of a checkpoint, and tells the members.
 func (l *leadership) abandonCheckpoint(j *logpb.Job, step int64, reason string) {
 	delete(l.partsOf(j).steps, step)
+	m := &rpcpb.CheckpointAbandoned{
+		JobId: j.Id, Generation: state.Current(j).Number, Step: step, Error: state.BoundText(reason),
+	}
+	l.sendToMembers(j, &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_CheckpointAbandoned{CheckpointAbandoned: m}})
+}
+
+// sendToMembers queues a message for the attached members of a job's gang.
+func (l *leadership) sendToMembers(j *logpb.Job, m *rpcpb.AttachResponse) {
 	for _, member := range state.Current(j).Members {
 		if s := l.sessions[member.WorkerId]; s != nil {
-			s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_CheckpointAbandoned{CheckpointAbandoned: &rpcpb.CheckpointAbandoned{
-				JobId: j.Id, Generation: state.Current(j).Number, Step: step, Error: state.BoundText(reason)}}})
+			s.queueMessage(m)
 		}
 	}
 }
@@ -164,22 +171,16 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	if err != nil {
 		return err
 	}
+	g.forgetUpTo(cp.Step)
+	if errors.Is(refused, state.ErrConflict) {
+		return l.failJob(j.Id, m.Generation, refused.Error())
+	}
 	if refused != nil {
-		g.forgetUpTo(cp.Step)
-		if errors.Is(refused, state.ErrConflict) {
-			return l.failJob(j.Id, m.Generation, refused.Error())
-		}
 		return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d is not committed: %v", cp.Step, refused))
 	}
-	g.forgetUpTo(cp.Step)
 	g.contradictions = 0
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
-		retire := append(r.Retire, l.listOutdated(r.Job)...)
-		for _, member := range state.Current(j).Members {
-			if s := l.sessions[member.WorkerId]; s != nil {
-				l.sendCommitted(s, j.Id, c, retire)
-			}
-		}
+		l.sendToMembers(j, newCommitted(j.Id, c, append(r.Retire, l.listOutdated(r.Job)...)))
 	}
 	return nil
 }
@@ -198,10 +199,10 @@ func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
 	return directories
 }
 
-func (l *leadership) sendCommitted(s *session, job string, c *logpb.Checkpoint, retire []string) {
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{
+func newCommitted(job string, c *logpb.Checkpoint, retire []string) *rpcpb.AttachResponse {
+	return &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{
 		JobId: job, Step: c.Step, Final: c.Final, Retire: retire,
-	}}})
+	}}}
 }
 
 // finalCheckpointPrefix begins the event which says that the final checkpoint cannot be stored yet.
@@ -239,10 +240,9 @@ func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	if m.Score == nil {
 		return l.noteOnce(m.JobId, text)
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
 		JobId: m.JobId, Step: m.Step, Text: text, Score: *m.Score,
 	}}})
-	return err
 }
 
 // onCheckpointUnusable marks a checkpoint that does not load, so that the next generation resumes
@@ -259,8 +259,7 @@ func (l *leadership) onCheckpointUnusable(sess *session, m *rpcpb.CheckpointUnus
 	if !ours {
 		return l.failJob(j.Id, m.Generation, fmt.Sprintf("worker %s cannot load %s: %s", sess.id, m.ResumeUrl, m.Error))
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: &logpb.CheckpointRefused{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: &logpb.CheckpointRefused{
 		JobId: j.Id, Generation: m.Generation, Directory: dir,
 		Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error))}}})
-	return err
 }

@@ -4,6 +4,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,13 +119,9 @@ func (c Config) Validate() error {
 		bad("%d peers, want 1, 3, 5 or 7", n)
 	}
 	if c.Stores != "" {
-		if err := job.CheckStores(c.Stores); err != nil {
-			errs = append(errs, err)
-		}
+		errs = append(errs, job.CheckStores(c.Stores))
 	}
-	if err := c.Policy.Validate(); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, c.Policy.Validate())
 	if c.Heartbeat <= 0 || 2*c.Heartbeat > c.Policy.WorkerLease {
 		bad("heartbeat %v: want more than 0, at most half of the worker lease %v", c.Heartbeat, c.Policy.WorkerLease)
 	}
@@ -139,12 +136,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (c Config) advertisedAddress() string {
-	if c.Advertise != "" {
-		return c.Advertise
-	}
-	return c.Bind
-}
+func (c Config) advertisedAddress() string { return cmp.Or(c.Advertise, c.Bind) }
 
 func (c Config) withDefaults() Config {
 	if c.Log == nil {

@@ -59,6 +59,7 @@ func Start(cfg Config) (*Coordinator, error) {
 		return nil, fmt.Errorf("start coordinator: %w", err)
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), changed: newBroadcast(), queueWait: newQueueWait()}
+	c.candidates.asked, c.moved.byID = map[string]time.Time{}, map[string]string{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	if err := c.startParts(); err != nil {
 		return nil, fmt.Errorf("start coordinator: %w", errors.Join(err, c.Close()))
@@ -72,7 +73,7 @@ func (c *Coordinator) startParts() error {
 	if c.disk, err = openDisk(c.cfg.Dir, logger); err != nil {
 		return err
 	}
-	c.disk.log.fatal = func(err error) { c.cancel(err) }
+	c.disk.log.fatal = c.cancel
 	l, err := c.cfg.Listen(c.cfg.Bind)
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", c.cfg.Bind, err)
@@ -86,7 +87,7 @@ func (c *Coordinator) startParts() error {
 	c.gate = gate.New(l, address(c.addr), who, admits, c.guard)
 	c.net = newTransport(streams{Listener: c.gate.Listener(identity.Raft), who: who, dial: c.cfg.Dial},
 		&c.moved, 5*c.cfg.Raft.Heartbeat, logger)
-	c.fsm = newFSM(c.changed, func(err error) { c.cancel(err) })
+	c.fsm = newFSM(c.changed, c.cancel)
 	// Raft reads the newest entry before each message to a follower.
 	entries, err := raft.NewLogCache(cachedEntries, c.disk.log)
 	if err != nil {
@@ -164,9 +165,6 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 // Addr returns the advertised address.
 func (c *Coordinator) Addr() string { return c.addr }
 
-// ID returns the node's id, which is random and is stored in the node's directory.
-func (c *Coordinator) ID() string { return c.disk.id }
-
 // Leading reports whether the node leads and has applied its whole log.
 func (c *Coordinator) Leading() bool { return c.leading.Load() != nil }
 
@@ -174,14 +172,6 @@ func (c *Coordinator) Leading() bool { return c.leading.Load() != nil }
 func (c *Coordinator) KnowsLeader() bool {
 	addr, _ := c.raft.LeaderWithID()
 	return addr != ""
-}
-
-// StateHash returns the index of the last applied entry and a hash of the state, which is equal on
-// all nodes.
-func (c *Coordinator) StateHash() (uint64, string, error) {
-	v := c.fsm.View()
-	h, err := v.Hash()
-	return v.Index, h, err
 }
 
 // Done returns a channel that is closed when the node has stopped or cannot continue. Close then

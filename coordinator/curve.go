@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -77,9 +78,5 @@ func (c *curves) sketch(job string) (losses []float64) {
 func (c *curves) forget(isOver func(job string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for job := range c.byJob {
-		if isOver(job) {
-			delete(c.byJob, job)
-		}
-	}
+	maps.DeleteFunc(c.byJob, func(job string, _ *curve) bool { return isOver(job) })
 }

@@ -20,6 +20,7 @@ type disk struct {
 	lock      *os.File
 	log       *nodeLog
 	snapshots *raft.FileSnapshotStore
+	newest    raft.SnapshotMeta // snapshot when the directory was opened; zero without one
 }
 
 const keptSnapshots = 2
@@ -58,11 +59,10 @@ func (d *disk) loadID() error {
 	if err != nil {
 		return err
 	}
-	snapshot := uint64(0)
 	if len(snaps) > 0 {
-		snapshot = snaps[0].Index
+		d.newest = *snaps[0]
 	}
-	if err := d.log.checkEntries(snapshot); err != nil {
+	if err := d.log.checkEntries(d.newest.Index); err != nil {
 		return err
 	}
 	id, err := d.log.Get(keyID)
@@ -70,7 +70,7 @@ func (d *disk) loadID() error {
 		return fmt.Errorf("read node id: %w", err)
 	}
 	if len(id) == 0 {
-		if snapshot > 0 {
+		if d.newest.Index > 0 {
 			return fmt.Errorf("there are snapshots but no log: %w", errPartLost)
 		}
 		id = []byte(rand.Text())

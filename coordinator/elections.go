@@ -2,8 +2,6 @@ package coordinator
 
 import (
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // A candidate and its voters wait for their disks before a vote counts. If the time-out of an
@@ -60,5 +58,3 @@ func (c *Coordinator) setElectionTimeout(timeout time.Duration) {
 		c.cfg.Log.Warn("change the time-out of elections", "to", timeout, "error", err)
 	}
 }
-
-var _ raft.StableStore = (*nodeLog)(nil)

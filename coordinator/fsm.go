@@ -39,7 +39,7 @@ func (f *fsm) publishView() {
 // applied is what Apply returns to the proposer of the entry.
 type applied struct {
 	result state.Result
-	err    error
+	err    error // the state's refusal
 }
 
 // Apply implements raft.FSM. After an entry that does not decode, Apply refuses all later entries,

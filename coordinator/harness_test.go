@@ -164,11 +164,12 @@ func (c *cluster) waitForEqualReplicas() {
 			if c.net.IsCut(a) {
 				continue
 			}
-			index, hash, err := n.StateHash()
+			v := n.fsm.View()
+			hash, err := v.Hash()
 			if err != nil {
 				c.t.Fatal(err)
 			}
-			seen[fmt.Sprint(index, hash)] = true
+			seen[fmt.Sprint(v.Index, hash)] = true
 		}
 		return len(seen) == 1
 	})

@@ -28,11 +28,17 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 }
 
 func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
-	info := &rpcpb.GenerationInfo{Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs}
-	for _, m := range g.Members {
-		info.Members = append(info.Members, m.WorkerId)
+	return &rpcpb.GenerationInfo{
+		Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs, Members: memberIDs(g),
 	}
-	return info
+}
+
+// memberIDs returns the ids of a generation's workers, by rank.
+func memberIDs(g *logpb.Generation) (ids []string) {
+	for _, m := range g.Members {
+		ids = append(ids, m.WorkerId)
+	}
+	return ids
 }
 
 func describeCheckpoint(c *logpb.Checkpoint) *rpcpb.CheckpointInfo {
@@ -82,4 +88,15 @@ func newestProgress(j *logpb.Job, fine *rpcpb.Progress) *rpcpb.Progress {
 		JobId: j.Id, Generation: m.Generation, Step: m.Step, Steps: m.Steps,
 		Loss: m.Loss, Users: m.Users, Tokens: m.Tokens, TimeMs: m.TimeMs,
 	}
+}
+
+// shownState returns the state of the service that has the name of the job's state in the log.
+func shownState(j *logpb.Job) rpcpb.JobState {
+	return rpcpb.JobState(rpcpb.JobState_value[logpb.JobState_name[int32(j.State)]])
+}
+
+// loggedAction returns the action of the log that has the same name. An unknown action becomes the
+// unspecified one, which the state refuses.
+func loggedAction(a rpcpb.JobAction) logpb.JobAction {
+	return logpb.JobAction(logpb.JobAction_value[a.String()])
 }

@@ -232,9 +232,9 @@ func (l *leadership) scheduleJobs() error {
 				l.c.cfg.Log.Warn("the state refused a scheduled command", "command", d.Commands[i], "error", o.err)
 				continue
 			}
-			l.observeWait(d.Commands[i].GetGenerationCreated())
 			applied = true
 			if g := d.Commands[i].GetGenerationCreated(); g != nil {
+				l.observeWait(g)
 				for _, culprit := range d.Blamed[g.JobId] {
 					l.exclusions.RecordFault(l.c.cfg.Now(), g.JobId, culprit)
 				}
@@ -330,14 +330,19 @@ func (l *leadership) proposeCommand(cmd *logpb.Command) (r state.Result, refused
 	if out.err != nil {
 		l.c.cfg.Log.Debug("the state refused a command", "command", cmd, "error", out.err)
 	}
-	return out.Result, out.err, err
+	return out.result, out.err, err
+}
+
+// recordCommand is proposeCommand for a command after whose refusal nothing is left to do.
+func (l *leadership) recordCommand(cmd *logpb.Command) error {
+	_, _, err := l.proposeCommand(cmd)
+	return err
 }
 
 func (l *leadership) failJob(job string, generation uint64, text string) error {
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{
 		JobId: job, Generation: generation, Error: state.BoundText(text),
 	}}})
-	return err
 }
 
 // noteWindow is the number of events that noteOnce searches for an equal text. The members of a
@@ -351,6 +356,5 @@ func (l *leadership) noteOnce(job, text string) error {
 	if state.HasRecentEvent(l.c.fsm.View().Job(job), noteWindow, text) {
 		return nil
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{JobId: job, Text: text}}})
-	return err
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{JobId: job, Text: text}}})
 }

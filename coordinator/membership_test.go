@@ -19,11 +19,11 @@ func TestEmptyNodeIsANewNode(t *testing.T) {
 		c.waitForEqualReplicas()
 		// The founder of the cluster may lose its disk too.
 		addr := c.peers[0]
-		oldID := c.nodes[addr].ID()
+		oldID := c.nodes[addr].disk.id
 		c.stopNode(addr)
 		c.wipeNode(addr)
 		n := c.startNode(addr)
-		if n.ID() == oldID {
+		if n.disk.id == oldID {
 			t.Fatal("it has the same id")
 		}
 		c.waitFor("it is a voter, the old one is gone", func() bool {
@@ -157,7 +157,7 @@ func TestNodeMoves(t *testing.T) {
 	testCluster(t, 3, func(t *testing.T, c *cluster) {
 		j := c.submitJob("", newSpec(t, nil))
 		old := c.peers[2]
-		id, dir := c.nodes[old].ID(), c.nodeConfig(old).Dir
+		id, dir := c.nodes[old].disk.id, c.nodeConfig(old).Dir
 		c.stopNode(old)
 		cfg := c.nodeConfig("127.0.0.1:9000")
 		cfg.Dir, cfg.Peers = dir, nil

@@ -157,9 +157,9 @@ func newQueueWait() prometheus.Histogram {
 	})
 }
 
-// observeWait records how long a job has waited, if g is its first generation. g may be nil.
+// observeWait records how long a job has waited, if g is its first generation.
 func (l *leadership) observeWait(g *logpb.GenerationCreated) {
-	if j := l.c.fsm.View().Job(g.GetJobId()); j != nil && state.Current(j).GetNumber() == 1 {
+	if j := l.c.fsm.View().Job(g.JobId); j != nil && state.Current(j).GetNumber() == 1 {
 		l.c.queueWait.Observe(l.c.cfg.Now().Sub(time.UnixMilli(j.SubmittedMs)).Seconds())
 	}
 }

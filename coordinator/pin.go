@@ -18,21 +18,18 @@ func (l *leadership) onPinned(sess *session, m *rpcpb.Prepared) error {
 		return nil
 	}
 	pinned, err := completeJob(j, m)
-	if err == nil {
-		pinned.WorkerId = sess.id
-		var refused error
-		if _, refused, err = l.proposeCommand(&logpb.Command{Command: &logpb.Command_DataPinned{DataPinned: pinned}}); err != nil {
-			return err
-		}
-		if errors.Is(refused, state.ErrStale) {
-			return l.onPinned(sess, m) // a person has changed the job in this moment
-		}
-		err = refused
-	}
 	if err != nil {
 		return l.failJob(j.Id, 0, err.Error())
 	}
-	return nil
+	pinned.WorkerId = sess.id
+	_, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_DataPinned{DataPinned: pinned}})
+	if err != nil || refused == nil {
+		return err
+	}
+	if errors.Is(refused, state.ErrStale) {
+		return l.onPinned(sess, m) // a person has changed the job in this moment
+	}
+	return l.failJob(j.Id, 0, refused.Error())
 }
 
 func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {

@@ -35,16 +35,10 @@ func (c *Coordinator) raftConfig(logger hclog.Logger) *raft.Config {
 // committed.
 var errNotLeader = errors.New("this coordinator does not lead")
 
-// outcome is the result of a committed proposal.
-type outcome struct {
-	state.Result
-	err error // the state's refusal
-}
-
 // proposeAll appends commands to the log, in any order, and waits until they are applied here. Raft
 // writes entries to the disk together only if their callers wait at the same time.
-func (c *Coordinator) proposeAll(cmds ...*logpb.Command) ([]outcome, error) {
-	out, errs := make([]outcome, len(cmds)), make([]error, len(cmds))
+func (c *Coordinator) proposeAll(cmds ...*logpb.Command) ([]applied, error) {
+	out, errs := make([]applied, len(cmds)), make([]error, len(cmds))
 	var wg sync.WaitGroup
 	for i, cmd := range cmds {
 		wg.Go(func() { out[i], errs[i] = c.propose(cmd) })
@@ -54,26 +48,25 @@ func (c *Coordinator) proposeAll(cmds ...*logpb.Command) ([]outcome, error) {
 }
 
 // propose appends a command to the log and waits until the command is applied here.
-func (c *Coordinator) propose(cmd *logpb.Command) (outcome, error) {
+func (c *Coordinator) propose(cmd *logpb.Command) (applied, error) {
 	if cmd.TimeMs == 0 {
 		cmd.TimeMs = c.cfg.Now().UnixMilli()
 	}
 	entry, err := state.Encode(cmd)
 	if err != nil {
-		return outcome{}, err
+		return applied{}, err
 	}
 	f := c.raft.Apply(entry, time.Second)
 	if err := f.Error(); err != nil {
-		return outcome{}, fmt.Errorf("%w: %w", errNotLeader, err)
+		return applied{}, fmt.Errorf("%w: %w", errNotLeader, err)
 	}
-	a := f.Response().(applied)
-	return outcome{a.result, a.err}, nil
+	return f.Response().(applied), nil
 }
 
 // proposeOne proposes a command. A refusal of the state is returned as the error.
 func (c *Coordinator) proposeOne(cmd *logpb.Command) (state.Result, error) {
 	out, err := c.propose(cmd)
-	return out.Result, errors.Join(err, out.err)
+	return out.result, errors.Join(err, out.err)
 }
 
 // members lists the nodes of the cluster in this node's newest configuration. The list is Raft's

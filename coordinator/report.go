@@ -69,11 +69,10 @@ func (l *leadership) onDispute(sess *session, job string, generation uint64, d *
 	if d == nil || l.jobOfMember(job, generation, sess.id) == nil {
 		return nil
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: &logpb.StatesDiffered{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: &logpb.StatesDiffered{
 		JobId:   job,
 		Dispute: &logpb.Dispute{Generation: generation, Step: d.Step, Digests: d.Digests},
 	}}})
-	return err
 }
 
 // onPrepared records whether a worker is ready for a job. A worker that prepares for a job has
@@ -107,19 +106,14 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 // onProgress keeps the newest progress of a gang, which rank 0 reports, and writes some of it to
 // the log.
 func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
-	j := l.c.fsm.View().Job(p.JobId)
-	if j == nil || !state.Live(j) || state.Current(j).Number != p.Generation ||
-		state.Current(j).Members[0].WorkerId != sess.id {
+	j := l.jobOfMember(p.JobId, p.Generation, sess.id)
+	if j == nil || state.RankIn(state.Current(j), sess.id) != 0 {
 		return nil
 	}
 	first := state.Current(j).ResumeStep
 	if before := l.progress[j.Id]; p.Step > first && (before.GetGeneration() != p.Generation || before.Step <= first) {
 		l.due = true // the gang may grow after its first step
-		var members []string
-		for _, m := range state.Current(j).Members {
-			members = append(members, m.WorkerId)
-		}
-		l.exclusions.RecordStep(l.c.cfg.Now(), j.Id, members)
+		l.exclusions.RecordStep(l.c.cfg.Now(), j.Id, memberIDs(state.Current(j)))
 	}
 	l.progress[j.Id] = p
 	delete(l.unstored, j.Id)
@@ -141,12 +135,11 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{
 		JobId: j.Id, Mark: &logpb.Mark{
 			Generation: p.Generation, Step: p.Step, Steps: p.Steps, Loss: p.Loss,
 			Users: p.Users, Tokens: p.Tokens, TimeMs: p.TimeMs, TrainedMs: l.trainedMs(j.Id)},
 	}}})
-	return err
 }
 
 // markFinishing records that a job has made its last step and only lacks its final checkpoint.
@@ -154,8 +147,7 @@ func (l *leadership) markFinishing(j *logpb.Job) error {
 	if j.State != logpb.JobState_JOB_STATE_RUNNING {
 		return nil
 	}
-	_, _, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_JobFinishing{JobFinishing: &logpb.JobFinishing{
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobFinishing{JobFinishing: &logpb.JobFinishing{
 		JobId: j.Id, Generation: state.Current(j).Number,
 	}}})
-	return err
 }

@@ -40,27 +40,16 @@ func (s *service) notLeader(ctx context.Context) error {
 // applied state is then current: the leader applies its own entries before it acknowledges them,
 // and applied all earlier entries before it began to lead.
 func (s *service) confirmLeader(ctx context.Context) (*leadership, error) {
-	if l := s.confirmedLeadership(); l != nil {
+	if l := s.c.leading.Load(); l != nil && l.confirm() == nil {
 		return l, nil
 	}
 	return nil, s.notLeader(ctx)
-}
-
-// confirmedLeadership returns nil if this node does not lead.
-func (s *service) confirmedLeadership() *leadership {
-	l := s.c.leading.Load()
-	if l == nil || l.confirm() != nil {
-		return nil
-	}
-	return l
 }
 
 // grpcError adds the gRPC code that tells clients what to do.
 func grpcError(err error) error {
 	code := codes.Internal
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, errNotLeader):
 		code = codes.Unavailable
 	case errors.Is(err, state.ErrInvalid):
@@ -69,7 +58,8 @@ func grpcError(err error) error {
 		code = codes.NotFound
 	case errors.Is(err, state.ErrExists):
 		code = codes.AlreadyExists
-	case errors.Is(err, state.ErrState), errors.Is(err, state.ErrStale), errors.Is(err, errWrongNode), errors.Is(err, errNoVote):
+	case errors.Is(err, state.ErrState), errors.Is(err, state.ErrStale),
+		errors.Is(err, errWrongNode), errors.Is(err, errNoVote):
 		code = codes.FailedPrecondition
 	case errors.Is(err, state.ErrConflict):
 		code = codes.DataLoss
@@ -94,7 +84,7 @@ func (s *service) findJob(name string) (*logpb.Job, error) {
 // commandOwnJob proposes a command for a job that the caller may control, and returns the job as it
 // is afterwards.
 func (s *service) commandOwnJob(
-	ctx context.Context, name string, command func(id, person string) *logpb.Command,
+	ctx context.Context, name string, command func(j *logpb.Job, person string) (*logpb.Command, error),
 ) (*rpcpb.JobInfo, error) {
 	l, err := s.confirmLeader(ctx)
 	if err != nil {
@@ -104,7 +94,11 @@ func (s *service) commandOwnJob(
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.c.proposeOne(command(j.Id, identity.CallerOf(ctx).Name))
+	cmd, err := command(j, identity.CallerOf(ctx).Name)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.c.proposeOne(cmd)
 	if err != nil {
 		return nil, grpcError(err)
 	}
@@ -112,38 +106,24 @@ func (s *service) commandOwnJob(
 	return l.describeJob(r.Job), nil
 }
 
-// ControlJob implements the service.
+// ControlJob implements the service. It refuses to resume a job that has used up its time limit.
 func (s *service) ControlJob(ctx context.Context, req *rpcpb.ControlJobRequest) (*rpcpb.ControlJobResponse, error) {
-	if err := s.checkResume(ctx, req); err != nil {
-		return nil, err
-	}
-	j, err := s.commandOwnJob(ctx, req.Id, func(id, person string) *logpb.Command {
-		c := &logpb.JobControlled{JobId: id, Action: loggedAction(req.Action), Person: person}
-		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}
+	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
+		if req.Action == rpcpb.JobAction_JOB_ACTION_RESUME && schedule.IsPausedAtLimit(j) {
+			return nil, status.Errorf(codes.FailedPrecondition,
+				"%s; first raise the limit, or remove it: ringleader job set %s how.time_limit=none", j.Reason, j.Id)
+		}
+		c := &logpb.JobControlled{JobId: j.Id, Action: loggedAction(req.Action), Person: person}
+		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}, nil
 	})
 	return &rpcpb.ControlJobResponse{Job: j}, err
 }
 
-// checkResume refuses to resume a job that has used up its time limit.
-func (s *service) checkResume(ctx context.Context, req *rpcpb.ControlJobRequest) error {
-	if req.Action != rpcpb.JobAction_JOB_ACTION_RESUME {
-		return nil
-	}
-	if _, err := s.confirmLeader(ctx); err != nil {
-		return err
-	}
-	j, err := s.findOwnJob(ctx, req.Id)
-	if err != nil || !schedule.IsPausedAtLimit(j) {
-		return err
-	}
-	return status.Errorf(codes.FailedPrecondition,
-		"%s; first raise the limit, or remove it: ringleader job set %s how.time_limit=none", j.Reason, j.Id)
-}
-
 // RetryJob implements the service.
 func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rpcpb.RetryJobResponse, error) {
-	j, err := s.commandOwnJob(ctx, req.Id, func(id, person string) *logpb.Command {
-		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: &logpb.JobRetried{JobId: id, Person: person}}}
+	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
+		c := &logpb.JobRetried{JobId: j.Id, Person: person}
+		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, nil
 	})
 	return &rpcpb.RetryJobResponse{Job: j}, err
 }
@@ -159,9 +139,9 @@ const (
 // WatchJob implements the service.
 func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorService_WatchJobServer) error {
 	ctx := stream.Context()
-	l := s.confirmedLeadership()
-	if l == nil {
-		return s.notLeader(ctx)
+	l, err := s.confirmLeader(ctx)
+	if err != nil {
+		return err
 	}
 	remind := time.NewTicker(client.WatchInterval)
 	defer remind.Stop()
@@ -185,38 +165,25 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 		if state.Ended(j) {
 			return nil
 		}
-		var over bool
-		if reminded, over = watchWait(ctx, l, changed, pause, remind.C); over {
-			if ctx.Err() != nil {
+		if pause != nil {
+			select {
+			case <-pause:
+			case <-l.done:
+				return s.notLeader(ctx)
+			case <-ctx.Done():
 				return status.FromContextError(ctx.Err()).Err()
 			}
-			return s.notLeader(ctx)
 		}
-	}
-}
-
-// watchWait waits for the pause, then for a change or a reminder.
-func watchWait(
-	ctx context.Context, l *leadership, changed <-chan struct{}, pause, remind <-chan time.Time,
-) (reminded, over bool) {
-	if pause != nil {
 		select {
-		case <-pause:
+		case <-changed:
+			reminded = false
+		case <-remind.C:
+			reminded = true
 		case <-l.done:
-			return false, true
+			return s.notLeader(ctx)
 		case <-ctx.Done():
-			return false, true
+			return status.FromContextError(ctx.Err()).Err()
 		}
-	}
-	select {
-	case <-changed:
-		return false, false
-	case <-remind:
-		return true, false
-	case <-l.done:
-		return false, true
-	case <-ctx.Done():
-		return false, true
 	}
 }
 

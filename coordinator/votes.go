@@ -18,20 +18,24 @@ const voteEvery = time.Second
 // coordinator would even stop with the second one. So an odd number of votes grows only if two
 // nodes wait for a vote.
 func (c *Coordinator) checkVote(id, addr string) error {
+	c.candidates.mu.Lock()
+	defer c.candidates.mu.Unlock()
+	c.candidates.asked[id] = time.Now()
+	// A node without a vote asks every voteEvery.
+	maps.DeleteFunc(c.candidates.asked, func(_ string, at time.Time) bool { return time.Since(at) > 2*voteEvery })
 	votes, waiting := 0, 0
-	c.candidates.addRequest(id, time.Now())
 	for _, s := range c.members() {
-		switch {
-		case s.Suffrage == raft.Voter:
+		if s.Suffrage == raft.Voter {
 			votes++
-		case c.candidates.isWaiting(string(s.ID)):
+		} else if _, asked := c.candidates.asked[string(s.ID)]; asked {
 			waiting++
 		}
 	}
 	if votes%2 == 0 || waiting > 1 {
 		return nil
 	}
-	return fmt.Errorf("coordinator %s follows the log, and %w: it gets one together with another new coordinator, or in place of a voter that is removed", addr, errNoVote)
+	return fmt.Errorf("coordinator %s follows the log, and %w: "+
+		"it gets one together with another new coordinator, or in place of a voter that is removed", addr, errNoVote)
 }
 
 // errNoVote means that a new member works as it should, and has no vote.
@@ -41,23 +45,4 @@ var errNoVote = errors.New("has no vote yet")
 type candidates struct {
 	mu    sync.Mutex
 	asked map[string]time.Time
-}
-
-func (w *candidates) addRequest(id string, now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.asked == nil {
-		w.asked = map[string]time.Time{}
-	}
-	// A node without a vote asks every voteEvery.
-	maps.DeleteFunc(w.asked, func(_ string, at time.Time) bool { return now.Sub(at) > 2*voteEvery })
-	w.asked[id] = now
-}
-
-// isWaiting reports whether a node has asked lately.
-func (w *candidates) isWaiting(id string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	_, asked := w.asked[id]
-	return asked
 }
