@@ -55,19 +55,14 @@ func findOddBlank(doc []byte) string {
 	return ""
 }
 
+// addError adds an error with the line of n, or with the label of the source.
 func (d *decoder) addError(n *yaml.Node, err error) {
-	d.errs = append(d.errs, d.withPlace(n.Line, err))
-}
-
-// withPlace adds the line, or the label of the source, to an error.
-func (d *decoder) withPlace(line int, err error) error {
-	switch {
-	case d.label != "":
-		return fmt.Errorf("%s: %w", d.label, err)
-	case line > 0:
-		return fmt.Errorf("line %d: %w", line, err)
+	if d.label != "" {
+		err = fmt.Errorf("%s: %w", d.label, err)
+	} else if n.Line > 0 {
+		err = fmt.Errorf("line %d: %w", n.Line, err)
 	}
-	return err
+	d.errs = append(d.errs, err)
 }
 
 // examplesPerShard is another name of what.users_per_shard.
@@ -143,12 +138,10 @@ func parseTimeLimit(text string, v reflect.Value) error {
 
 // parseScalar converts text and sets v. The error says what is allowed.
 func parseScalar(text string, v reflect.Value) error {
-	if _, ok := v.Interface().(Duration); ok {
-		var d Duration
+	if d, ok := v.Addr().Interface().(*Duration); ok {
 		if d.UnmarshalText([]byte(text)) != nil {
 			return errors.New("a number and a unit, as in 500ms, 2s, 1m30s")
 		}
-		v.SetInt(int64(d))
 		return nil
 	}
 	digits := strings.ReplaceAll(text, "_", "")

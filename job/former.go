@@ -12,38 +12,24 @@ const (
 	formerWindow = 255
 )
 
-// successorsOf has, for each field, the values of earlier versions and the values that replace
-// them.
-var successorsOf = []struct {
-	field      string
-	value      func(*Spec) *string
-	successors map[string]string
-}{
-	{"what.loss.weights", func(s *Spec) *string { return &s.What.Loss.Weights }, map[string]string{"seed": "positions"}},
-	{
-		"what.model.preset", func(s *Spec) *string { return &s.What.Model.Preset },
-		map[string]string{formerPreset: "pinnerformer"},
-	},
-	{
-		"what.reduction", func(s *Spec) *string { return &s.What.Reduction },
-		map[string]string{"float32": "exact32", "bfloat16": "exact16"},
-	},
-}
-
 // replaceFormerValues replaces the values that only earlier versions have. It returns a line for
 // each of them.
 func (s *Spec) replaceFormerValues() (notes []string) {
-	for _, f := range successorsOf {
-		value := f.value(s)
-		successor, ok := f.successors[*value]
-		if !ok {
-			continue
+	replace := func(field string, value *string, former, successor string) {
+		if *value == former {
+			notes = append(notes,
+				fmt.Sprintf("%s: %s is the former name of %s, which is used", field, former, successor))
+			*value = successor
 		}
-		if successor == "exact16" && s.What.Shards > maxShards16 {
-			successor = "exact32"
-		}
-		notes = append(notes, fmt.Sprintf("%s: %s is the former name of %s, which is used", f.field, *value, successor))
-		*value = successor
+	}
+	w := &s.What
+	replace("what.loss.weights", &w.Loss.Weights, "seed", "positions")
+	replace("what.model.preset", &w.Model.Preset, formerPreset, "pinnerformer")
+	replace("what.reduction", &w.Reduction, "float32", "exact32")
+	if w.Shards > maxShards16 {
+		replace("what.reduction", &w.Reduction, "bfloat16", "exact32")
+	} else {
+		replace("what.reduction", &w.Reduction, "bfloat16", "exact16")
 	}
 	return notes
 }

@@ -19,7 +19,8 @@ type Labels string
 // maxLabels is the number of labels that a worker or a job can have.
 const maxLabels = 16
 
-var labelPart = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+// namePattern matches the names and values of labels, and the names of queues.
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // LabelsOf returns labels from names and values, or an error that names what is not allowed.
 func LabelsOf(values map[string]string) (Labels, error) {
@@ -29,7 +30,7 @@ func LabelsOf(values map[string]string) (Labels, error) {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		part := name + "=" + values[name]
-		if !labelPart.MatchString(name) || !labelPart.MatchString(values[name]) {
+		if !namePattern.MatchString(name) || !namePattern.MatchString(values[name]) {
 			return "", badLabel(part)
 		}
 		parts = append(parts, part)

@@ -32,10 +32,11 @@ func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, note
 	}
 	layers, errs := parseAssignments(assignments)
 	layers = append([]layer{{"", root}}, layers...)
-	preset := findPreset(layers)
-	spec, err := defaultOf(preset)
-	if err != nil { // continue with another preset, to find the other errors, too
-		errs = append(errs, err)
+	// The layers are decoded on top of the preset, so it is found first.
+	preset := cmp.Or(findValue(layers, "what", "model", "preset"), DefaultPreset)
+	spec, badPreset := defaultOf(preset)
+	if badPreset != nil { // continue with another preset, to find the other errors, too
+		errs = append(errs, badPreset)
 		spec, _ = Default(DefaultPreset)
 	}
 	if findValue(layers, "what", "task") == TaskRank {
@@ -47,7 +48,7 @@ func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, note
 	given, more := spec.decodeLayers(layers)
 	errs = append(errs, more...)
 	notes = spec.replaceFormerValues()
-	if preset != formerPreset && !isPreset(preset) {
+	if badPreset != nil {
 		spec.What.Model.Preset = DefaultPreset // the error is in errs already
 	}
 	if len(more) > 0 {
@@ -70,24 +71,21 @@ type layer struct {
 
 // decodeLayers applies the layers and returns the fields that they gave, with lines.
 func (s *Spec) decodeLayers(layers []layer) (given map[string]int, errs []error) {
-	given = map[string]int{}
+	d := decoder{given: map[string]int{}}
 	for _, l := range layers {
-		if l.tree == nil {
-			continue
+		if l.tree != nil {
+			d.label = l.label
+			d.decodeMapping("", l.tree, reflect.ValueOf(s).Elem())
 		}
-		d := decoder{label: l.label, given: given}
-		d.decodeMapping("", l.tree, reflect.ValueOf(s).Elem())
-		errs = append(errs, d.errs...)
 	}
-	return given, errs
+	return d.given, d.errs
 }
 
 // findProblems validates the job and adds lines to the errors.
 func (s *Spec) findProblems(given map[string]int) []error {
 	errs := s.listProblems()
 	for i, err := range errs {
-		var f *FieldError
-		if errors.As(err, &f) && given[f.Field] > 0 {
+		if f, ok := errors.AsType[*FieldError](err); ok && given[f.Field] > 0 {
 			errs[i] = fmt.Errorf("line %d: %w", given[f.Field], err)
 		}
 	}
@@ -117,12 +115,6 @@ func parseAssignment(text string) (*yaml.Node, error) {
 		}
 	}
 	return n, nil
-}
-
-// findPreset finds the preset before the layers are decoded, because values are decoded on top of
-// the preset.
-func findPreset(layers []layer) string {
-	return cmp.Or(findValue(layers, "what", "model", "preset"), DefaultPreset)
 }
 
 // findValue returns the text of a field in the last layer that has it, or "".

@@ -3,7 +3,6 @@ package job
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 )
@@ -135,5 +134,3 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 		w.Loss.Positions = min(defaultPositions, w.Model.Window)
 	}
 }
-
-func isPreset(name string) bool { return slices.Contains(Presets(), name) }

@@ -33,16 +33,12 @@ type Ranker struct {
 	Dropout   float64 `yaml:"dropout" json:"dropout"` // [0, 1)
 }
 
-func defaultRanker() Ranker {
-	return Ranker{
+// setRankerDefaults gives a ranking job its defaults, before the values of the job file.
+func (w *What) setRankerDefaults() {
+	w.Task, w.Ranker = TaskRank, Ranker{
 		User: "pinnersage", Past: 100, Match: true, Tower: TowerMean, Width: 32, Heads: 2, Layers: 2,
 		MaskHours: 24, Cross: 2, Hidden: 128, Dropout: .1,
 	}
-}
-
-// setRankerDefaults gives a ranking job its defaults, before the values of the job file.
-func (w *What) setRankerDefaults() {
-	w.Task, w.Ranker = TaskRank, defaultRanker()
 	w.Model, w.Loss, w.Negatives = Model{}, Loss{}, Negatives{}
 	w.UsersPerShard, w.Optimizer.LR, w.Optimizer.Beta2 = 4, 2e-3, .999
 }

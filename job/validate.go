@@ -265,7 +265,7 @@ func (c *checker) checkHow(h *How, w *What) {
 		c.addError("how.python", "is %q; want a Python interpreter, as in .venv/bin/python", clipText(h.Python))
 	}
 	c.checkInt("how.priority", int64(h.Priority), -1000, 1000)
-	if h.Queue != "" && !queueName.MatchString(h.Queue) {
+	if h.Queue != "" && !IsQueueName(h.Queue) {
 		c.addError("how.queue", "is %q; want %s", clipText(h.Queue), QueueNames)
 	}
 	if where, err := LabelsOf(h.Where.Map()); err != nil {
@@ -293,10 +293,8 @@ func (c *checker) checkHow(h *How, w *What) {
 // QueueNames describes the names that queues can have.
 const QueueNames = "1 to 63 letters, digits, dots, dashes and underscores"
 
-var queueName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
-
 // IsQueueName reports whether a queue can have this name.
-func IsQueueName(name string) bool { return queueName.MatchString(name) }
+func IsQueueName(name string) bool { return namePattern.MatchString(name) }
 
 // checkRetention makes sure that checkpoints exist at the steps at which they are kept or
 // evaluated.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -150,7 +149,7 @@ func valueOfScalar(n *yaml.Node) (any, error) {
 			return nil, fmt.Errorf("has the number %s; want a finite one", clipText(n.Value))
 		}
 		text := strconv.FormatFloat(x, 'g', -1, 64)
-		if !slices.ContainsFunc([]byte(text), func(c byte) bool { return c == '.' || c == 'e' }) {
+		if !strings.ContainsAny(text, ".e") {
 			text += ".0"
 		}
 		return json.Number(text), nil
