@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,11 +44,12 @@ type agent struct {
 	deviceErr error                // a *DeviceError: the process must end
 
 	brokenDevice chan error // receives a *DeviceError from a preparation; capacity 1
+	// of a replica, ahead of a generation; nil if there was none
+	preparation atomic.Pointer[preparation]
 
-	mu          sync.Mutex
-	replica     *replica       // nil if the worker has no job
-	preparation *preparation   // of a replica, ahead of a generation; nil if there was none
-	holding     *rpcpb.Holding // what the leader is told, without Draining
+	mu      sync.Mutex
+	replica *replica       // nil if the worker has no job
+	holding *rpcpb.Holding // what the leader is told, without Draining
 }
 
 // Reasons of the control loop to end a generation.
@@ -228,12 +230,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 			"job", as.JobId, "generation", as.Generation, "term", as.Term, "index", as.Index)
 		return
 	}
-	rank := -1
-	for i, m := range as.Members {
-		if m.WorkerId == string(a.cfg.ID) {
-			rank = i
-		}
-	}
+	rank := slices.IndexFunc(as.Members, func(m *rpcpb.Member) bool { return m.WorkerId == string(a.cfg.ID) })
 	if rank < 0 {
 		a.cfg.Log.Error("assignment refused: not a member", "job", as.JobId, "generation", as.Generation)
 		return
@@ -253,7 +250,8 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	g := newGeneration(ctx, a, as, ringleader.Rank(rank))
 	a.lines.begin(as.JobId, as.Generation, g.spec.How)
 	a.running, a.recent, a.ended = g, g, make(chan outcome, 1)
-	a.cfg.Log.Info("generation", "job", as.JobId, "generation", as.Generation, "rank", rank, "size", g.size, "step", as.ResumeStep)
+	a.cfg.Log.Info("generation", "job", as.JobId, "generation", as.Generation,
+		"rank", rank, "size", g.size, "step", as.ResumeStep)
 	a.cfg.Observer.Assigned(g.membership())
 	go func(ended chan<- outcome) { ended <- g.run() }(a.ended)
 }
@@ -266,8 +264,7 @@ func (a *agent) reportLeaving(out outcome) {
 		a.draining.Store(true) // this process ends, so it must not be in the next generation
 	}
 	a.cfg.Observer.Left(g.membership())
-	h := &rpcpb.Holding{JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(out.step), Left: true,
-		Reason: out.reason, Culprit: out.culprit, How: out.how, Hung: out.hung, Dispute: out.dispute}
+	h := out.Holding
 	if out.jobErr != nil {
 		a.cfg.Log.Error("job failed", "job", h.JobId, "error", out.jobErr)
 		a.verdict = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_JobFailed{JobFailed: &rpcpb.JobFailed{

@@ -16,14 +16,9 @@ import (
 
 // outcome says how a generation ended for this worker.
 type outcome struct {
-	step      ringleader.Step // of the state that the worker holds
-	reason    rpcpb.LeftReason
-	culprit   string // id of the worker that is blamed for a fault, or empty
-	hung      bool   // the culprit may still be connected
-	how       string
-	dispute   *rpcpb.Dispute
-	jobErr    error // the job cannot go on, on any worker
-	deviceErr error // a *DeviceError: this process must end
+	*rpcpb.Holding       // for the leader
+	jobErr         error // the job cannot go on, on any worker
+	deviceErr      error // a *DeviceError: this process must end
 }
 
 // rpcPrefix is what gRPC puts before the text of an error. Users read how a generation ended.
@@ -31,39 +26,41 @@ var rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
 // explainEnd describes the end of the generation by its error, which is nil after a planned end.
 func (g *generation) explainEnd(err error) outcome {
-	o := outcome{step: engine.NoState, reason: rpcpb.LeftReason_LEFT_REASON_FAULT}
+	o := outcome{Holding: &rpcpb.Holding{
+		JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(engine.NoState),
+		Left: true, Reason: rpcpb.LeftReason_LEFT_REASON_FAULT,
+	}}
 	if g.replica != nil {
-		o.step = g.replica.StateStep()
+		o.Step = int64(g.replica.StateStep())
 	}
 	if err == nil {
-		o.reason = rpcpb.LeftReason_LEFT_REASON_PLANNED
+		o.Reason = rpcpb.LeftReason_LEFT_REASON_PLANNED
 		return o
 	}
-	if d := (*dispute)(nil); errors.As(err, &d) {
-		o.dispute = d.toProto()
+	if d, ok := errors.AsType[*dispute](err); ok {
+		o.Dispute = d.toProto()
 	}
 	if g.ctx.Err() != nil {
 		// The error follows from the end of the generation, and no member is to blame.
-		o.how = context.Cause(g.ctx).Error()
+		o.How = context.Cause(g.ctx).Error()
 		return o
 	}
-	o.how = rpcPrefix.ReplaceAllString(err.Error(), "")
+	o.How = rpcPrefix.ReplaceAllString(err.Error(), "")
 	if errors.As(err, new(*training.MachineError)) || errors.Is(err, checkpoints.ErrUnavailable) {
 		// The disk of this machine is full, for example, or a store does not answer.
-		o.reason = rpcpb.LeftReason_LEFT_REASON_OWN_FAULT
+		o.Reason = rpcpb.LeftReason_LEFT_REASON_OWN_FAULT
 	}
-	fault := (*allreduce.Fault)(nil)
-	switch {
+	switch fault, isFault := errors.AsType[*allreduce.Fault](err); {
 	case training.IsJobError(err):
 		o.jobErr = err
-	case errors.As(err, &fault) && fault.HasCulprit && len(fault.Diverged) < g.size:
+	case isFault && fault.HasCulprit && len(fault.Diverged) < g.size:
 		// If all states differ, the first member in the list is not more to blame than the others.
 		if fault.Culprit < 0 || int(fault.Culprit) >= g.size {
 			break // a neighbour sent this rank while the links were opened
 		}
-		o.culprit, o.hung = g.assign.Members[fault.Culprit].WorkerId, fault.Hung
+		o.Culprit, o.Hung = g.assign.Members[fault.Culprit].WorkerId, fault.Hung
 		if fault.Culprit == g.rank && fault.Err != nil {
-			o.how = rpcPrefix.ReplaceAllString(fault.Err.Error(), "")
+			o.How = rpcPrefix.ReplaceAllString(fault.Err.Error(), "")
 		}
 	}
 	return o
@@ -73,8 +70,8 @@ func (g *generation) explainEnd(err error) outcome {
 // member then gets the others' state in the next generation. If there is no majority, all members
 // drop their state, and the next generation begins with the newest checkpoint.
 func (g *generation) hasDiverged(err error) bool {
-	fault := (*allreduce.Fault)(nil)
-	return errors.As(err, &fault) && slices.Contains(fault.Diverged, g.rank) && g.replica != nil
+	fault, ok := errors.AsType[*allreduce.Fault](err)
+	return ok && slices.Contains(fault.Diverged, g.rank) && g.replica != nil
 }
 
 // checkDevice looks after an error whether the device has failed. It returns the error that
@@ -100,7 +97,7 @@ func (g *generation) blameSelf(err error) error {
 		return err
 	}
 	fault := &allreduce.Fault{Culprit: g.rank, HasCulprit: true, How: "gave up", Err: err}
-	if changed := (*engine.ChangedError)(nil); errors.As(err, &changed) {
+	if changed, ok := errors.AsType[*engine.ChangedError](err); ok {
 		// The other members have a good state, and must not get this one.
 		fault.How, fault.Err, fault.Diverged = changed.Error(), nil, []ringleader.Rank{g.rank}
 	}

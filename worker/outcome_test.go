@@ -21,8 +21,8 @@ func TestFullDiskIsTheWorkersFault(t *testing.T) {
 		{fmt.Errorf("open data: %w", &training.MachineError{Err: syscall.ENOSPC}), rpcpb.LeftReason_LEFT_REASON_OWN_FAULT},
 		{errors.New("open data: no such file"), rpcpb.LeftReason_LEFT_REASON_FAULT},
 	} {
-		if out := g.explainEnd(g.blameSelf(test.err)); out.reason != test.want || out.culprit != "w" {
-			t.Errorf("%v: reason %v of worker %q, want %v of w", test.err, out.reason, out.culprit, test.want)
+		if out := g.explainEnd(g.blameSelf(test.err)); out.Reason != test.want || out.Culprit != "w" {
+			t.Errorf("%v: reason %v of worker %q, want %v of w", test.err, out.Reason, out.Culprit, test.want)
 		}
 	}
 }

@@ -73,12 +73,8 @@ func (p *peers) conn(address string) (*grpc.ClientConn, error) {
 func (p *peers) closeOthers(members []*rpcpb.Member) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	isMember := map[string]bool{}
-	for _, m := range members {
-		isMember[m.Address] = true
-	}
 	for address, c := range p.conns {
-		if !isMember[address] {
+		if !slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.Address == address }) {
 			_ = c.Close() // no call uses the connection any more
 			delete(p.conns, address)
 		}

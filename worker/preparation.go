@@ -22,15 +22,13 @@ type preparation struct {
 // prepareJob starts a preparation, which tells the leader when it has ended. No generation is
 // running.
 func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
-	before := a.currentPreparation()
+	before := a.preparation.Load()
 	if before != nil && before.job == m.JobId && !before.hasEnded() {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	p := &preparation{job: m.JobId, cancel: cancel, done: make(chan struct{})}
-	a.mu.Lock()
-	a.preparation = p
-	a.mu.Unlock()
+	a.preparation.Store(p)
 	go func() {
 		defer close(p.done)
 		defer cancel()
@@ -109,12 +107,6 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	return err
 }
 
-func (a *agent) currentPreparation() *preparation {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.preparation
-}
-
 func (p *preparation) hasEnded() bool {
 	select {
 	case <-p.done:
@@ -132,7 +124,7 @@ func (p *preparation) stop() {
 
 // awaitPreparation waits for the preparation of a job, and stops the preparation of another job.
 func (a *agent) awaitPreparation(ctx context.Context, jobID string) error {
-	p := a.currentPreparation()
+	p := a.preparation.Load()
 	if p == nil {
 		return nil
 	}
@@ -149,7 +141,7 @@ func (a *agent) awaitPreparation(ctx context.Context, jobID string) error {
 }
 
 func (a *agent) stopPreparation() {
-	if p := a.currentPreparation(); p != nil {
+	if p := a.preparation.Load(); p != nil {
 		p.stop()
 	}
 }
@@ -157,7 +149,7 @@ func (a *agent) stopPreparation() {
 // dropReplica closes the replica of a job. First it stops the preparation for the job, which uses
 // the replica. No generation is running.
 func (a *agent) dropReplica(jobID string) {
-	if p := a.currentPreparation(); p != nil && p.job == jobID {
+	if p := a.preparation.Load(); p != nil && p.job == jobID {
 		p.stop()
 	}
 	a.closeReplica(a.replicaOf(jobID))

@@ -27,7 +27,7 @@ func TestReleaseWhilePreparing(t *testing.T) {
 			a := agentWith(t, prepared)
 			ctx, cancel := context.WithCancel(t.Context())
 			p := &preparation{job: prepared, cancel: cancel, done: make(chan struct{})}
-			a.preparation = p
+			a.preparation.Store(p)
 			go func() {
 				defer close(p.done)
 				<-ctx.Done()

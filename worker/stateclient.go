@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -32,23 +31,19 @@ func (g *generation) fetchState(ctx context.Context, step ringleader.Step) error
 	}
 	transfer := g.replica.BeginTransfer()
 	words, runs := g.replica.StateWords(), min(len(holders), maxSources)
-	var mu sync.Mutex
-	var header *rpcpb.StateHeader // of any run: if they differ, the digest will be wrong
+	headers := make([]*rpcpb.StateHeader, runs)
 	group, copying := errgroup.WithContext(ctx)
 	for i := range runs {
 		run := wordRun{step: step, first: i * words / runs, end: (i + 1) * words / runs, to: transfer}
-		group.Go(func() error {
-			h, err := g.fetchRun(copying, holders, i+int(g.rank), run)
-			mu.Lock()
-			defer mu.Unlock()
-			header = h
+		group.Go(func() (err error) {
+			headers[i], err = g.fetchRun(copying, holders, i+int(g.rank), run)
 			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return transfer.Finish(header, step)
+	return transfer.Finish(headers[0], step) // if the headers differ, the digest will be wrong
 }
 
 // wordRun is the words first..end-1 of a state.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -106,9 +107,5 @@ func decodeMessage[M proto.Message](f *allreduce.Frame, due allreduce.Tag, into 
 	if err := f.Check(due, f.Payload.Len()); err != nil {
 		return into, err
 	}
-	var data []byte
-	for _, buffer := range f.Payload {
-		data = append(data, buffer...)
-	}
-	return into, proto.Unmarshal(data, into)
+	return into, proto.Unmarshal(slices.Concat(f.Payload...), into)
 }

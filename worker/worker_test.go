@@ -154,20 +154,20 @@ func TestRaiseToLeave(t *testing.T) {
 func TestExplainEnd(t *testing.T) {
 	g := testGeneration(t, 3, 1)
 	fault := &allreduce.Fault{Culprit: 2, HasCulprit: true, Hung: true, How: "heartbeat stood still"}
-	if o := g.explainEnd(fault); o.culprit != "c" || !o.hung || o.jobErr != nil || o.how == "" {
+	if o := g.explainEnd(fault); o.Culprit != "c" || !o.Hung || o.jobErr != nil || o.How == "" {
 		t.Errorf("a neighbour's fault: %+v", o)
 	}
-	if o := g.explainEnd(&allreduce.Fault{Culprit: 3, HasCulprit: true, How: "left"}); o.culprit != "" || o.how == "" {
+	if o := g.explainEnd(&allreduce.Fault{Culprit: 3, HasCulprit: true, How: "left"}); o.Culprit != "" || o.How == "" {
 		t.Errorf("a fault of a rank that no member has: %+v", o)
 	}
 	cut := &allreduce.Fault{Culprit: 2, HasCulprit: true, How: "link broke: receive from peer: " + status.Error(codes.Unavailable, "connection reset by peer").Error()}
-	if o := g.explainEnd(cut); !strings.HasSuffix(o.how, "link broke: receive from peer: connection reset by peer") {
-		t.Errorf("a broken link: %q", o.how)
+	if o := g.explainEnd(cut); !strings.HasSuffix(o.How, "link broke: receive from peer: connection reset by peer") {
+		t.Errorf("a broken link: %q", o.How)
 	}
-	if o := g.explainEnd(g.blameSelf(errors.New("no space"))); o.culprit != "b" || o.hung {
+	if o := g.explainEnd(g.blameSelf(errors.New("no space"))); o.Culprit != "b" || o.Hung {
 		t.Errorf("an error of its own: %+v", o)
 	}
-	if o := g.explainEnd(g.blameSelf(&training.JobError{Err: errors.New("NaN")})); o.jobErr == nil || o.culprit != "" {
+	if o := g.explainEnd(g.blameSelf(&training.JobError{Err: errors.New("NaN")})); o.jobErr == nil || o.Culprit != "" {
 		t.Errorf("an error of the job: %+v", o)
 	}
 	var changed *allreduce.Fault
@@ -175,11 +175,11 @@ func TestExplainEnd(t *testing.T) {
 		t.Errorf("a changed state: %v does not say that the member has diverged", err)
 	}
 	full := fmt.Errorf("shard 1: %w", &device.OutOfMemory{Device: "cuda:0", Asked: 3 << 20, Free: 1 << 20, Total: 4 << 20})
-	if o := g.explainEnd(g.blameSelf(full)); o.jobErr != nil || o.culprit != "b" {
+	if o := g.explainEnd(g.blameSelf(full)); o.jobErr != nil || o.Culprit != "b" {
 		t.Errorf("out of memory, while other members may have enough: %+v", o)
 	}
 	g.leave(errSuperseded)
-	if o := g.explainEnd(fault); o.culprit != "" || o.how != errSuperseded.Error() {
+	if o := g.explainEnd(fault); o.Culprit != "" || o.How != errSuperseded.Error() {
 		t.Errorf("superseded: %+v", o)
 	}
 }
