@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -32,11 +31,7 @@ type Sweeper interface {
 func Collect(
 	ctx context.Context, store Store, under string, step ringleader.Step, before time.Time,
 ) (removed []string, err error) {
-	under = strings.Trim(under, "/")
-	prefix := under
-	if under != "" {
-		prefix += "/"
-	}
+	prefix := joinPath(under, "")
 	var failures []error
 	if s, ok := store.(Sweeper); ok {
 		if _, err := s.Sweep(ctx, prefix, before); err != nil {
@@ -55,7 +50,7 @@ func Collect(
 		}
 		files := objects[:n]
 		objects = objects[n:]
-		if s, ok := parseDir(dir); !ok || s >= step || dir != joinPath(under, path.Base(dir)) {
+		if s, ok := parseDir(dir); !ok || s >= step || dir != prefix+path.Base(dir) {
 			continue
 		}
 		gone, err := removeStale(ctx, store, files, before)

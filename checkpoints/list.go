@@ -36,11 +36,7 @@ func parseDir(dir string) (ringleader.Step, bool) {
 
 // List finds the checkpoints in and below a directory ("" is the root of the store), newest first.
 func List(ctx context.Context, store Store, under string) ([]Found, error) {
-	prefix := strings.Trim(under, "/")
-	if prefix != "" {
-		prefix += "/"
-	}
-	objects, err := store.List(ctx, prefix)
+	objects, err := store.List(ctx, joinPath(under, ""))
 	if err != nil {
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}

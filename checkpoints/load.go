@@ -1,6 +1,7 @@
 package checkpoints
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -22,8 +23,8 @@ func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, erro
 		return nil, nil, fmt.Errorf("load checkpoint: %w", err)
 	}
 	l := newLoader(ctx, store, dir, m)
-	for _, f := range l.orderFiles() {
-		if err := l.readFile(f); err != nil {
+	for _, name := range append(partNames(m.Files), IndexName, JobName) {
+		if err := l.readFile(name); err != nil {
 			return nil, nil, fmt.Errorf("load checkpoint: %w", err)
 		}
 	}
@@ -43,8 +44,8 @@ func Verify(ctx context.Context, store Store, dir string) []error {
 	}
 	var problems []error
 	l := newLoader(ctx, store, dir, m)
-	for _, f := range l.orderFiles() {
-		if err := l.readFile(f); err != nil {
+	for _, name := range append(partNames(m.Files), IndexName, JobName) {
+		if err := l.readFile(name); err != nil {
 			problems = append(problems, err)
 		}
 	}
@@ -72,27 +73,11 @@ func newLoader(ctx context.Context, store Store, dir string, m *Manifest) *loade
 		moments: map[string]Tensor{}, scalars: map[string]safetensors.Data{}}
 }
 
-// orderFiles returns the files of the manifest, with the model's parts by number: this is the order
-// of the tensors.
-func (l *loader) orderFiles() []FileInfo {
-	byName := map[string]FileInfo{}
-	for _, f := range l.m.Files {
-		byName[f.Name] = f
-	}
-	files := make([]FileInfo, 0, len(byName))
-	for _, name := range []func(i, n int) string{modelFile, optimizerFile} {
-		n := countParts(l.m.Files, name)
-		for i := range n {
-			files = append(files, byName[name(i, n)])
-		}
-	}
-	return append(files, byName[IndexName], byName[JobName])
-}
-
 // readFile reads and verifies one file and keeps its tensors. If the hash of the file is wrong, the
 // error says so, even if the content has other problems.
-func (l *loader) readFile(f FileInfo) (err error) {
-	name := joinPath(l.dir, f.Name)
+func (l *loader) readFile(file string) (err error) {
+	f, _ := l.m.findFile(file) // DecodeManifest has checked the list
+	name := joinPath(l.dir, file)
 	info, err := l.store.Stat(l.ctx, name)
 	if err != nil {
 		return err
@@ -108,6 +93,9 @@ func (l *loader) readFile(f FileInfo) (err error) {
 	hash := sha256.New()
 	r := io.TeeReader(body, hash)
 	contentErr := l.readTensors(f, r)
+	if errors.Is(contentErr, safetensors.ErrFormat) {
+		contentErr = fmt.Errorf("%w: %w", ErrCorrupt, contentErr)
+	}
 	if contentErr != nil && !errors.Is(contentErr, ErrCorrupt) {
 		return fmt.Errorf("%s: %w", name, contentErr)
 	}
@@ -123,16 +111,15 @@ func (l *loader) readFile(f FileInfo) (err error) {
 	return nil
 }
 
-// readTensors reads the tensors of a file. Errors about the content wrap ErrCorrupt.
+// readTensors reads the tensors of a file. Errors about the content wrap ErrCorrupt or
+// safetensors.ErrFormat.
 func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 	model := strings.HasPrefix(f.Name, "model-")
 	if !model && !strings.HasPrefix(f.Name, "optimizer-") {
 		return nil
 	}
 	tensors, err := safetensors.NewReader(r, f.Size)
-	if errors.Is(err, safetensors.ErrFormat) {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	for _, e := range tensors.Entries() {
@@ -149,9 +136,6 @@ func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 			} else {
 				l.moments[t.Name] = t
 			}
-		}
-		if errors.Is(err, safetensors.ErrFormat) {
-			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
 		if err != nil {
 			return err
@@ -193,17 +177,15 @@ func (l *loader) buildState() (*State, error) {
 		return nil, fmt.Errorf("%w: %d moments belong to no parameter", ErrCorrupt, len(l.moments))
 	}
 	var step int64
-	for _, err := range []error{
+	if err := cmp.Or(
 		setScalar(l, stepName, func(x safetensors.Int64s) { step = x[0] }),
 		setScalar(l, beta1Name, func(x safetensors.Float64s) { st.Scalars.Beta1Power = x[0] }),
 		setScalar(l, beta2Name, func(x safetensors.Float64s) { st.Scalars.Beta2Power = x[0] }),
 		setScalar(l, ledgerName, func(x safetensors.Uint64s) { st.Scalars.Ledger = x[0] }),
 		setScalar(l, usersName, func(x safetensors.Uint64s) { st.Scalars.Users = x[0] }),
 		setScalar(l, tokensName, func(x safetensors.Uint64s) { st.Scalars.Tokens = x[0] }),
-	} {
-		if err != nil {
-			return nil, err
-		}
+	); err != nil {
+		return nil, err
 	}
 	if ringleader.Step(step) != st.Step {
 		return nil, fmt.Errorf("%w: the optimizer is at step %d, the manifest at %d", ErrCorrupt, step, st.Step)

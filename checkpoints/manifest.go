@@ -93,10 +93,11 @@ type manifestJSON struct {
 	Sum string `json:"sum"`
 }
 
-func (j manifestJSON) encodeJSON() ([]byte, error) {
-	b, err := json.MarshalIndent(j, "", "  ")
+// encodeJSON returns the text of a file of JSON. what names the file in errors.
+func encodeJSON(what string, v any) ([]byte, error) {
+	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		return nil, fmt.Errorf("encode manifest: %w", err)
+		return nil, fmt.Errorf("encode %s: %w", what, err)
 	}
 	return append(b, '\n'), nil
 }
@@ -104,12 +105,12 @@ func (j manifestJSON) encodeJSON() ([]byte, error) {
 // encodeWithSum computes the sum and returns the complete JSON.
 func (j *manifestJSON) encodeWithSum() ([]byte, error) {
 	j.Sum = ""
-	b, err := j.encodeJSON()
+	b, err := encodeJSON("manifest", j)
 	if err != nil {
 		return nil, err
 	}
 	j.Sum = hexSum(b)
-	return j.encodeJSON()
+	return encodeJSON("manifest", j)
 }
 
 // manifestEnd matches the end of a manifest of any version.
@@ -203,20 +204,37 @@ func checkFiles(files []FileInfo) error {
 				i, f.Name, f.Size, f.SHA256)
 		}
 	}
-	want := 2
+	parts := partNames(files)
+	for _, name := range parts {
+		if !names[name] {
+			return fmt.Errorf("files: %s is missing", name)
+		}
+	}
+	if !names[IndexName] || !names[JobName] || len(files) != len(parts)+2 {
+		return fmt.Errorf("files: %d files; want %s, %s and %d parts", len(files), IndexName, JobName, len(parts))
+	}
+	return nil
+}
+
+// partNames returns the names of the parts that belong to a list of files, in the order of the
+// tensors.
+func partNames(files []FileInfo) (names []string) {
 	for _, name := range []func(i, n int) string{modelFile, optimizerFile} {
 		n := countParts(files, name)
 		for i := range n {
-			if !names[name(i, n)] {
-				return fmt.Errorf("files: %s is missing", name(i, n))
-			}
+			names = append(names, name(i, n))
 		}
-		want += n
 	}
-	if !names[IndexName] || !names[JobName] || len(files) != want {
-		return fmt.Errorf("files: %d files; want %s, %s and %d parts", len(files), IndexName, JobName, want-2)
+	return names
+}
+
+// findFile returns the description of a file, and whether the manifest lists the file.
+func (m *Manifest) findFile(name string) (FileInfo, bool) {
+	i := slices.IndexFunc(m.Files, func(f FileInfo) bool { return f.Name == name })
+	if i < 0 {
+		return FileInfo{}, false
 	}
-	return nil
+	return m.Files[i], true
 }
 
 // countParts returns the N of "-of-N" in the file names that name makes, at least 1.

@@ -36,7 +36,8 @@ func CheckPrefix(prefix string) error {
 	return CheckName(strings.TrimSuffix(prefix, "/"))
 }
 
-// joinPath joins a directory, which may be empty, and a file name.
+// joinPath joins a directory, which may be empty, and a file name. Without a name, the result is
+// the prefix of the directory's objects.
 func joinPath(dir, name string) string {
 	dir = strings.Trim(dir, "/")
 	if dir == "" {

@@ -2,6 +2,7 @@ package checkpoints
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -69,16 +70,10 @@ func planParts(st *State, spec []byte, maxPart int64) ([]*Part, error) {
 		return nil, fmt.Errorf("plan checkpoint of step %d: the job's spec is not JSON", st.Step)
 	}
 	model := splitTensors(st.modelTensors(), maxPart)
-	parts, err := layOutFiles(modelFile, model)
-	if err != nil {
-		return nil, fmt.Errorf("plan checkpoint of step %d: %w", st.Step, err)
-	}
-	optimizer, err := layOutFiles(optimizerFile, splitTensors(st.optimizerTensors(), maxPart))
-	if err != nil {
-		return nil, fmt.Errorf("plan checkpoint of step %d: %w", st.Step, err)
-	}
-	index, err := encodeIndex(model)
-	if err != nil {
+	parts, errModel := layOutFiles(modelFile, model)
+	optimizer, errOptimizer := layOutFiles(optimizerFile, splitTensors(st.optimizerTensors(), maxPart))
+	index, errIndex := encodeIndex(model)
+	if err := cmp.Or(errModel, errOptimizer, errIndex); err != nil {
 		return nil, fmt.Errorf("plan checkpoint of step %d: %w", st.Step, err)
 	}
 	parts = append(parts, optimizer...)
@@ -178,9 +173,5 @@ func encodeIndex(model [][]safetensors.Tensor) ([]byte, error) {
 			x.WeightMap[t.Name] = modelFile(i, len(model))
 		}
 	}
-	b, err := json.MarshalIndent(x, "", "  ")
-	if err != nil {
-		return nil, fmt.Errorf("encode index: %w", err)
-	}
-	return append(b, '\n'), nil
+	return encodeJSON("index", x)
 }

@@ -124,20 +124,18 @@ func ReadManifest(ctx context.Context, store Store, dir string) (*Manifest, stri
 
 // ReadJob reads the job's spec, canonical JSON, from a checkpoint.
 func ReadJob(ctx context.Context, store Store, dir string, m *Manifest) ([]byte, error) {
-	for _, f := range m.Files {
-		if f.Name != JobName {
-			continue
-		}
-		b, err := ReadObject(ctx, store, joinPath(dir, JobName), maxSmall)
-		if err != nil {
-			return nil, fmt.Errorf("read job of checkpoint: %w", err)
-		}
-		if hexSum(b) != f.SHA256 {
-			return nil, fmt.Errorf("read job of checkpoint: %w", wrongHash(joinPath(dir, JobName), f.SHA256))
-		}
-		return b, nil
+	f, ok := m.findFile(JobName)
+	if !ok {
+		return nil, fmt.Errorf("read job of checkpoint: %w: the manifest does not list %s", ErrCorrupt, JobName)
 	}
-	return nil, fmt.Errorf("read job of checkpoint: %w: the manifest does not list %s", ErrCorrupt, JobName)
+	b, err := ReadObject(ctx, store, joinPath(dir, JobName), maxSmall)
+	if err == nil && hexSum(b) != f.SHA256 {
+		err = wrongHash(joinPath(dir, JobName), f.SHA256)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read job of checkpoint: %w", err)
+	}
+	return b, nil
 }
 
 // ReadObject reads a whole object into memory. An object of more than most bytes is ErrCorrupt.

@@ -41,7 +41,7 @@ type Store struct {
 	mu      sync.Mutex
 	objects map[string]object
 	ops     int
-	inject  func(Op) Fault
+	inject  func(Op) Fault // nil: no faults
 }
 
 var _ checkpoints.Store = (*Store)(nil)
@@ -52,9 +52,7 @@ type object struct {
 }
 
 // New returns an empty store.
-func New() *Store {
-	return &Store{objects: map[string]object{}, inject: func(Op) Fault { return Fault{} }}
-}
+func New() *Store { return &Store{objects: map[string]object{}} }
 
 // Refuse makes every later call of one kind fail with err, as Inject does.
 func (s *Store) Refuse(kind string, err error) {
@@ -71,9 +69,6 @@ func (s *Store) Refuse(kind string, err error) {
 func (s *Store) Inject(f func(Op) Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f == nil {
-		f = func(Op) Fault { return Fault{} }
-	}
 	s.inject, s.ops = f, 0
 }
 
@@ -136,6 +131,9 @@ func (s *Store) nextFault(kind, name string) Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ops++
+	if s.inject == nil {
+		return Fault{}
+	}
 	return s.inject(Op{s.ops, kind, name})
 }
 

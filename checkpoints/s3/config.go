@@ -128,10 +128,7 @@ func (c Config) clientOptions(transport http.RoundTripper, secure bool) *minio.O
 		MaxRetries: c.Attempts,
 	}
 	if c.Endpoint != "" {
-		o.BucketLookup = minio.BucketLookupPath
-		if o.Region == "" {
-			o.Region = "us-east-1"
-		}
+		o.BucketLookup, o.Region = minio.BucketLookupPath, cmp.Or(c.Region, "us-east-1")
 	}
 	return o
 }

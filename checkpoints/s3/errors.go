@@ -62,15 +62,8 @@ func errorKind(answer minio.ErrorResponse) error {
 	return checkpoints.ErrUnavailable
 }
 
-// isConflict reports whether the server refused a conditional write because another one was in
-// progress.
-func isConflict(err error) bool {
-	var answer minio.ErrorResponse
-	return errors.As(err, &answer) && answer.StatusCode == http.StatusConflict
-}
-
-// isNotImplemented reports whether the server does not know a header or an operation.
-func isNotImplemented(err error) bool {
-	var answer minio.ErrorResponse
-	return errors.As(err, &answer) && answer.StatusCode == http.StatusNotImplemented
+// answerOf returns the server's answer in an error, or the zero value.
+func answerOf(err error) minio.ErrorResponse {
+	answer, _ := errors.AsType[minio.ErrorResponse](err)
+	return answer
 }

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/minio/minio-go/v7"
@@ -39,7 +38,4 @@ func (s *Store) findMissing(ctx context.Context, name string, err error) error {
 }
 
 // isDenied reports whether the server refused a request for lack of a permission.
-func isDenied(err error) bool {
-	var answer minio.ErrorResponse
-	return errors.As(err, &answer) && answer.Code == minio.AccessDenied
-}
+func isDenied(err error) bool { return answerOf(err).Code == minio.AccessDenied }

@@ -69,7 +69,7 @@ func (s *Store) putObject(
 // resolveConflict finds the result of a conditional write that the server refused because of
 // another write at the same time.
 func (s *Store) resolveConflict(ctx context.Context, name string, ifAbsent bool, err error) error {
-	if !ifAbsent || !isConflict(err) {
+	if !ifAbsent || answerOf(err).StatusCode != http.StatusConflict {
 		return err
 	}
 	if _, statErr := s.Stat(ctx, name); statErr == nil {
@@ -97,7 +97,7 @@ func (u *upload) publish(send func(minio.PutObjectOptions) error) error {
 		return send(o)
 	}
 	o.SetMatchETagExcept("*")
-	if err := send(o); !isNotImplemented(err) {
+	if err := send(o); answerOf(err).StatusCode != http.StatusNotImplemented {
 		return err
 	}
 	return send(minio.PutObjectOptions{})
