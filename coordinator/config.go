@@ -1,6 +1,8 @@
 // Package coordinator runs one node of the control plane. The nodes replicate a log of decisions
 // with Raft. The leader schedules jobs and serves workers and people. DESIGN.md describes the path
 // of one decision, the goroutines, and the rules that prevent two gangs from finishing one job.
+//
+// Begin with DefaultConfig and Start.
 package coordinator
 
 import (
@@ -41,8 +43,6 @@ type Config struct {
 	Policy    schedule.Policy
 	Heartbeat time.Duration // how often workers report
 	Tick      time.Duration // longest time between two decisions of the leader
-	MarkEvery time.Duration // how often the log records a job's progress,
-	MarkSteps int64         // or after how many steps
 	Raft      Raft
 	// how often Raft looks whether the log should be compacted; 0: every 30 s
 	compactEvery time.Duration
@@ -79,8 +79,6 @@ func DefaultConfig() Config {
 		Policy:    schedule.DefaultPolicy(),
 		Heartbeat: 500 * time.Millisecond,
 		Tick:      100 * time.Millisecond,
-		MarkEvery: 10 * time.Second,
-		MarkSteps: 100,
 		Raft: Raft{
 			Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond,
 			Lease: 200 * time.Millisecond, Commit: 20 * time.Millisecond, Snapshot: 8192,
@@ -125,13 +123,14 @@ func (c Config) Validate() error {
 	if c.Heartbeat <= 0 || 2*c.Heartbeat > c.Policy.WorkerLease {
 		bad("heartbeat %v: want more than 0, at most half of the worker lease %v", c.Heartbeat, c.Policy.WorkerLease)
 	}
-	if c.Tick <= 0 || c.MarkEvery <= 0 || c.MarkSteps <= 0 {
-		bad("tick %v, mark every %v or %d steps: want all above 0", c.Tick, c.MarkEvery, c.MarkSteps)
+	if c.Tick <= 0 {
+		bad("tick %v: want more than 0", c.Tick)
 	}
 	r := c.Raft
 	if r.Heartbeat < 5*time.Millisecond || r.Election < r.Heartbeat || r.Lease < 5*time.Millisecond ||
 		r.Lease > r.Heartbeat || r.Commit < time.Millisecond || r.Snapshot == 0 {
-		bad("raft timeouts %+v: want heartbeat and lease at least 5ms, election >= heartbeat >= lease, commit at least 1ms, snapshot above 0", r)
+		bad("raft timeouts %+v: want heartbeat and lease at least 5ms, "+
+			"election >= heartbeat >= lease, commit at least 1ms, snapshot above 0", r)
 	}
 	return errors.Join(errs...)
 }

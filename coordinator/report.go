@@ -103,6 +103,12 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 	return nil
 }
 
+// The log records a job's progress after this time, or after this number of steps.
+const (
+	markEvery = 10 * time.Second
+	markSteps = 100
+)
+
 // onProgress keeps the newest progress of a gang, which rank 0 reports, and writes some of it to
 // the log.
 func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
@@ -131,7 +137,7 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-	} else if p.Step != p.Steps && now.Sub(last.at) < l.c.cfg.MarkEvery && p.Step < last.step+l.c.cfg.MarkSteps {
+	} else if p.Step != p.Steps && now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}
