@@ -1,6 +1,8 @@
 // Package checkpoints writes the state of a training to a store and reads it back. A checkpoint is
 // a directory of files that other programs can read, and a manifest with the size and hash of each
 // file. Load returns a state only after it has verified every hash.
+//
+// Begin with Write and LoadNewest, and with a Store of checkpoints/file or checkpoints/s3.
 package checkpoints
 
 import (

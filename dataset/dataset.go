@@ -1,6 +1,8 @@
 // Package dataset reads the actions of users from a folder, and packs them into the batches that
 // are trained. An import (dataset/importer) or a pipeline of the user's own writes the folder.
 //
+// Begin with Open and NewSampler to read, and with NewWriter to write.
+//
 // # Layout
 //
 //	dataset.json                  Meta

@@ -3,6 +3,8 @@
 // A job file has two halves. "What" determines the bits of the result; its hash is the job digest.
 // "How" says where the job runs, and with which resources. It may change at any time, and no bit of
 // the result changes with it.
+//
+// Begin with Parse, which returns a Spec.
 package job
 
 import (

@@ -5,6 +5,8 @@
 // A worker may be killed at any time, because its disk has only its name and caches. A worker does
 // not decide which workers form a gang. It reports faults to the leader, and waits for a newer
 // generation.
+//
+// Begin with Run.
 package worker
 
 import (
@@ -70,8 +72,8 @@ type Config struct {
 	Metrics *Metrics // nil: the worker keeps them for itself
 }
 
-// Validate returns an error for each required field that is missing.
-func (c *Config) Validate() error {
+// validate returns an error for each required field that is missing.
+func (c *Config) validate() error {
 	var errs []error
 	need := func(ok bool, field string) {
 		if !ok {
@@ -106,7 +108,7 @@ func (e *DeviceError) Unwrap() error { return e.Err }
 // error if this process cannot continue as a worker. After a *DeviceError, the device may need a
 // repair before the next start.
 func Run(ctx context.Context, cfg Config) error {
-	if err := cfg.Validate(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return err
 	}
 	if cfg.Observer == nil {

@@ -1,5 +1,7 @@
 // Package client connects workers and the command line to the coordinators. It finds the leader,
 // follows it when it changes, and repeats calls within a bound if a repetition is safe.
+//
+// Begin with DialWithTokenFile.
 package client
 
 import (

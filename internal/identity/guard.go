@@ -54,7 +54,7 @@ func (g *Guard) checkCall(ctx context.Context, method string) error {
 	switch t := caller.Token; {
 	case !allowsCall(method, caller.Role):
 		refused = fmt.Sprintf("%s may not call %s; allowed: %s", caller, path.Base(method), listRoles(permissions[method]))
-	case t != nil && t.Expired(time.Now()):
+	case t != nil && t.expired(time.Now()):
 		refused = fmt.Sprintf("the token of %s expired on %s", caller, time.Unix(t.Until, 0).UTC().Format(time.DateOnly))
 	case t != nil && g.isRevoked(t.Serial):
 		refused = fmt.Sprintf("the token of %s was revoked", caller)

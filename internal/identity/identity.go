@@ -4,6 +4,8 @@
 // issue, copy and renew no certificates. Both sides of every connection prove their roles with TLS
 // 1.3, and never send the secret. The CA that signed a certificate decides the role, never a name
 // in the certificate.
+//
+// Begin with Open. Its Keyring makes the Identity of a process, which dials and accepts.
 package identity
 
 import (

@@ -197,7 +197,7 @@ func TestTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if token.Expired(time.Unix(999, 0)) || !token.Expired(time.Unix(1000, 0)) {
+	if token.expired(time.Unix(999, 0)) || !token.expired(time.Unix(1000, 0)) {
 		t.Error("it does not expire at its time")
 	}
 	holder := must[*Keyring](t)(NewKeyring(text))

@@ -36,8 +36,8 @@ const (
 	maxValidity = 2 * 365 * 24 * time.Hour
 )
 
-// Validate names the field that is wrong.
-func (t Token) Validate() error {
+// validate names the field that is wrong.
+func (t Token) validate() error {
 	switch {
 	case !t.Role.isPersons():
 		return fmt.Errorf("role %q: want viewer, submitter or admin", t.Role)
@@ -62,15 +62,15 @@ func IsSerial(text string) bool {
 	return len(text) == serialSize && strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
-// Expired tells whether the token is no longer valid.
-func (t Token) Expired(now time.Time) bool { return now.Unix() >= t.Until }
+// expired tells whether the token is no longer valid.
+func (t Token) expired(now time.Time) bool { return now.Unix() >= t.Until }
 
 // parseToken reads claims. Unknown fields are refused: they might restrict the token.
 func parseToken(claims []byte) (t Token, err error) {
 	if err := strictjson.Decode(bytes.NewReader(claims), &t); err != nil {
 		return t, fmt.Errorf("read token: %w", err)
 	}
-	return t, t.Validate()
+	return t, t.validate()
 }
 
 func signClaims(key, claims []byte) []byte {
@@ -90,7 +90,7 @@ func (k *Keyring) NewToken(role Role, name, queue string, until time.Time) (Secr
 		return "", Token{}, fmt.Errorf("make token: valid for %v, want at most %v", left.Round(time.Hour), maxValidity)
 	}
 	t := Token{Role: role, Name: name, Serial: rand.Text()[:serialSize], Until: until.Unix(), Pin: c.coordinators[:], Queue: queue}
-	if err := t.Validate(); err != nil {
+	if err := t.validate(); err != nil {
 		return "", t, fmt.Errorf("make token: %w", err)
 	}
 	claims, err := json.Marshal(t)
