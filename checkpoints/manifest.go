@@ -177,10 +177,12 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	// Two encodings of one manifest would have two hashes.
 	if again, err := j.encodeWithSum(); err != nil || !bytes.Equal(again, b) {
-		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content", ErrCorrupt)
+		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content",
+			ErrCorrupt)
 	}
 	m := &Manifest{
-		Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries, Files: j.Files, Volatile: j.Volatile,
+		Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries,
+		Files: j.Files, Volatile: j.Volatile,
 	}
 	var errJob, errState error
 	m.Job, errJob = ringleader.ParseDigest(j.Job)

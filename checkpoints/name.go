@@ -14,7 +14,8 @@ import (
 // and cannot leave either. The error wraps ErrDenied.
 func CheckName(name string) error {
 	if name == "." || !fs.ValidPath(name) || len(name) > 900 {
-		return fmt.Errorf("%w: object name %q: want slash-separated elements, none empty, \".\" or \"..\"", ErrDenied, name)
+		return fmt.Errorf("%w: object name %q: want slash-separated elements, none empty, \".\" or \"..\"",
+			ErrDenied, name)
 	}
 	for element := range strings.SplitSeq(name, "/") {
 		if len(element) > 255 || strings.HasPrefix(element, atomicfile.TempPrefix) {

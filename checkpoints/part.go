@@ -111,9 +111,10 @@ func (s *State) optimizerTensors() []safetensors.Tensor {
 		{Name: tokensName, Data: safetensors.Uint64s{x.Tokens}},
 	}
 	for i, p := range s.Params {
-		list = append(list,
-			safetensors.Tensor{Name: p.Name + moment1Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment1[i].Data)},
-			safetensors.Tensor{Name: p.Name + moment2Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment2[i].Data)})
+		list = append(list, []safetensors.Tensor{
+			{Name: p.Name + moment1Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment1[i].Data)},
+			{Name: p.Name + moment2Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment2[i].Data)},
+		}...)
 	}
 	if len(s.Exponents) > 0 {
 		list = append(list, safetensors.Tensor{

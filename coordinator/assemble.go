@@ -184,9 +184,10 @@ func (c *Coordinator) admitNode(ctx context.Context, id, addr string) error {
 	} else if r.SelfId != id {
 		return fmt.Errorf("admit coordinator %s: %w: its id is %s, not %s", addr, errWrongNode, r.SelfId, id)
 	}
+	server, at := raft.ServerID(id), raft.ServerAddress(addr)
 	if id == c.disk.id {
 		// the leader itself: it does not replicate to its own entry, so the entry can change
-		if err := c.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, membershipTimeout).Error(); err != nil {
+		if err := c.raft.AddVoter(server, at, 0, membershipTimeout).Error(); err != nil {
 			return fmt.Errorf("%w: change the address of the leader: %w", errNotLeader, err)
 		}
 		return nil
@@ -205,11 +206,12 @@ func (c *Coordinator) admitNode(ctx context.Context, id, addr string) error {
 			if err := c.raft.RemoveServer(s.ID, 0, membershipTimeout).Error(); err != nil {
 				return fmt.Errorf("%w: remove coordinator %s: %w", errNotLeader, s.ID, err)
 			}
-			c.cfg.Log.Info("removed a coordinator that has lost its directory or has moved", "id", s.ID, "address", s.Address)
+			c.cfg.Log.Info("removed a coordinator that has lost its directory or has moved",
+				"id", s.ID, "address", s.Address)
 		}
 	}
 	if !here {
-		if err := c.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, membershipTimeout).Error(); err != nil {
+		if err := c.raft.AddNonvoter(server, at, 0, membershipTimeout).Error(); err != nil {
 			return fmt.Errorf("%w: add coordinator %s: %w", errNotLeader, addr, err)
 		}
 	}
@@ -219,7 +221,7 @@ func (c *Coordinator) admitNode(ctx context.Context, id, addr string) error {
 	if err := c.checkVote(id, addr); err != nil {
 		return err
 	}
-	if err := c.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, membershipTimeout).Error(); err != nil {
+	if err := c.raft.AddVoter(server, at, 0, membershipTimeout).Error(); err != nil {
 		return fmt.Errorf("%w: give coordinator %s its vote: %w", errNotLeader, addr, err)
 	}
 	c.cfg.Log.Info("admitted a coordinator", "id", id, "address", addr)

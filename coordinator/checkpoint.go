@@ -75,7 +75,8 @@ func (g *partsOfGeneration) newestComplete(gen *logpb.Generation) (step int64, f
 
 // onParts records that a member has written its parts, unless the members contradict each other.
 func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
-	if c := l.committedCheckpoint(m.JobId, m.Step); c != nil && c.StateDigest == m.StateDigest && (c.Final || !m.Final) {
+	c := l.committedCheckpoint(m.JobId, m.Step)
+	if c != nil && c.StateDigest == m.StateDigest && (c.Final || !m.Final) {
 		sess.queueMessage(newCommitted(m.JobId, c, nil)) // the answer to the first report was lost
 		return nil
 	}
@@ -119,7 +120,9 @@ func (l *leadership) abandonCheckpoint(j *logpb.Job, step int64, reason string) 
 	m := &rpcpb.CheckpointAbandoned{
 		JobId: j.Id, Generation: state.Current(j).Number, Step: step, Error: state.BoundText(reason),
 	}
-	l.sendToMembers(j, &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_CheckpointAbandoned{CheckpointAbandoned: m}})
+	l.sendToMembers(j, &rpcpb.AttachResponse{
+		Message: &rpcpb.AttachResponse_CheckpointAbandoned{CheckpointAbandoned: m},
+	})
 }
 
 // sendToMembers queues a message for the attached members of a job's gang.
@@ -159,15 +162,20 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	}
 	if mine.StateDigest != cp.StateDigest {
 		sess.manifest = stepKey{}
-		return l.onContradiction(j, mine, fmt.Sprintf("two states at step %d: worker %s has written files of %s and a manifest of %s", cp.Step, sess.id, mine.StateDigest, cp.StateDigest))
+		return l.onContradiction(j, mine, fmt.Sprintf("two states at step %d: "+
+			"worker %s has written files of %s and a manifest of %s",
+			cp.Step, sess.id, mine.StateDigest, cp.StateDigest))
 	}
-	r, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_CheckpointCommitted{CheckpointCommitted: &logpb.CheckpointCommitted{
+	committed := &logpb.CheckpointCommitted{
 		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j), Evaluating: l.listEvaluating(j),
 		Checkpoint: &logpb.Checkpoint{
 			Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
 			Generation: m.Generation, Final: mine.Final,
 		},
-	}}})
+	}
+	r, refused, err := l.proposeCommand(&logpb.Command{
+		Command: &logpb.Command_CheckpointCommitted{CheckpointCommitted: committed},
+	})
 	if err != nil {
 		return err
 	}
@@ -227,7 +235,8 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 	}
 	l.abandonCheckpoint(j, m.Step, m.Error)
 	if j.Wish == logpb.JobAction_JOB_ACTION_PAUSE {
-		return l.noteOnce(j.Id, fmt.Sprintf("the pause waits for a checkpoint; step %d could not be stored: worker %s: %s",
+		return l.noteOnce(j.Id, fmt.Sprintf(
+			"the pause waits for a checkpoint; step %d could not be stored: worker %s: %s",
 			m.Step, sess.id, m.Error))
 	}
 	return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d skipped: worker %s: %s", m.Step, sess.id, m.Error))
@@ -259,7 +268,9 @@ func (l *leadership) onCheckpointUnusable(sess *session, m *rpcpb.CheckpointUnus
 	if !ours {
 		return l.failJob(j.Id, m.Generation, fmt.Sprintf("worker %s cannot load %s: %s", sess.id, m.ResumeUrl, m.Error))
 	}
-	return l.recordCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: &logpb.CheckpointRefused{
+	refused := &logpb.CheckpointRefused{
 		JobId: j.Id, Generation: m.Generation, Directory: dir,
-		Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error))}}})
+		Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error)),
+	}
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: refused}})
 }

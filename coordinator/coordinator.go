@@ -93,10 +93,12 @@ func (c *Coordinator) startParts() error {
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	if c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net); err != nil {
+	c.raft, err = raft.NewRaft(c.raftConfig(logger), c.fsm, entries, c.disk.log, c.disk.snapshots, c.net)
+	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	if c.ask, err = client.Dial(c.otherAddresses(), who, client.Options{Dialer: c.cfg.Dial, Attempt: time.Second}); err != nil {
+	c.ask, err = client.Dial(c.otherAddresses(), who, client.Options{Dialer: c.cfg.Dial, Attempt: time.Second})
+	if err != nil {
 		return err
 	}
 	c.serveGRPC(who)
@@ -152,7 +154,9 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: 5 * time.Minute, Time: 10 * time.Second, Timeout: 5 * time.Second,
 		}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime: 5 * time.Second, PermitWithoutStream: true,
+		}),
 	)...)
 	rpcpb.RegisterCoordinatorServiceServer(c.grpc, &service{c: c})
 	c.running.Go(func() {

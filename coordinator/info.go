@@ -57,7 +57,8 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		MaxWorkers: j.Demand.MaxWorkers,
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
-	if n := len(j.Events); n > 0 && j.State == logpb.JobState_JOB_STATE_FINISHING && strings.HasPrefix(j.Events[n-1].Text, finalCheckpointPrefix) {
+	if n := len(j.Events); n > 0 && j.State == logpb.JobState_JOB_STATE_FINISHING &&
+		strings.HasPrefix(j.Events[n-1].Text, finalCheckpointPrefix) {
 		i.Reason = j.Events[n-1].Text
 	}
 	if note := p.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {

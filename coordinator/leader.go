@@ -262,8 +262,12 @@ func (l *leadership) scheduleJobs() error {
 func (l *leadership) withdrawPauses(asks map[string]schedule.Ask) {
 	for id, old := range l.asks {
 		_, asked := asks[id]
-		if j := l.c.fsm.View().Job(id); !asked && old.Action == schedule.Pause && j != nil && state.Live(j) && state.Current(j).Number == old.Generation {
-			asks[id] = schedule.Ask{Generation: old.Generation, Action: schedule.Regroup, Why: "the pause was withdrawn"}
+		j := l.c.fsm.View().Job(id)
+		if !asked && old.Action == schedule.Pause && j != nil && state.Live(j) &&
+			state.Current(j).Number == old.Generation {
+			asks[id] = schedule.Ask{
+				Generation: old.Generation, Action: schedule.Regroup, Why: "the pause was withdrawn",
+			}
 		}
 	}
 }
@@ -356,5 +360,7 @@ func (l *leadership) noteOnce(job, text string) error {
 	if state.HasRecentEvent(l.c.fsm.View().Job(job), noteWindow, text) {
 		return nil
 	}
-	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{JobId: job, Text: text}}})
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{
+		JobId: job, Text: text,
+	}}})
 }

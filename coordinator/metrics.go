@@ -25,7 +25,8 @@ var (
 	// of every node
 	raftLeader  = describeMetric("raft_leader", "1 if this coordinator leads, else 0.")
 	raftTerm    = describeMetric("raft_term", "Term of the present leader.")
-	raftApplied = describeMetric("raft_applied_index", "Number of the newest log entry that this coordinator has applied.")
+	raftApplied = describeMetric("raft_applied_index",
+		"Number of the newest log entry that this coordinator has applied.")
 	raftContact = describeMetric("raft_last_contact_seconds", "Time since this coordinator has heard from a leader.")
 
 	// of the leader
@@ -49,8 +50,8 @@ var (
 
 // Describe implements prometheus.Collector.
 func (m nodeMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{raftLeader, raftTerm, raftApplied, raftContact, jobsByState, workers, workersWanted,
-		jobStep, jobStepTime, jobLoss, jobWorkers, jobUsers, jobTokens, jobGangs, jobCheckpoint} {
+	for _, d := range []*prometheus.Desc{raftLeader, raftTerm, raftApplied, raftContact, jobsByState, workers,
+		workersWanted, jobStep, jobStepTime, jobLoss, jobWorkers, jobUsers, jobTokens, jobGangs, jobCheckpoint} {
 		out <- d
 	}
 	m.c.queueWait.Describe(out)
@@ -91,7 +92,9 @@ type setGauge func(d *prometheus.Desc, value float64, labels ...string)
 
 func (l *leadership) collectJobs(gauge setGauge, out chan<- prometheus.Metric) {
 	states, wanted := map[logpb.JobState]int{}, map[string]int{}
-	for _, s := range []logpb.JobState{logpb.JobState_JOB_STATE_QUEUED, logpb.JobState_JOB_STATE_RUNNING, logpb.JobState_JOB_STATE_FAILED} {
+	for _, s := range []logpb.JobState{
+		logpb.JobState_JOB_STATE_QUEUED, logpb.JobState_JOB_STATE_RUNNING, logpb.JobState_JOB_STATE_FAILED,
+	} {
 		states[s] = 0 // alerts need them from the start
 	}
 	progress := l.public.Load().progress
@@ -116,7 +119,9 @@ func (l *leadership) collectJobs(gauge setGauge, out chan<- prometheus.Metric) {
 		}
 		gauge(jobWorkers, float64(members), labels...)
 		gauge(jobCheckpoint, float64(state.NewestCheckpoint(j).GetStep()), labels...)
-		for d, total := range map[*prometheus.Desc]uint64{jobUsers: p.GetUsers(), jobTokens: p.GetTokens(), jobGangs: state.Current(j).GetNumber()} {
+		for d, total := range map[*prometheus.Desc]uint64{
+			jobUsers: p.GetUsers(), jobTokens: p.GetTokens(), jobGangs: state.Current(j).GetNumber(),
+		} {
 			out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(total), labels...)
 		}
 	}

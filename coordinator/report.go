@@ -60,7 +60,8 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 // has left its generation.
 func scheduledHolding(h *rpcpb.Holding, leftAt time.Time) schedule.Holding {
 	return schedule.Holding{Job: h.JobId, Generation: h.Generation, Step: h.Step, Left: h.Left, LeftAt: leftAt,
-		Requested: h.Reason == rpcpb.LeftReason_LEFT_REASON_PLANNED, Culprit: h.Culprit, How: state.BoundText(h.How), Hung: h.Hung}
+		Requested: h.Reason == rpcpb.LeftReason_LEFT_REASON_PLANNED, Culprit: h.Culprit,
+		How: state.BoundText(h.How), Hung: h.Hung}
 }
 
 // onDispute records in the log that members of a gang had different states, before the next

@@ -43,13 +43,13 @@ func (p *RequestPart) readLists(ctx context.Context, t *table, m *Meta) error {
 	if err != nil {
 		return err
 	}
-	r := m.Ranking
+	r, labels := m.Ranking, 1<<len(m.Ranking.Labels)
 	for _, c := range []struct {
 		column
 		perImpression, perRequest int // values
 	}{
 		{column{"surface", listColumn, indexKinds, putIndex(&p.Surface, len(r.Surfaces), "surfaces")}, 1, 0},
-		{column{"labels", listColumn, indexKinds, putIndex(&p.Labels, 1<<len(r.Labels), "combinations of labels")}, 1, 0},
+		{column{"labels", listColumn, indexKinds, putIndex(&p.Labels, labels, "combinations of labels")}, 1, 0},
 		{column{"counters", listColumn, float32Kind, putFloat(&p.Counters)}, len(r.Counters), 0},
 		{column{"user_vectors", listColumn, float32Kind, putFloat(&p.UserVectors)}, 0, r.userDims()},
 	} {

@@ -19,23 +19,26 @@ func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vect
 	if r == nil {
 		return m, errors.New("the data set has no ranking requests")
 	}
-	if _, _, ok := r.FindUser(name); ok || name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
-		return m, fmt.Errorf("name %q: want a new name of lower-case letters, digits and hyphens; the data set has %s", name, r.UserNames())
+	if _, _, ok := r.FindUser(name); ok || name == "" ||
+		strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
+		return m, fmt.Errorf("name %q: want a new name of lower-case letters, digits and hyphens; the data set has %s",
+			name, r.UserNames())
 	}
 	if vectors.Rows != r.Requests || items.Rows != m.Items || items.Cols != vectors.Cols {
-		return m, fmt.Errorf("%d user vectors of %d, %d item vectors of %d: want one for each of %d requests and %d items, of the same length",
+		return m, fmt.Errorf("%d user vectors of %d, %d item vectors of %d: "+
+			"want one for each of %d requests and %d items, of the same length",
 			vectors.Rows, vectors.Cols, items.Rows, items.Cols, r.Requests, m.Items)
 	}
 	if err := copyFiles(ctx, from, to, &m); err != nil {
 		return m, err
 	}
 	next := *r
-	next.Users = append(append([]UserVector(nil), r.Users...), UserVector{Name: name, Dim: vectors.Cols, Items: &RequestFile{Name: RequestsDir + "/" + name + ".safetensors"}})
+	added := &RequestFile{Name: RequestsDir + "/" + name + ".safetensors"}
+	next.Users = append(slices.Clone(r.Users), UserVector{Name: name, Dim: vectors.Cols, Items: added})
 	ranking, err := d.rewriteRequests(ctx, to, next, vectors)
 	if err != nil {
 		return m, err
 	}
-	added := ranking.Users[len(ranking.Users)-1].Items
 	if err := writeVectorsFile(filepath.Join(to, filepath.FromSlash(added.Name)), items); err != nil {
 		return m, err
 	}
@@ -56,7 +59,8 @@ func CutRequests(ctx context.Context, d *Dataset, from, to string, cutMS int64) 
 	}
 	r := *m.Ranking
 	if cutMS <= m.CutMS || cutMS >= r.CutMS {
-		return m, fmt.Errorf("cut at %s: want a time between the data set's cut, %s, and the ranking's cut, %s", formatTime(cutMS), formatTime(m.CutMS), formatTime(r.CutMS))
+		return m, fmt.Errorf("cut at %s: want a time between the data set's cut, %s, and the ranking's cut, %s",
+			formatTime(cutMS), formatTime(m.CutMS), formatTime(r.CutMS))
 	}
 	r.CutMS, r.UntilMS = cutMS, r.CutMS
 	err := copyFiles(ctx, from, to, &m)

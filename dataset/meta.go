@@ -79,9 +79,11 @@ func ReadMeta(ctx context.Context, src Source) (Meta, error) {
 		return m, err
 	}
 	if version, err := versionOf(text); err == nil && version == 1 {
-		return m, fmt.Errorf("%s has version 1, which an earlier version of ringleader wrote: run ringleader data upgrade %s --out NEW", MetaName, src.URL())
+		return m, fmt.Errorf("%s has version 1, which an earlier version of ringleader wrote: "+
+			"run ringleader data upgrade %s --out NEW", MetaName, src.URL())
 	} else if err == nil && version > Version {
-		return m, fmt.Errorf("%s has version %d, which a newer version of ringleader wrote: this program reads version %d", MetaName, version, Version)
+		return m, fmt.Errorf("%s has version %d, which a newer version of ringleader wrote: "+
+			"this program reads version %d", MetaName, version, Version)
 	}
 	if err := strictjson.Decode(bytes.NewReader(text), &m); err != nil {
 		return m, fmt.Errorf("parse %s: %w", MetaName, err)
@@ -127,13 +129,15 @@ func (m *Meta) Validate() error {
 	case m.Actions < int64(m.Users):
 		return fmt.Errorf("actions %d: want at least one for each of the %d users", m.Actions, m.Users)
 	case m.HeldoutUsers < 0 || m.TrainableUsers < 0 || m.HeldoutUsers+m.TrainableUsers > m.Users:
-		return fmt.Errorf("heldout_users %d, trainable_users %d: want at most %d together", m.HeldoutUsers, m.TrainableUsers, m.Users)
+		return fmt.Errorf("heldout_users %d, trainable_users %d: want at most %d together",
+			m.HeldoutUsers, m.TrainableUsers, m.Users)
 	case m.FirstMS > m.LastMS:
 		return fmt.Errorf("first_ms %d: later than last_ms %d", m.FirstMS, m.LastMS)
 	case m.FirstMS < minTime || m.LastMS > maxTime:
 		return fmt.Errorf("first_ms %d, last_ms %d: want unix milliseconds of the years 1 to 9999", m.FirstMS, m.LastMS)
 	case m.CutMS < m.FirstMS || m.CutMS > m.LastMS:
-		return fmt.Errorf("cut_ms %d: want a time from first_ms %d to last_ms %d, so that there are actions for training and for evaluation", m.CutMS, m.FirstMS, m.LastMS)
+		return fmt.Errorf("cut_ms %d: want a time from first_ms %d to last_ms %d, "+
+			"so that there are actions for training and for evaluation", m.CutMS, m.FirstMS, m.LastMS)
 	case !(m.EvalDays > 0 && m.EvalDays <= 3660):
 		return fmt.Errorf("eval_days %g: want more than 0, at most 3660", m.EvalDays)
 	case !(m.Holdout >= 0 && m.Holdout < 1):
@@ -141,9 +145,11 @@ func (m *Meta) Validate() error {
 	case len(m.Types) == 0:
 		return fmt.Errorf("actions_vocabulary is empty: want at least one action type")
 	case len(m.Positive) != len(m.Types):
-		return fmt.Errorf("positive has %d entries: want %d, one for each of actions_vocabulary", len(m.Positive), len(m.Types))
+		return fmt.Errorf("positive has %d entries: want %d, one for each of actions_vocabulary",
+			len(m.Positive), len(m.Types))
 	case !slices.Contains(m.Positive, true):
-		return fmt.Errorf("positive has no true entry: want at least one positive action type, because the model learns to predict positives")
+		return fmt.Errorf("positive has no true entry: want at least one positive action type, " +
+			"because the model learns to predict positives")
 	case m.VectorDim < 1 || m.VectorDim > 1<<16:
 		return fmt.Errorf("vector_dim %d: want 1 to %d", m.VectorDim, 1<<16)
 	}
@@ -167,7 +173,8 @@ func (m *Meta) validateFiles() error {
 	users, actions := 0, int64(0)
 	for _, f := range m.Files {
 		if !slices.Contains(itemFiles, f.Name) && !isSequenceFile(f.Name) {
-			return fmt.Errorf("files: %q: want %s/part-*.parquet, %s", f.Name, SequencesDir, strings.Join(itemFiles, " or "))
+			return fmt.Errorf("files: %q: want %s/part-*.parquet, %s",
+				f.Name, SequencesDir, strings.Join(itemFiles, " or "))
 		}
 		if have[f.Name] {
 			return fmt.Errorf("files: %q is listed twice", f.Name)
@@ -179,7 +186,8 @@ func (m *Meta) validateFiles() error {
 			return fmt.Errorf("files: %s: content %q: want %d hex digits", f.Name, f.Content, 2*contentBytes)
 		}
 		if f.Users < 0 || f.Users > maxCount || f.Actions < 0 || f.Size < 0 {
-			return fmt.Errorf("files: %s: size %d, users %d, actions %d: want no negative numbers", f.Name, f.Size, f.Users, f.Actions)
+			return fmt.Errorf("files: %s: size %d, users %d, actions %d: want no negative numbers",
+				f.Name, f.Size, f.Users, f.Actions)
 		}
 		users += f.Users
 		actions += f.Actions
@@ -194,7 +202,8 @@ func (m *Meta) validateFiles() error {
 		return fmt.Errorf("files: %s/part-*.parquet is missing", SequencesDir)
 	}
 	if users != m.Users || actions != m.Actions {
-		return fmt.Errorf("files: together %d users and %d actions: want users %d and actions %d", users, actions, m.Users, m.Actions)
+		return fmt.Errorf("files: together %d users and %d actions: want users %d and actions %d",
+			users, actions, m.Users, m.Actions)
 	}
 	return nil
 }

@@ -81,16 +81,18 @@ func (d *Dataset) openRequests(ctx context.Context, f RequestFile, first int) (*
 		if err != nil {
 			return err
 		}
-		return write(littleendian.Bytes(p.User), littleendian.Bytes(p.TimeMS), littleendian.Bytes(p.Chunk), littleendian.Bytes(p.Offset), littleendian.Bytes(p.Item),
-			littleendian.Bytes(p.Surface), littleendian.Bytes(p.Labels), littleendian.Bytes(p.Counters), littleendian.Bytes(p.UserVectors))
+		return write(littleendian.Bytes(p.User), littleendian.Bytes(p.TimeMS), littleendian.Bytes(p.Chunk),
+			littleendian.Bytes(p.Offset), littleendian.Bytes(p.Item), littleendian.Bytes(p.Surface),
+			littleendian.Bytes(p.Labels), littleendian.Bytes(p.Counters), littleendian.Bytes(p.UserVectors))
 	}}.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return &RequestPart{
-		First: first, mapping: mp, User: sectionAs[int32](mp, 0), TimeMS: sectionAs[int64](mp, 1), Chunk: sectionAs[int64](mp, 2),
-		Offset: sectionAs[int32](mp, 3), Item: sectionAs[int32](mp, 4), Surface: sectionAs[int32](mp, 5), Labels: sectionAs[int32](mp, 6),
-		Counters: sectionAs[float32](mp, 7), UserVectors: sectionAs[float32](mp, 8),
+		First: first, mapping: mp,
+		User: sectionAs[int32](mp, 0), TimeMS: sectionAs[int64](mp, 1), Chunk: sectionAs[int64](mp, 2),
+		Offset: sectionAs[int32](mp, 3), Item: sectionAs[int32](mp, 4), Surface: sectionAs[int32](mp, 5),
+		Labels: sectionAs[int32](mp, 6), Counters: sectionAs[float32](mp, 7), UserVectors: sectionAs[float32](mp, 8),
 	}, nil
 }
 
@@ -113,7 +115,8 @@ func (d *Dataset) SpaceVectors(ctx context.Context, v UserVector) (Vectors, erro
 // checkSpace checks that there is a vector of each item in the space of a representation of users.
 func (m *Meta) checkSpace(v UserVector, items Vectors) error {
 	if items.Rows != m.Items || items.Cols != v.Dim {
-		return fmt.Errorf("%s has %d vectors of %d: want %d of %d", v.Items.Name, items.Rows, items.Cols, m.Items, v.Dim)
+		return fmt.Errorf("%s has %d vectors of %d: want %d of %d",
+			v.Items.Name, items.Rows, items.Cols, m.Items, v.Dim)
 	}
 	return nil
 }

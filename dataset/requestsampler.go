@@ -58,15 +58,18 @@ type shardRequests struct {
 func NewRequestSampler(d *Dataset, w job.What) (*RequestSampler, error) {
 	s := &RequestSampler{d: d, r: d.meta.Ranking, w: w, shards: make([]shardRequests, w.Shards)}
 	if s.r == nil {
-		return nil, fmt.Errorf("sample %s: the data set has no ranking requests: import it with --requests", d.meta.Name)
+		return nil, fmt.Errorf("sample %s: the data set has no ranking requests: import it with --requests",
+			d.meta.Name)
 	}
 	if s.r.TrainRequests == 0 {
-		return nil, fmt.Errorf("sample %s: no request can train: the users of all requests before %s are held out", d.meta.Name, formatTime(s.r.CutMS))
+		return nil, fmt.Errorf("sample %s: no request can train: the users of all requests before %s are held out",
+			d.meta.Name, formatTime(s.r.CutMS))
 	}
 	if name := w.Ranker.User; name != job.NoUserVector {
 		var ok bool
 		if s.vector, s.vectorAt, ok = s.r.FindUser(name); !ok {
-			return nil, fmt.Errorf("sample %s: the data set has no user vectors %q: it has %s", d.meta.Name, name, s.r.UserNames())
+			return nil, fmt.Errorf("sample %s: the data set has no user vectors %q: it has %s",
+				d.meta.Name, name, s.r.UserNames())
 		}
 	}
 	return s, nil
@@ -157,8 +160,10 @@ func (s *RequestSampler) addRequest(b *RequestBatch, r RequestRef, maskMS int64)
 // Reset removes all requests.
 func (b *RequestBatch) Reset() {
 	b.Request, b.Offset, b.PastOffset = b.Request[:0], append(b.Offset[:0], 0), append(b.PastOffset[:0], 0)
-	b.Item, b.Surface, b.Labels, b.Counters, b.UserVector = b.Item[:0], b.Surface[:0], b.Labels[:0], b.Counters[:0], b.UserVector[:0]
-	b.PastItem, b.PastAction, b.PastAgeMS, b.PastDuration = b.PastItem[:0], b.PastAction[:0], b.PastAgeMS[:0], b.PastDuration[:0]
+	b.Item, b.Surface, b.Labels = b.Item[:0], b.Surface[:0], b.Labels[:0]
+	b.Counters, b.UserVector = b.Counters[:0], b.UserVector[:0]
+	b.PastItem, b.PastAction = b.PastItem[:0], b.PastAction[:0]
+	b.PastAgeMS, b.PastDuration = b.PastAgeMS[:0], b.PastDuration[:0]
 }
 
 // Add appends a request, whose UserVectors is only the vector of the job, and the user's last
@@ -166,8 +171,9 @@ func (b *RequestBatch) Reset() {
 // milliseconds.
 func (b *RequestBatch) Add(number int, r *Request, q *Sequence, past int, maskMS int64) {
 	b.Request = append(b.Request, int32(number))
-	b.Item, b.Surface, b.Labels = append(b.Item, r.Item...), append(b.Surface, r.Surface...), append(b.Labels, r.Labels...)
-	b.Counters, b.UserVector, b.Offset = append(b.Counters, r.Counters...), append(b.UserVector, r.UserVectors...), append(b.Offset, int32(len(b.Item)))
+	b.Item, b.Surface = append(b.Item, r.Item...), append(b.Surface, r.Surface...)
+	b.Labels, b.Counters = append(b.Labels, r.Labels...), append(b.Counters, r.Counters...)
+	b.UserVector, b.Offset = append(b.UserVector, r.UserVectors...), append(b.Offset, int32(len(b.Item)))
 	end := q.Past(r.TimeMS)
 	first := max(0, end-past)
 	end = max(first, min(end, q.Past(r.TimeMS-maskMS+1)))

@@ -23,7 +23,8 @@ type Sampler struct {
 // NewSampler returns a sampler without open shards. It reads no users.
 func NewSampler(d *Dataset, w job.What) (*Sampler, error) {
 	if d.meta.TrainableUsers == 0 {
-		return nil, fmt.Errorf("sample %s: no user can train: of %d users, with hold-out %g, none has a positive action after another one and before the cut",
+		return nil, fmt.Errorf("sample %s: no user can train: of %d users, with hold-out %g, "+
+			"none has a positive action after another one and before the cut",
 			d.meta.Name, d.meta.Users, d.meta.Holdout)
 	}
 	return &Sampler{d: d, w: w, horizon: daysToMS(w.Loss.HorizonDays), shards: make([]shardOrder, w.Shards)}, nil
@@ -82,7 +83,8 @@ func (s *Sampler) addWindow(b *Batch, v visit) {
 	first := max(0, end+1-s.w.Model.Window)
 	b.User = append(b.User, v.user)
 	b.addTokens(&q, first, end+1)
-	b.addPositives(&q, countUntil(q.TimeMS[:n], q.TimeMS[first]), countUntil(q.TimeMS[:n], q.TimeMS[end]+s.horizon), s.d.meta.Positive)
+	from, to := countUntil(q.TimeMS[:n], q.TimeMS[first]), countUntil(q.TimeMS[:n], q.TimeMS[end]+s.horizon)
+	b.addPositives(&q, from, to, s.d.meta.Positive)
 	b.OwnItem = s.d.meta.appendTrainableItems(b.OwnItem, q.TimeMS, q.Item, q.Action)
 	b.OwnOffset = append(b.OwnOffset, int32(len(b.OwnItem)))
 }

@@ -23,8 +23,8 @@ type sequences struct {
 // sequenceSections is the number of sections in a flat file of sequences.
 const sequenceSections = 9
 
-// openSequences fetches and decodes a file of sequences, and maps the result, which is a flat file in
-// dir. Files of version 1 have no content hash to compare.
+// openSequences fetches and decodes a file of sequences, and maps the result, which is a flat file
+// in dir. Files of version 1 have no content hash to compare.
 func openSequences(ctx context.Context, src Source, f File, meta *Meta, dir, name string) (*sequences, error) {
 	mp, err := flatFile{dir, name, sequenceSections, func(write func(...[]byte) error) error {
 		s, problems := readSequences(ctx, src, f, meta)

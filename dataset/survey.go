@@ -20,7 +20,7 @@ const popularityUnit = 1 << 32
 
 // survey has the facts that depend on all users.
 type survey struct {
-	problems   []error // in the data, in the order of the files; the other fields are then incomplete
+	problems   []error // in the data, in the order of the files; other fields are then incomplete
 	popularity []int64 // by item, in popularityUnit; atomic
 
 	mu    sync.Mutex

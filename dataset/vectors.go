@@ -66,7 +66,8 @@ func WriteVectors(w io.Writer, v Vectors) error {
 	if v.Half != nil {
 		data = safetensors.Float16s(v.Half)
 	}
-	f, err := safetensors.NewFile(nil, safetensors.Tensor{Name: VectorsTensor, Shape: []int{v.Rows, v.Cols}, Data: data})
+	f, err := safetensors.NewFile(nil,
+		safetensors.Tensor{Name: VectorsTensor, Shape: []int{v.Rows, v.Cols}, Data: data})
 	if err == nil {
 		_, err = f.WriteTo(w)
 	}

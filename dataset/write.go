@@ -42,7 +42,8 @@ func NewWriter(dir string, m Meta) (*Writer, error) {
 	}
 	var err error
 	text := parquet.String()
-	w.item, err = newTableWriter(filepath.Join(dir, ItemsName), parquet.Group{"id": text, "text": text, "interest": text})
+	w.item, err = newTableWriter(filepath.Join(dir, ItemsName),
+		parquet.Group{"id": text, "text": text, "interest": text})
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +53,10 @@ func NewWriter(dir string, m Meta) (*Writer, error) {
 // User appends one user.
 func (w *Writer) User(s Sequence) error {
 	n := len(s.Item)
-	if n == 0 || len(s.TimeMS) != n || len(s.Action) != n || w.hasSurfaces() && len(s.Surface) != n || w.meta.Durations && len(s.Duration) != n {
-		return fmt.Errorf("write user %q: columns of %d items, %d times, %d actions, %d surfaces, %d durations: want equal lengths, not empty",
+	if n == 0 || len(s.TimeMS) != n || len(s.Action) != n ||
+		w.hasSurfaces() && len(s.Surface) != n || w.meta.Durations && len(s.Duration) != n {
+		return fmt.Errorf("write user %q: columns of %d items, %d times, %d actions, %d surfaces, %d durations: "+
+			"want equal lengths, not empty",
 			s.ID, n, len(s.TimeMS), len(s.Action), len(s.Surface), len(s.Duration))
 	}
 	if w.lastUser != "" {
@@ -151,7 +154,8 @@ func (w *Writer) Close(ctx context.Context) (Meta, error) {
 		return w.meta, err
 	}
 	if w.parts == 0 || !w.vectorsOK {
-		return w.meta, fmt.Errorf("write data set: %d files of sequences, vectors %t: want at least one user, and vectors", w.parts, w.vectorsOK)
+		return w.meta, fmt.Errorf("write data set: %d files of sequences, vectors %t: want at least one user, "+
+			"and vectors", w.parts, w.vectorsOK)
 	}
 	return Seal(ctx, w.dir, w.meta)
 }
@@ -190,7 +194,8 @@ func newTableWriter(path string, columns parquet.Group) (*tableWriter, error) {
 	}
 	// By default, the file has the version of the library, and other versions would write other
 	// bytes.
-	t.w = parquet.NewGenericWriter[any](f, schema, parquet.Compression(&parquet.Zstd), parquet.CreatedBy("ringleader", "1", ""))
+	t.w = parquet.NewGenericWriter[any](f, schema,
+		parquet.Compression(&parquet.Zstd), parquet.CreatedBy("ringleader", "1", ""))
 	return t, nil
 }
 

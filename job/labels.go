@@ -39,7 +39,8 @@ func LabelsOf(values map[string]string) (Labels, error) {
 }
 
 func badLabel(text string) error {
-	return fmt.Errorf("has the label %q; want NAME=VALUE, as in rack=a7, each of 1 to 63 letters, digits, dots, dashes and underscores, with a letter or a digit first", clipText(text))
+	return fmt.Errorf("has the label %q; want NAME=VALUE, as in rack=a7, each of 1 to 63 letters, digits, dots, "+
+		"dashes and underscores, with a letter or a digit first", clipText(text))
 }
 
 // ParseLabels reads labels of the form "rack=a7".
@@ -94,7 +95,8 @@ func (l *Labels) mergeNode(n *yaml.Node) error {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		return fmt.Errorf("is %s; want names and values, as in {rack: a7}, or how.where.rack=a7 in a command", describeNode(n))
+		return fmt.Errorf("is %s; want names and values, as in {rack: a7}, or how.where.rack=a7 in a command",
+			describeNode(n))
 	}
 	values, given := l.Map(), map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -103,7 +105,8 @@ func (l *Labels) mergeNode(n *yaml.Node) error {
 		case name.Kind != yaml.ScalarNode:
 			return errors.New("has a name that is no text; want names and values, as in {rack: a7}")
 		case value.Kind != yaml.ScalarNode || value.Tag == "!!null":
-			return fmt.Errorf("has %s for %q; want one value, as in {rack: a7}", describeNode(value), clipText(name.Value))
+			return fmt.Errorf("has %s for %q; want one value, as in {rack: a7}",
+				describeNode(value), clipText(name.Value))
 		case given[name.Value]:
 			return fmt.Errorf("has %q twice", clipText(name.Value))
 		}

@@ -111,7 +111,8 @@ func parseAssignment(text string) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Value: value}
 	for _, key := range slices.Backward(strings.Split(path, ".")) {
 		n = &yaml.Node{
-			Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: key}, n},
+			Kind: yaml.MappingNode, Tag: "!!map",
+			Content: []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: key}, n},
 		}
 	}
 	return n, nil

@@ -46,18 +46,21 @@ func (w *What) setRankerDefaults() {
 // checkRanker checks a ranking job. Fields of the other model would have no effect.
 func (c *checker) checkRanker(w *What) {
 	if w.Model != (Model{}) || w.Loss != (Loss{}) || w.Negatives != (Negatives{}) {
-		c.addError("what.task", "is %q, with values in what.model, what.loss or what.negatives; want none there, because they describe the other model", w.Task)
+		c.addError("what.task", "is %q, with values in what.model, what.loss or what.negatives; want none there, "+
+			"because they describe the other model", w.Task)
 	}
 	r := &w.Ranker
 	if r.User == "" || len(r.User) > 100 || !isPrintable(r.User) {
-		c.addError("what.ranker.user", "is %q; want the name of a user vector of the data set, or none", clipText(r.User))
+		c.addError("what.ranker.user", "is %q; want the name of a user vector of the data set, or none",
+			clipText(r.User))
 	}
 	c.checkInt("what.ranker.past", int64(r.Past), 1, 1<<13)
 	c.checkChoice("what.ranker.tower", r.Tower, TowerNone, TowerMean, TowerTransformer, TowerTransAct)
 	c.checkInt("what.ranker.width", int64(r.Width), 1, 1<<13)
 	c.checkInt("what.ranker.heads", int64(r.Heads), 1, 1<<8)
 	c.checkInt("what.ranker.layers", int64(r.Layers), 1, 64)
-	c.checkNumber("what.ranker.mask_hours", r.MaskHours, r.MaskHours >= 0 && r.MaskHours <= 24*365, "0 (no mask) to 8760")
+	c.checkNumber("what.ranker.mask_hours",
+		r.MaskHours, r.MaskHours >= 0 && r.MaskHours <= 24*365, "0 (no mask) to 8760")
 	c.checkInt("what.ranker.cross", int64(r.Cross), 0, 16)
 	c.checkInt("what.ranker.hidden", int64(r.Hidden), 2, 1<<13)
 	c.checkNumber("what.ranker.dropout", r.Dropout, r.Dropout >= 0 && r.Dropout < 1, "at least 0, less than 1")

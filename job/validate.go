@@ -31,7 +31,8 @@ func (s *Spec) listProblems() []error {
 		c.checkModel(&s.What.Model)
 		c.checkLoss(&s.What)
 		if s.What.Ranker != (Ranker{}) {
-			c.addError("what.ranker", "has values; want none without what.task rank, because they describe the other model")
+			c.addError("what.ranker",
+				"has values; want none without what.task rank, because they describe the other model")
 		}
 	default:
 		c.addError("what.task", "is %q; allowed: %s, or nothing for embeddings", clipText(s.What.Task), TaskRank)
@@ -96,13 +97,15 @@ func (c *checker) checkPlace(field, value, example string) {
 	part := shellPart.FindStringSubmatch(value)
 	switch {
 	case !isURL && part != nil:
-		c.addError(field, "is %q, a path with a folder %q; want the full path, because job files know no ~ and no variables, or a URL as in s3://bucket/run", clipText(value), part[1])
+		c.addError(field, "is %q, a path with a folder %q; want the full path, "+
+			"because job files know no ~ and no variables, or a URL as in s3://bucket/run", clipText(value), part[1])
 	case !isURL:
 	case err != nil:
 		// the error text of net/url would show a password
 		c.addError(field, "is not a valid URL; want one as in %s", example)
 	case strings.Contains(bucket, "@"):
-		c.addError(field, "has a user or password in its URL, which would be stored with the job; give credentials in the environment of each worker instead")
+		c.addError(field, "has a user or password in its URL, which would be stored with the job; "+
+			"give credentials in the environment of each worker instead")
 	case scheme != "file" && scheme != "s3":
 		c.addError(field, "has scheme %q; allowed: file, s3, or a plain path", clipText(scheme))
 	case scheme == "s3" && bucket == "":
@@ -118,7 +121,8 @@ func (c *checker) checkWhat(w *What) {
 		c.checkPlace("what.data", w.Data, "s3://bucket/retail")
 	}
 	if d := w.DataDigest; d != "" && (len(d) != 64 || strings.Trim(d, "0123456789abcdef") != "") {
-		c.addError("what.data_digest", "is %q; want the 64 hex digits of the data set's digest, or nothing", clipText(d))
+		c.addError("what.data_digest", "is %q; want the 64 hex digits of the data set's digest, or nothing",
+			clipText(d))
 	}
 	c.checkInt("what.shards", int64(w.Shards), 1, maxShards)
 	c.checkInt("what.users_per_shard", int64(w.UsersPerShard), 1, 1<<16)
@@ -130,7 +134,8 @@ func (c *checker) checkWhat(w *What) {
 	c.checkChoice("what.precision", w.Precision, "float32", "bfloat16")
 	c.checkChoice("what.reduction", w.Reduction, "exact64", "exact32", "exact16")
 	if w.Reduction == "exact16" && w.Shards > maxShards16 {
-		c.addError("what.reduction", "is \"exact16\" with what.shards %d; want at most %d shards, because the sum has 16 bits", w.Shards, maxShards16)
+		c.addError("what.reduction", "is \"exact16\" with what.shards %d; want at most %d shards, "+
+			"because the sum has 16 bits", w.Shards, maxShards16)
 	}
 	c.checkChoice("what.mixed", w.Mixed, "refuse", "allow")
 	if w.ISA != "" {
@@ -176,10 +181,12 @@ func (c *checker) checkIdentityStart(m *Model) {
 			"is true; want false with what.model.init identity, which starts from the item vectors")
 	}
 	if m.Width != m.Dim {
-		c.addError("what.model.init", "is \"identity\", which wants what.model.width and what.model.dim equal; they are %d and %d", m.Width, m.Dim)
+		c.addError("what.model.init", "is \"identity\", which wants what.model.width and what.model.dim equal; "+
+			"they are %d and %d", m.Width, m.Dim)
 	}
 	if m.FFN < 2*m.Width {
-		c.addError("what.model.init", "is \"identity\", which wants what.model.ffn at least twice what.model.width; they are %d and %d", m.FFN, m.Width)
+		c.addError("what.model.init", "is \"identity\", which wants what.model.ffn at least twice what.model.width; "+
+			"they are %d and %d", m.FFN, m.Width)
 	}
 }
 
@@ -193,10 +200,12 @@ func (c *checker) checkLoss(w *What) {
 	c.checkInt("what.negatives.random", int64(n.Random), 0, 1<<20)
 	if n.InBatch > 0 && w.UsersPerShard == 1 {
 		c.addError("what.negatives.in_batch",
-			"is %d with what.users_per_shard 1; want 0, or shards of at least 2 users, because in-batch negatives are positives of a shard's other users", n.InBatch)
+			"is %d with what.users_per_shard 1; want 0, or shards of at least 2 users, "+
+				"because in-batch negatives are positives of a shard's other users", n.InBatch)
 	}
 	if n.InBatch == 0 && n.Random == 0 {
-		c.addError("what.negatives", "has in_batch 0 and random 0; want at least one negative, because the loss compares positives with negatives")
+		c.addError("what.negatives", "has in_batch 0 and random 0; want at least one negative, "+
+			"because the loss compares positives with negatives")
 	}
 }
 
@@ -209,7 +218,8 @@ func (c *checker) checkObjective(l *Loss, window int) {
 		return
 	}
 	if l.Weights == "pairs" && l.Objective != "dense_all_action_exact" {
-		c.addError("what.loss.weights", "is \"pairs\"; want positions for the objective %s, whose positions all have the same number of targets", l.Objective)
+		c.addError("what.loss.weights", "is \"pairs\"; want positions for the objective %s, "+
+			"whose positions all have the same number of targets", l.Objective)
 	}
 	if l.NewestWeight == "equal" && l.Objective != "dense_all_action_exact" && l.Objective != "sasrec" {
 		c.addError("what.loss.newest_weight",
@@ -219,7 +229,8 @@ func (c *checker) checkObjective(l *Loss, window int) {
 		c.checkInt("what.loss.positions", int64(l.Positions), 1, int64(max(window, 1)))
 	} else if l.Positions != 0 {
 		c.addError("what.loss.positions",
-			"is %d; want 0 for the objective %s, because only dense_all_action draws positions", l.Positions, l.Objective)
+			"is %d; want 0 for the objective %s, because only dense_all_action draws positions",
+			l.Positions, l.Objective)
 	}
 }
 
@@ -249,7 +260,8 @@ func (c *checker) checkHow(h *How, w *What) {
 	c.checkInt("how.evaluate.every", h.Evaluate.Every, 0, maxSteps)
 	c.checkInt("how.verify.every", h.Verify.Every, 0, maxSteps)
 	if h.Verify.Every > 0 && w.Mixed == "allow" {
-		c.addError("how.verify.every", "is %d with what.mixed: allow; want 0, because workers whose results differ in the last bits cannot check each other", h.Verify.Every)
+		c.addError("how.verify.every", "is %d with what.mixed: allow; want 0, "+
+			"because workers whose results differ in the last bits cannot check each other", h.Verify.Every)
 	}
 	c.checkRetention(&h.Checkpoint, h.Evaluate.Every)
 	c.checkInt("how.workers.min", int64(h.Workers.Min), 1, maxShards)
@@ -276,13 +288,15 @@ func (c *checker) checkHow(h *How, w *What) {
 	if h.Preempt != "" {
 		c.checkChoice("how.preempt", h.Preempt, PreemptPause)
 	}
-	if least, most := time.Second, 10*8760*time.Hour; h.TimeLimit != 0 && (h.TimeLimit < Duration(least) || h.TimeLimit > Duration(most)) {
+	if least, most := time.Second, 10*8760*time.Hour; h.TimeLimit != 0 &&
+		(h.TimeLimit < Duration(least) || h.TimeLimit > Duration(most)) {
 		c.addError("how.time_limit", "is %s; want %s to %s, or none", h.TimeLimit, least, most)
 	}
 	c.checkInt("how.max_restarts", int64(h.MaxRestarts), 0, 10_000)
 	c.checkInt("how.stop_at", h.StopAt, 0, maxSteps)
 	if w.Steps > 0 && h.StopAt > w.Steps && h.StopAt <= maxSteps {
-		c.addError("how.stop_at", "is %d; want at most what.steps, which is %d, or 0 to run to the end", h.StopAt, w.Steps)
+		c.addError("how.stop_at", "is %d; want at most what.steps, which is %d, or 0 to run to the end",
+			h.StopAt, w.Steps)
 	}
 	c.checkDuration("how.deadlines.hang", h.Deadlines.Hang, time.Hour)
 	c.checkDuration("how.deadlines.store", h.Deadlines.Store, time.Hour)

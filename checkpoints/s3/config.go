@@ -60,7 +60,8 @@ func FromURL(address string, getenv func(string) string) (Config, error) {
 	bucket, prefix, _ := strings.Cut(rest, "/")
 	if !ok || s3utils.CheckValidBucketName(bucket) != nil {
 		// The text may hold a password, so the error does not repeat it.
-		return Config{}, fmt.Errorf("parse store URL: want s3://BUCKET or s3://BUCKET/PREFIX, with a valid name of a bucket")
+		return Config{}, fmt.Errorf(
+			"parse store URL: want s3://BUCKET or s3://BUCKET/PREFIX, with a valid name of a bucket")
 	}
 	variable := getenv
 	getenv = func(name string) string {
@@ -112,7 +113,8 @@ func (c Config) serverAddress() (host string, secure bool, err error) {
 	u, err := url.Parse(c.Endpoint)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil ||
 		strings.Trim(u.Path, "/") != "" {
-		return "", false, fmt.Errorf("s3 configuration: the endpoint must be http://host:port or https://host:port, without path and user")
+		return "", false, fmt.Errorf(
+			"s3 configuration: the endpoint must be http://host:port or https://host:port, without path and user")
 	}
 	return u.Host, u.Scheme == "https", nil
 }

@@ -40,7 +40,8 @@ func errorKind(answer minio.ErrorResponse) error {
 		return checkpoints.ErrUnavailable // a new attempt can succeed
 	case strings.Contains(code, "Quota"), strings.Contains(code, "StorageFull"), code == "InsufficientStorage":
 		return checkpoints.ErrFull
-	case code == "BadDigest", code == "InvalidDigest", code == "XAmzContentSHA256Mismatch", strings.Contains(code, "ChecksumMismatch"):
+	case code == "BadDigest", code == "InvalidDigest", code == "XAmzContentSHA256Mismatch",
+		strings.Contains(code, "ChecksumMismatch"):
 		return checkpoints.ErrCorrupt
 	case code == "InvalidBucketName":
 		return checkpoints.ErrNotExist

@@ -19,7 +19,8 @@ func (s *Store) findMissing(ctx context.Context, name string, err error) error {
 		return err
 	}
 	key := s.objectKey(name)
-	for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: key, Recursive: true, MaxKeys: 1}) {
+	options := minio.ListObjectsOptions{Prefix: key, Recursive: true, MaxKeys: 1}
+	for o := range s.core.ListObjectsIter(ctx, s.bucket, options) {
 		switch {
 		case isDenied(o.Err):
 			return fmt.Errorf("%w, or %w: without s3:ListBucket, the server does not say which",

@@ -58,7 +58,9 @@ func (s *Store) putObject(
 			return err
 		}
 	}
-	u := &upload{s: s, key: s.objectKey(name), body: body, size: size, want: sum, hash: sha256.New(), ifAbsent: ifAbsent}
+	u := &upload{
+		s: s, key: s.objectKey(name), body: body, size: size, want: sum, hash: sha256.New(), ifAbsent: ifAbsent,
+	}
 	send := u.sendMultipart
 	if size <= s.partSize {
 		send = u.sendWhole
@@ -222,7 +224,9 @@ func (u *upload) sendParts(ctx context.Context, id string) ([]minio.CompletePart
 			if err != nil {
 				return fmt.Errorf("send part %d: %w", i+1, err)
 			}
-			done[i] = minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag, ChecksumCRC32C: part.ChecksumCRC32C}
+			done[i] = minio.CompletePart{
+				PartNumber: part.PartNumber, ETag: part.ETag, ChecksumCRC32C: part.ChecksumCRC32C,
+			}
 			free <- buffer
 			return nil
 		})
@@ -253,7 +257,8 @@ func (s *Store) PutPlain(ctx context.Context, name string, body io.Reader, size 
 	if err := checkRequest(ctx, name); err != nil {
 		return fmt.Errorf("put %s: %w", name, wrapError(err))
 	}
-	if _, err := s.core.Client.PutObject(ctx, s.bucket, s.objectKey(name), body, size, minio.PutObjectOptions{}); err != nil {
+	_, err := s.core.Client.PutObject(ctx, s.bucket, s.objectKey(name), body, size, minio.PutObjectOptions{})
+	if err != nil {
 		return fmt.Errorf("put %s: %w", name, wrapError(err))
 	}
 	return nil

@@ -53,9 +53,11 @@ func (g *Guard) checkCall(ctx context.Context, method string) error {
 	refused := ""
 	switch t := caller.Token; {
 	case !allowsCall(method, caller.Role):
-		refused = fmt.Sprintf("%s may not call %s; allowed: %s", caller, path.Base(method), listRoles(permissions[method]))
+		refused = fmt.Sprintf("%s may not call %s; allowed: %s",
+			caller, path.Base(method), listRoles(permissions[method]))
 	case t != nil && t.expired(time.Now()):
-		refused = fmt.Sprintf("the token of %s expired on %s", caller, time.Unix(t.Until, 0).UTC().Format(time.DateOnly))
+		refused = fmt.Sprintf("the token of %s expired on %s",
+			caller, time.Unix(t.Until, 0).UTC().Format(time.DateOnly))
 	case t != nil && g.isRevoked(t.Serial):
 		refused = fmt.Sprintf("the token of %s was revoked", caller)
 	}
@@ -85,7 +87,8 @@ func (g *Guard) recordUse(ctx context.Context, t Token) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if _, known := g.uses[t.Serial]; !known && len(g.uses) >= maxUses {
-		oldest := slices.MinFunc(slices.Collect(maps.Values(g.uses)), func(a, b TokenUse) int { return a.Time.Compare(b.Time) })
+		oldest := slices.MinFunc(slices.Collect(maps.Values(g.uses)),
+			func(a, b TokenUse) int { return a.Time.Compare(b.Time) })
 		delete(g.uses, oldest.Serial)
 	}
 	g.uses[t.Serial] = TokenUse{Token: t, Time: time.Now(), From: addressOf(ctx)}

@@ -96,7 +96,8 @@ func (i *Identity) Reload() { i.ring.currentKeys() }
 // Knows tells whether the secret with which a caller proved its role was in the token file at the
 // last reading.
 func (i *Identity) Knows(c Caller) bool {
-	return slices.ContainsFunc(i.ring.keys.Load().credentials, func(own *credential) bool { return own.coordinators == c.key })
+	return slices.ContainsFunc(i.ring.keys.Load().credentials,
+		func(own *credential) bool { return own.coordinators == c.key })
 }
 
 // String returns the role and the name.

@@ -89,7 +89,10 @@ func (k *Keyring) NewToken(role Role, name, queue string, until time.Time) (Secr
 	if left := time.Until(until); left > maxValidity {
 		return "", Token{}, fmt.Errorf("make token: valid for %v, want at most %v", left.Round(time.Hour), maxValidity)
 	}
-	t := Token{Role: role, Name: name, Serial: rand.Text()[:serialSize], Until: until.Unix(), Pin: c.coordinators[:], Queue: queue}
+	t := Token{
+		Role: role, Name: name, Serial: rand.Text()[:serialSize], Until: until.Unix(),
+		Pin: c.coordinators[:], Queue: queue,
+	}
 	if err := t.validate(); err != nil {
 		return "", t, fmt.Errorf("make token: %w", err)
 	}
