@@ -188,6 +188,9 @@ func TestOverflow(t *testing.T) {
 		if want := "step 1: infinity or a value beyond the range of exact64 (8) in the gradient of shard 63, first in tensor input.weight"; !strings.Contains(j.Reason, want) {
 			t.Errorf("failed with %q, want %q", j.Reason, want)
 		}
+		if advice := "in the first steps, lower what.users_per_shard"; !strings.Contains(j.Reason, advice) {
+			t.Errorf("failed with %q, want the advice %q", j.Reason, advice)
+		}
 		if len(j.Checkpoints) != 0 {
 			t.Errorf("checkpoints %v of a job without a step", j.Checkpoints)
 		}
