@@ -68,7 +68,12 @@ func (o Opener) openProgramData(ctx context.Context, dataURL string) (*dataset.D
 
 // OpenProgram opens the program of a job, on a data set of Ringleader unless data is nil.
 func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Dataset) (*program.Program, error) {
-	p, err := program.Open(ctx, program.Options{What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang), User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment, Data: data})
+	limits := spec.How.Deadlines
+	p, err := program.Open(ctx, program.Options{
+		What: spec.What, Python: spec.How.Python, Data: data,
+		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
+		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment,
+	})
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
