@@ -346,8 +346,8 @@ type WorkerInfo struct {
 	Attached      bool                   `protobuf:"varint,7,opt,name=attached,proto3" json:"attached,omitempty"`
 	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                                                    // the worker is leaving and gets no new work
 	Label         map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
-	// The worker's gang sends gradients between machines without encryption. For a worker in no gang:
-	// the coordinators allow that.
+	// The worker's gang sends gradients between machines without encryption. For a worker in no gang, or
+	// in a gang of one: the coordinators allow that.
 	RingClear     bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
