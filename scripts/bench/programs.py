@@ -11,6 +11,7 @@ the size of a shard, whose gradients it accumulates.
 The speed of a shared machine drifts from second to second. So the trainings take short turns, and
 all processes of the others are stopped meanwhile. A step's time is the median time between the
 first calls of the program's loss in two steps, on a clock that runs in the training's own turns.
+Processes of the same program differ by some percent, so each lap starts new ones.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-EXAMPLES, WARM_STEPS = 32, 10
+EXAMPLES, WARM_STEPS = 32, 6
 TURN = 0.4  # seconds; three turns are shorter than the lease of a worker
 SIZES = {"characters": 200_000, "window": 64, "heads": 4, "dropout": 0.1}
 NETWORKS = {"0.4 M": {"width": 128, "layers": 2}, "3.2 M": {"width": 256, "layers": 4}}
@@ -184,10 +185,19 @@ def measure_steps(ringleader: str, network: str, workers: int, seconds: float) -
         return [t.median_step() for t in trainings]
 
 
+def format_ratios(ours: Sequence[float], theirs: Sequence[float]) -> str:
+    """Returns the median of the laps' ratios, and their range."""
+    ratios = [a / b for a, b in zip(ours, theirs, strict=True)]
+    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f}-{max(ratios):.2f})"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
-    parser.add_argument("--seconds", type=float, default=30, help="of each training")
+    parser.add_argument("--seconds", type=float, default=12, help="of each training in a lap")
+    parser.add_argument("--laps", type=int, default=3, help="times that the trainings start anew")
+    parser.add_argument("--network", action="append", choices=NETWORKS, help="default: all")
+    parser.add_argument("--workers", action="append", type=int, choices=[1, 2], help="default: all")
     parser.add_argument("--plain", type=pathlib.Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.plain:
@@ -197,14 +207,18 @@ def main() -> None:
         "| parameters | workers | shards | step, ms | beside one batch | beside the same batches |"
     )
     print("|---" * 6 + "|")
-    for network, workers in itertools.product(NETWORKS, [1, 2]):
-        few, many, whole, accumulated = measure_steps(
-            options.ringleader, network, workers, options.seconds
-        )
-        for shards, step, peer in (workers, few, whole), (8, many, accumulated):
-            one, same = step / whole, step / peer
+    for network, workers in itertools.product(
+        options.network or NETWORKS, options.workers or [1, 2]
+    ):
+        laps = [
+            measure_steps(options.ringleader, network, workers, options.seconds)
+            for _ in range(options.laps)
+        ]
+        few, many, whole, accumulated = zip(*laps, strict=True)
+        for shards, steps, peer in (workers, few, whole), (8, many, accumulated):
             print(
-                f"| {network} | {workers} | {shards} | {1000 * step:.0f} | {one:.2f} | {same:.2f} |",
+                f"| {network} | {workers} | {shards} | {1000 * statistics.median(steps):.0f} "
+                f"| {format_ratios(steps, whole)} | {format_ratios(steps, peer)} |",
                 flush=True,
             )
 
