@@ -4,10 +4,10 @@
   python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
                       [--codec float32,exact64,exact32,exact16]
                       [--laps 3] [--rounds 7] [--json FILE]
-                      [--place "one machine,between machines"]
+                      [--place "one machine,between machines,slow links"]
 
 Sums between machines run in network namespaces that are joined by veth links, so that no memory is
-shared. They need root, and are left out without it.
+shared. They need root, and are left out without it. Slow links are the same, limited to 1 Gbit/s.
 
 Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
@@ -18,6 +18,7 @@ import page
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+LINKS = {"between machines": None, "slow links": "1gbit"}  # rates, as tc names them
 
 
 def arguments():
@@ -27,7 +28,7 @@ def arguments():
     p.add_argument("--workers", type=numbers, default=[2, 3, 4])
     p.add_argument("--mib", type=numbers, default=[1, 16, 64])
     p.add_argument("--codec", default="float32,exact64,exact32,exact16")
-    p.add_argument("--place", type=lambda text: text.split(","), default=["one machine", "between machines"], help="tables to measure")
+    p.add_argument("--place", type=lambda text: text.split(","), default=["one machine", *LINKS], help="tables to measure")
     p.add_argument("--laps", type=int, default=3)
     p.add_argument("--rounds", type=int, default=7, help="sums that are timed in each lap")
     p.add_argument("--json", help="where every single result is kept")
@@ -42,8 +43,8 @@ def arguments():
 
 
 @contextlib.contextmanager
-def namespaces(n):
-    """Makes n network namespaces on one switch, and yields their names: none without root."""
+def namespaces(n, rate):
+    """Makes n network namespaces on one switch, and yields their names: none without root. rate limits what each one sends."""
     if os.geteuid() != 0 or shutil.which("ip") is None:
         yield []
         return
@@ -59,6 +60,8 @@ def namespaces(n):
             ip("-n", name, "addr", "add", f"10.7.0.{i}/24", "dev", "port")
             ip("-n", name, "link", "set", "lo", "up")
             ip("-n", name, "link", "set", "port", "up")
+            if rate:
+                ip("netns", "exec", name, "tc", "qdisc", "add", "dev", "port", "root", "tbf", "rate", rate, "burst", "256kb", "latency", "50ms")
             ip("-n", switch, "link", "set", f"down{i}", "master", "br0", "up")
         yield names
     finally:
@@ -113,36 +116,32 @@ def cpu_seconds():
     return u.ru_utime + u.ru_stime
 
 
-def run(command, env=os.environ):
+def run(command, env):
     done = subprocess.run(command, env=env, capture_output=True, text=True)
     if done.returncode != 0:
         raise SystemExit(f"allreduce.py: {' '.join(command)} ended with {done.returncode}:\n{done.stderr.strip()}")
     return json.loads(done.stdout[done.stdout.index("{") :])["rows"]
 
 
-def measure(o, shim, spaces):
-    """Returns results by (workers, MiB) and program, one for each lap."""
-    found = collections.defaultdict(lambda: collections.defaultdict(list))
-    sizes = ["--mib", ",".join(map(str, o.mib)), "--rounds", str(o.rounds)]
+def measure(o, where, shim, spaces, found):
+    """Adds a result for each lap to found, by (where, workers, MiB) and program."""
+    mib = o.mib if not LINKS.get(where) else [statistics.median_low(o.mib)]  # there the size hardly matters
+    sizes = ["--mib", ",".join(map(str, mib)), "--rounds", str(o.rounds)]
     for _ in range(o.laps):
         for n in o.workers:
-            peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes
-            ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes
-            if "one machine" in o.place:
-                for label, command, env in (("Gloo", peer, os.environ), ("Gloo, cubic", peer, os.environ | {"LD_PRELOAD": shim}),
-                                            ("Ringleader", ours + ["--codec", o.codec], os.environ),
-                                            ("Ringleader", ours + ["--codec", "float32", "--path", "unix"], os.environ)):
-                    for row in run(command, env):
-                        name = label if command is peer else f"{label}, {row['codec']}, {row['path']}"
-                        found["one machine", n, row["mib"]][name].append(row)
-            if "between machines" not in o.place or not spaces:
-                continue
-            apart = ["--namespaces", ",".join(spaces[:n])]
-            for label, command in (("Gloo", peer + apart), ("Ringleader, {codec}, encrypted", ours + apart + ["--codec", "float32,exact16", "--path", "tcp"]),
-                                   ("Ringleader, {codec}, in clear", ours + apart + ["--codec", "float32,exact16", "--path", "plain"])):
-                for row in run(command):
-                    found["between machines", n, row["mib"]][label.format(**row)].append(row)
-    return found
+            apart = ["--namespaces", ",".join(spaces[:n])] if spaces else []
+            peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
+            ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
+            if spaces:
+                programs = [("Ringleader, {codec}, encrypted", ours + ["--codec", "float32,exact16", "--path", "tcp"], {}),
+                            ("Ringleader, {codec}, in clear", ours + ["--codec", "float32,exact16", "--path", "plain"], {})]
+            else:
+                programs = [("Gloo, cubic", peer, {"LD_PRELOAD": shim}),
+                            ("Ringleader, {codec}, {path}", ours + ["--codec", o.codec], {}),
+                            ("Ringleader, {codec}, {path}", ours + ["--codec", "float32", "--path", "unix"], {})]
+            for label, command, env in [("Gloo", peer, {}), *programs]:
+                for row in run(command, os.environ | env):
+                    found[where, n, row["mib"]][label.format(**row)].append(row)
 
 
 def table(found, where):
@@ -164,8 +163,8 @@ def main():
         return gloo_member(o.gloo_rank, o, o.gloo_folder)
     if o.gloo:
         return gloo(o)
+    found = collections.defaultdict(lambda: collections.defaultdict(list))
     if o.render:
-        found = collections.defaultdict(lambda: collections.defaultdict(list))
         for row in json.loads(pathlib.Path(o.json).read_text()):
             found[row.pop("where"), row["workers"], row["mib"]][row.pop("program")].append(row)
     else:
@@ -173,8 +172,13 @@ def main():
         with tempfile.TemporaryDirectory() as folder:
             shim = os.path.join(folder, "cubic.so")
             subprocess.run(["gcc", "-O2", "-shared", "-fPIC", "-o", shim, str(HERE / "cubic.c"), "-ldl"], check=True)
-            with namespaces(max(o.workers)) as spaces:
-                found = measure(o, shim, spaces)
+            for where in o.place:
+                if where == "one machine":
+                    measure(o, where, shim, [], found)
+                    continue
+                with namespaces(max(o.workers), LINKS[where]) as spaces:
+                    if spaces:
+                        measure(o, where, shim, spaces, found)
         print(f"load of the machine before the first: {load:.2f}")
     if o.json and not o.render:
         pathlib.Path(o.json).write_text(json.dumps([dict(where=key[0], program=name, **row) for key, programs in found.items() for name, rows in programs.items() for row in rows], indent=1))
