@@ -69,16 +69,24 @@ func (o *Options) withRankerLab(
 }
 
 // writeOnce returns the folder of a data set in the directory of the runs. It calls write unless an
-// earlier command has completed the data set.
+// earlier command has completed the data set. The data set gets its name when it is complete, so a
+// folder with this name that is no data set belongs to the user.
 func (o *Options) writeOnce(ctx context.Context, name string, write func(folder string) error) (string, error) {
 	folder := filepath.Join(o.Dir, name)
-	if _, err := o.Opener.ReadDataMeta(ctx, folder); err == nil {
+	if _, err := os.Lstat(folder); err == nil {
+		if _, err := o.Opener.ReadDataMeta(ctx, folder); err != nil {
+			return "", fmt.Errorf("--dir: want a directory without the folder %s, or remove it: %w", name, err)
+		}
 		return folder, nil
 	}
-	if err := os.RemoveAll(folder); err != nil { // of an interrupted command
+	partial := filepath.Join(o.Dir, "."+name+".partial")
+	if err := os.RemoveAll(partial); err != nil { // of an interrupted command
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
-	return folder, write(folder)
+	if err := write(partial); err != nil {
+		return "", err
+	}
+	return folder, os.Rename(partial, folder)
 }
 
 // rankingJob is the job of an arm. Its numbers: requests of each of 4 shards in a step, steps,

@@ -181,6 +181,20 @@ func TestRankerTablesRefuse(t *testing.T) {
 	}
 }
 
+func TestRankingKeepsAFolderOfTheUser(t *testing.T) {
+	o := testOptions(t, RankingTable)
+	o.JobFile = ""
+	log := filepath.Join(o.Dir, "data", "log.csv")
+	noError(t, os.MkdirAll(filepath.Dir(log), 0o777))
+	noError(t, os.WriteFile(log, nil, 0o666))
+	if _, err := RunRanking(t.Context(), o, io.Discard); err == nil || !strings.Contains(err.Error(), "without the folder data") {
+		t.Errorf("ranking beside a folder that is no data set: %v", err)
+	}
+	if _, err := os.Stat(log); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestVisitJobs checks that the generated data have what the rankers of the table visits need.
 func TestVisitJobs(t *testing.T) {
 	o := testOptions(t, VisitsTable)
