@@ -58,7 +58,7 @@ const allActions = math.MaxInt32
 func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	if o.Program != nil {
 		s := &TowerSet{Window: allActions, data: o.Data, openMore: o.Program}
-		if err := s.Grow(ctx, 1); err != nil {
+		if err := s.Resize(ctx, 1); err != nil {
 			return nil, err
 		}
 		s.Dim = s.Towers[0].Dim()
@@ -86,8 +86,8 @@ func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	}, nil
 }
 
-// Grow opens more towers, until the set has towers for n goroutines.
-func (s *TowerSet) Grow(ctx context.Context, n int) error {
+// Resize opens or closes towers, until the set has towers for n goroutines.
+func (s *TowerSet) Resize(ctx context.Context, n int) error {
 	for len(s.Towers) < n {
 		t, err := s.openMore(ctx)
 		if err != nil {
@@ -95,7 +95,7 @@ func (s *TowerSet) Grow(ctx context.Context, n int) error {
 		}
 		s.Towers = append(s.Towers, t)
 	}
-	return nil
+	return s.closeFrom(n)
 }
 
 // EmbedItems returns the embeddings of the whole catalogue: items x Dim. It uses the first towers.
@@ -124,10 +124,14 @@ func (s *TowerSet) EmbedUsers(ctx context.Context, users []int32, endMS []int64,
 	return out, nil
 }
 
-// Close closes all towers. The first ones come last, because they own the parameters.
-func (s *TowerSet) Close() (err error) {
-	for _, t := range slices.Backward(s.Towers) {
+// Close closes all towers.
+func (s *TowerSet) Close() error { return s.closeFrom(0) }
+
+// closeFrom closes Towers[n:], from the last on, because the first towers own the parameters.
+func (s *TowerSet) closeFrom(n int) (err error) {
+	for _, t := range slices.Backward(s.Towers[n:]) {
 		err = errors.Join(err, t.Close())
 	}
+	s.Towers = s.Towers[:n]
 	return err
 }

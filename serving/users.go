@@ -2,6 +2,7 @@ package serving
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -24,7 +25,7 @@ func partName(k int) string { return fmt.Sprintf("%s%05d.parquet", usersPrefix, 
 
 // makeUsers writes the files of the users. It keeps parts that an earlier run has finished.
 func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []checkpoints.FileInfo, err error) {
-	if err := x.towers.Grow(ctx, x.Threads); err != nil {
+	if err := x.towers.Resize(ctx, x.Threads); err != nil {
 		return nil, err
 	}
 	matrix, err := x.storeFile(ctx, usersMatrix, func(w io.Writer) error {
@@ -48,7 +49,7 @@ func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []che
 		}
 		return nil
 	})
-	return append(files, matrix), err
+	return append(files, matrix), errors.Join(err, x.towers.Resize(ctx, 1)) // the items need the memory
 }
 
 // makePart computes part k and stores it.

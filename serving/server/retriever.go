@@ -35,7 +35,7 @@ func (s *server) openRetriever(ctx context.Context, m *Model) (_ *retriever, err
 		return nil, err
 	}
 	if err = r.embedItems(ctx, s.catalogue); err == nil {
-		err = r.towers.Grow(ctx, s.Device.Lanes())
+		err = r.towers.Resize(ctx, s.Device.Lanes())
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.close())
