@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -128,6 +129,9 @@ func followProgress(
 		}
 		s := progress.DescribeJob(j)
 		s.Step, s.Loss = ringleader.Step(api.CurrentStep(j)), j.GetProgress().GetLoss()
+		if spec, err := job.FromCanonical(j.Spec); err == nil {
+			s.ExampleNoun = spec.What.ExampleNoun()
+		}
 		show.Update(s)
 		return nil
 	})

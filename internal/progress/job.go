@@ -2,18 +2,14 @@ package progress
 
 import (
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// DescribeJob returns the state of a job without its step and loss. The caller may know newer ones
-// than the coordinators.
+// DescribeJob returns the state of a job without ExampleNoun, Step and Loss. The caller may know a
+// newer step than the coordinators.
 func DescribeJob(j *rpcpb.JobInfo) State {
 	p := j.GetProgress()
 	s := State{Steps: ringleader.Step(j.Steps), UsersPerSecond: p.GetUsersPerS(), TokensPerSecond: p.GetTokensPerS()}
-	if spec, err := job.FromCanonical(j.Spec); err == nil {
-		s.ExampleNoun = spec.What.ExampleNoun()
-	}
 	if n := len(j.Generations); n > 0 {
 		s.Generation, s.Workers = ringleader.Generation(j.Generations[n-1].Number), len(j.Generations[n-1].Members)
 	}
