@@ -7,7 +7,7 @@
 //
 //	level 0  job         the job file: "what" determines the bits, "how" may change at any time
 //	         exact       sums and digests that do not depend on the order of their terms
-//	         proto       logpb, the replicated log on disk, and rpcpb, the calls between processes
+//	         proto       logpb, the replicated log on disk; rpcpb and servingpb, the calls
 //	         internal    identity and encryption, faults for tests, and small tools
 //	level 1  device      interface between models and hardware: buffers and operators
 //	         allreduce   sums of gradients over a ring, and the interface to its connections
@@ -16,6 +16,7 @@
 //	         coordinator/state      the replicated state machine
 //	level 2  training    the contract between the trainer and what it trains, and the optimizer
 //	         curves      the curves of a run, in files that TensorBoard reads
+//	         scoring     terms beside the score of the two towers
 //	         runlog      what workers have logged about a job
 //	         coordinator/schedule   decides which workers form the gang of a job
 //	         coordinator/client     connects workers and the command line to the coordinators
@@ -25,6 +26,7 @@
 //	         coordinator            one node of the control plane: Raft, the leader, the services
 //	         gateway/api            JSON of jobs, workers and coordinators
 //	         model       PinnerFormer and the exact dense all-action loss
+//	         program     runs the Python program of a job
 //	         dataset/importer       makes a data set from logs
 //	level 4  worker      one worker: joins gangs, trains, and continues after the loss of members
 //	         evaluation  measures Recall@k, and compares it with simple baselines

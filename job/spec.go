@@ -160,7 +160,7 @@ type Checkpoint struct {
 	Keep int `yaml:"keep" json:"keep"`
 	// checkpoints at multiples of this number of steps are kept for ever; 0 = none
 	KeepEvery int64 `yaml:"keep_every" json:"keep_every"`
-	// number of checkpoints with the best Recall@10 that are kept; 0 = none
+	// number of checkpoints with the best score that are kept; 0 = none
 	KeepBest int `yaml:"keep_best" json:"keep_best"`
 }
 

@@ -75,7 +75,7 @@ how:
     every: 100                 # steps; 0 = only the final one
     keep: 3                    # number of the newest checkpoints that are kept
     # keep_every: 0            # checkpoints at multiples of this number of steps are kept for ever; 0 = none
-    # keep_best: 0             # number of checkpoints with the best Recall@10 that are also kept; needs evaluate
+    # keep_best: 0             # number of checkpoints with the best score that are also kept; needs evaluate
   # evaluate:
   #   every: 100               # steps between evaluations; the last step is evaluated too. The default is 0: never
   # verify:

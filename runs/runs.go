@@ -1,4 +1,4 @@
-// Package runs works on the results of trainings: it lists, verifies, exports and imports
-// checkpoints, evaluates models, writes embeddings, and audits which users a run has trained.
-// Most functions are the work of one command, such as Evaluate, Embed and Serve.
+// Package runs has what people do with the results of a training. Most functions are the work of
+// one command: Evaluate, Embed, Serve, Compare, AuditUsers, and those that list, verify, export and
+// import checkpoints.
 package runs

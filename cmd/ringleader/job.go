@@ -40,7 +40,8 @@ func controlWith(action rpcpb.JobAction) controlFunc {
 
 func jobInit() *cobra.Command {
 	return &cobra.Command{
-		Use: "init", Short: "Print a job file that explains each field", Example: "  ringleader job init > job.yaml",
+		Use: "init", Short: "Print a commented job file for a recommender",
+		Example: "  ringleader job init > job.yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := cmd.OutOrStdout().Write(job.Template())
 			return err

@@ -107,7 +107,8 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f.DurationVar(&w.cacheAge, "cache-age", 7*24*time.Hour, "DURATION: remove data sets from the cache that were not used for this long")
 	f.StringVar(&w.id, "id", "", "NAME: name of the worker (default: random, stored in --dir)")
 	addDeviceFlags(cmd, &w.device)
-	f.IntVar(&w.device.Lanes, "lanes", 0, "N: shards to compute at the same time (default: one for each CPU)")
+	f.IntVar(&w.device.Lanes, "lanes", 0,
+		"N: shards to compute at the same time (default: one for each CPU; on a GPU 1, or 4 for programs)")
 	w.cluster.registerFlags(cmd)
 	f.StringVar(&w.bind, "bind", "", "HOST:PORT: address to listen on for other workers (default: a free port of the interface towards the coordinators)")
 	f.StringVar(&w.advertise, "advertise", "", "HOST:PORT: address at which other workers reach this one (default: the address of --bind)")

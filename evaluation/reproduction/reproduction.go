@@ -1,6 +1,6 @@
 // Package reproduction compares trainings with the tables of the PinnerFormer paper. It knows the
 // arms of each table and the published values, and decides whether the published order was found
-// again. A caller trains the arms of Tables, and gives their runs to Judge.
+// again. Package lab/reproduce trains the arms of Tables, and gives their runs to Judge.
 //
 // # What is compared
 //

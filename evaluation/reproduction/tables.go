@@ -33,6 +33,7 @@ func densePositions(base *job.What, objective string) int {
 }
 
 // Assignments of arms that occur in several tables.
+
 func setSasrec(base *job.What) []string { return setObjective(base, "sasrec", "equal") }
 
 func setDense(base *job.What) []string { return setObjective(base, "dense_all_action", "one") }

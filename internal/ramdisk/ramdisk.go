@@ -1,6 +1,6 @@
 // Package ramdisk keeps the temporary files of tests in memory. A coordinator syncs its log to the
-// disk after each entry, which took most of the time of tests with coordinators. With this package,
-// the tests of package coordinator take 6 s instead of 25 s.
+// disk after each entry, which would take most of the time of tests with coordinators. With this
+// package, the tests of package coordinator take 6 s instead of 25 s.
 package ramdisk
 
 import (

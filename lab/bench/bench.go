@@ -1,6 +1,7 @@
-// Package bench has the measurements of `ringleader bench`. Each is a function Measure... that
-// takes the flags of its command as options, and returns a report that prints itself and is the
-// command's JSON. Begin with MeasureSteps, which times the engine of a worker.
+// Package bench has the measurements of `ringleader bench`, except that of package recovery. Each
+// is a function Measure... that takes the flags of its command as options, and returns a report
+// that prints itself and is the command's JSON. Begin with MeasureSteps, which times the engine of
+// a worker.
 package bench
 
 import (

@@ -6,7 +6,8 @@ def machine():
     caches = []
     for index in sorted(pathlib.Path("/sys/devices/system/cpu/cpu0/cache").glob("index*")):
         read = lambda name: (index / name).read_text().strip()
-        caches.append(f"L{read('level')} {read('type').lower()} {read('size')}")
+        if read("type") == "Unified":
+            caches.append(f"L{read('level')} {read('size')}")
     names = {line.partition(":")[2].strip() for line in open("/proc/cpuinfo") if line.startswith("model name")}
     return f"{', '.join(names) or platform.machine()}, {len(os.sched_getaffinity(0))} CPUs, {', '.join(caches) or 'caches unknown'}; Linux {platform.release()}"
 

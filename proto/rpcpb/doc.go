@@ -1,0 +1,3 @@
+// Package rpcpb has the calls between coordinators, workers and clients. Begin with
+// CoordinatorServiceClient.
+package rpcpb
