@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/faketime"
 )
 
 func TestPollSaysWhyItEnded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		never := func(context.Context) (bool, error) { return false, nil }
 		err := Poll(t.Context(), time.Minute, "attached", never)
 		if !errors.Is(err, context.DeadlineExceeded) || err.Error() != "attached: not within 1m0s: context deadline exceeded" {

@@ -49,7 +49,8 @@ func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []che
 		}
 		return nil
 	})
-	return append(files, matrix), errors.Join(err, x.towers.Resize(ctx, 1)) // the items need the memory
+	// The items need the memory of the other towers.
+	return append(files, matrix), errors.Join(err, x.towers.Resize(ctx, 1))
 }
 
 // makePart computes part k and stores it.

@@ -55,7 +55,8 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 	}
 	defer interruptAfter(ctx, b.raw.SetWriteDeadline)()
 	switch {
-	case b.splicer != nil && f.Lent && len(parts) == 0 && len(f.Payload) == 1: // a joined copy is not lent
+	case b.splicer != nil && f.Lent && len(parts) == 0 && len(f.Payload) == 1:
+		// Only the caller's own buffer is lent, not a copy that joinBuffers has made.
 		header, rest := b.splicer.sendFrame(b.header[:], payload)
 		if len(header)+len(rest) == 0 {
 			return nil // an empty write would fail if the peer has ended the link since
