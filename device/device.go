@@ -276,9 +276,24 @@ type AdamW struct {
 	Scale float32
 }
 
-// Hashes tells AdamW where to add the hashes (exact.WordHash) of the words that it writes, modulo
-// 2^64. The words of p have the indices from First on. The words of m and v follow Size and 2*Size
-// words later.
+// Blend has the weights of a sum of a moment and a gradient.
+type Blend struct{ Moment, Gradient float32 }
+
+// Momentum has the scalars of one update with a single moment, such as SGD's or Lion's.
+type Momentum struct {
+	LR float32
+	// Scale multiplies the gradient before anything else (clipping).
+	Scale float32
+	// L2 is the weight decay that is added to the gradient, and Decay the decoupled one.
+	L2, Decay float32
+	// Direction gives the direction of the update, and Next the new moment.
+	Direction, Next Blend
+	Sign            bool // the update uses only the sign of the direction
+}
+
+// Hashes tells an update where to add the hashes (exact.WordHash) of the words that it writes,
+// modulo 2^64. The words of p have the indices from First on. The words of m and v follow Size and
+// 2*Size words later.
 type Hashes struct {
 	First, Size uint64
 	Sums        U64 // 2: of p, of m and v
@@ -322,6 +337,12 @@ type Update interface {
 	// every operation rounded to float32, left to right, no fused multiply-add; 1-Beta is computed
 	// in float32. h.Sums are increased by the hashes of the written words.
 	AdamW(p, m, v, g F32, a AdamW, h Hashes)
+	// Momentum updates p and m in place from g, all N elements, and rounds like AdamW:
+	//   g = g*Scale + L2*p; d = Direction.Moment*m + Direction.Gradient*g
+	//   m = Next.Moment*m + Next.Gradient*g; p = p - LR*(d + Decay*p)
+	// With Sign, d is -1 if it is negative, 1 if it is positive, and else 0. h.Sums are increased by
+	// the hashes of the written words, and of N zeros in the place of v.
+	Momentum(p, m, g F32, a Momentum, h Hashes)
 	// Hash waits for the lane and returns the sum modulo 2^64 of exact.WordHash over the words of
 	// x. The first word has the index first.
 	Hash(x F32, first uint64) uint64

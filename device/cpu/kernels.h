@@ -259,11 +259,16 @@ uint64_t cpu_hash(cpu_lane *l, uintptr_t x, int64_t n, uint64_t first);
 typedef struct {
 	float lr, beta1, beta2, eps, decay, correction1, correction2, scale;
 } cpu_adamw_scalars;
-// Where AdamW adds hashes, as in device.Hashes.
+typedef struct {
+	float lr, scale, l2, decay, direction_m, direction_g, next_m, next_g;
+	_Bool sign;
+} cpu_momentum_scalars;
+// Where an update adds hashes, as in device.Hashes.
 typedef struct {
 	uint64_t first, size;
 	uintptr_t sums;
 } cpu_hashes;
 void cpu_adamw(cpu_lane *l, uintptr_t p, uintptr_t m, uintptr_t v, uintptr_t g, int64_t n, cpu_adamw_scalars a, cpu_hashes h);
+void cpu_momentum(cpu_lane *l, uintptr_t p, uintptr_t m, uintptr_t g, int64_t n, cpu_momentum_scalars a, cpu_hashes h);
 
 #endif

@@ -39,6 +39,17 @@ INLINE void adamw_1(float *p, float *m, float *v, float g, const cpu_adamw_scala
 	sums[1] += word_hash(bits_of(*m), weyl_position(i + h->size)) + word_hash(bits_of(*v), weyl_position(i + 2 * h->size));
 }
 
+// momentum_1 is like adamw_1.
+INLINE void momentum_1(float *p, float *m, float g, const cpu_momentum_scalars *a, const cpu_hashes *h, uint64_t i, uint64_t *sums)
+{
+	float s = g * a->scale + a->l2 * *p, d = a->direction_m * *m + a->direction_g * s;
+	if (a->sign) d = (float)((d > 0) - (d < 0));
+	*m = a->next_m * *m + a->next_g * s;
+	*p = *p - a->lr * (d + a->decay * *p);
+	sums[0] += word_hash(bits_of(*p), weyl_position(i));
+	sums[1] += word_hash(bits_of(*m), weyl_position(i + h->size)) + word_hash(0, weyl_position(i + 2 * h->size));
+}
+
 #define NAME(name) name##_plain
 #define WORDS 4
 #if defined(__x86_64__)
@@ -84,4 +95,9 @@ uint64_t cpu_hash(cpu_lane *l, uintptr_t x, int64_t n, uint64_t first) { DISPATC
 void cpu_adamw(cpu_lane *l, uintptr_t p, uintptr_t m, uintptr_t v, uintptr_t g, int64_t n, cpu_adamw_scalars a, cpu_hashes h)
 {
 	DISPATCH(l, , adamw, p, m, v, g, n, &a, &h)
+}
+
+void cpu_momentum(cpu_lane *l, uintptr_t p, uintptr_t m, uintptr_t g, int64_t n, cpu_momentum_scalars a, cpu_hashes h)
+{
+	DISPATCH(l, , momentum, p, m, g, n, a, &h)
 }

@@ -1,6 +1,6 @@
-// The hash of words and AdamW, for vectors of WORDS words. MULTIPLY multiplies the lower halves of
-// 64-bit lanes, and ROOT computes square roots. state.c includes this file once for each vector
-// width.
+// The hash of words and the updates, for vectors of WORDS words. MULTIPLY multiplies the lower
+// halves of 64-bit lanes, and ROOT computes square roots. state.c includes this file once for each
+// vector width.
 #define floats NAME(floats)
 #define pairs NAME(pairs)
 #define floats_in_memory NAME(floats_in_memory)
@@ -96,6 +96,25 @@ static void NAME(adamw)(uintptr_t p, uintptr_t m, uintptr_t v, uintptr_t g, int6
 	uint64_t *sums = (uint64_t *)h->sums;
 	sums[0] += NAME(total)(ps.sum), sums[1] += NAME(total)(ms.sum + vs.sum);
 	for (int64_t i = whole; i < n; i++) adamw_1((float *)p + i, (float *)m + i, (float *)v + i, ((const float *)g)[i], a, h, h->first + (uint64_t)i, sums);
+}
+
+static void NAME(momentum)(uintptr_t p, uintptr_t m, uintptr_t g, int64_t n, cpu_momentum_scalars a, const cpu_hashes *h)
+{
+	account ps = NAME(open)(h->first), ms = NAME(open)(h->first + h->size), vs = NAME(open)(h->first + 2 * h->size);
+	int64_t whole = n / WORDS * WORDS;
+	for (uintptr_t i = 0; i < (uintptr_t)whole * sizeof(float); i += sizeof(floats)) {
+		prefetch_ahead(p + i), prefetch_ahead(m + i), prefetch_ahead(g + i);
+		floats x = NAME(load)(p + i), moment = NAME(load)(m + i), s = NAME(load)(g + i) * a.scale + a.l2 * x;
+		floats d = a.direction_m * moment + a.direction_g * s;
+		if (a.sign) d = __builtin_convertvector((d < 0) - (d > 0), floats); // true is -1 in a vector
+		moment = a.next_m * moment + a.next_g * s;
+		x = x - a.lr * (d + a.decay * x);
+		NAME(store)(p + i, x), NAME(store)(m + i, moment);
+		NAME(note)(&ps, x), NAME(note)(&ms, moment), NAME(note)(&vs, (floats){0});
+	}
+	uint64_t *sums = (uint64_t *)h->sums;
+	sums[0] += NAME(total)(ps.sum), sums[1] += NAME(total)(ms.sum + vs.sum);
+	for (int64_t i = whole; i < n; i++) momentum_1((float *)p + i, (float *)m + i, ((const float *)g)[i], &a, h, h->first + (uint64_t)i, sums);
 }
 
 #undef floats

@@ -72,7 +72,28 @@ func (l *lane) AdamW(p, m, v, g device.F32, a device.AdamW, h device.Hashes) {
 	C.cpu_adamw(l.c, addrOf(p), addrOf(m), addrOf(v), addrOf(g), C.int64_t(p.N), C.cpu_adamw_scalars{
 		lr: C.float(a.LR), beta1: C.float(a.Beta1), beta2: C.float(a.Beta2), eps: C.float(a.Eps), decay: C.float(a.Decay),
 		correction1: C.float(a.Correction1), correction2: C.float(a.Correction2), scale: C.float(a.Scale),
-	}, C.cpu_hashes{first: C.uint64_t(h.First), size: C.uint64_t(h.Size), sums: addrOf(h.Sums)})
+	}, hashesOf(h))
+}
+
+// Momentum updates p and m and adds the hashes of their words to h.Sums.
+func (l *lane) Momentum(p, m, g device.F32, a device.Momentum, h device.Hashes) {
+	o := l.beginOp("Momentum")
+	device.CheckVec(o.Check, "p", p, p.N)
+	device.CheckVec(o.Check, "m", m, p.N)
+	device.CheckVec(o.Check, "g", g, p.N)
+	device.CheckRoom(o.Check, "h.Sums", h.Sums, 2)
+	if !o.OK() {
+		return
+	}
+	C.cpu_momentum(l.c, addrOf(p), addrOf(m), addrOf(g), C.int64_t(p.N), C.cpu_momentum_scalars{
+		lr: C.float(a.LR), scale: C.float(a.Scale), l2: C.float(a.L2), decay: C.float(a.Decay),
+		direction_m: C.float(a.Direction.Moment), direction_g: C.float(a.Direction.Gradient),
+		next_m: C.float(a.Next.Moment), next_g: C.float(a.Next.Gradient), sign: C._Bool(a.Sign),
+	}, hashesOf(h))
+}
+
+func hashesOf(h device.Hashes) C.cpu_hashes {
+	return C.cpu_hashes{first: C.uint64_t(h.First), size: C.uint64_t(h.Size), sums: addrOf(h.Sums)}
 }
 
 // Hash implements exact.HashFloats. It returns 0 after an error.

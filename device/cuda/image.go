@@ -31,7 +31,7 @@ var kernelNames = map[string][]string{
 	"norm":      {"layer_norm", "layer_norm_backward", "layer_norm_weights", "l2_norm", "l2_norm_backward"},
 	"time":      {"encode_time", "encode_time_backward"},
 	"update": {"to_fixed", "from_fixed", "raise_exponents", "to_blocks16", "to_blocks32", "from_blocks16", "from_blocks32",
-		"squared_norm", "add_pairs", "adamw", "hash", "sum_words"},
+		"squared_norm", "add_pairs", "adamw", "momentum", "hash", "sum_words"},
 }
 
 // imageSuffix returns the end of the names of the images for a GPU with this compute capability.

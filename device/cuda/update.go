@@ -113,6 +113,17 @@ func (l *lane) AdamW(p, m, v, g device.F32, a device.AdamW, h device.Hashes) {
 	o.launchKernel("adamw", hashGrid(p.N), 256, p, m, v, g, p.N, a.LR, a.Beta1, a.Beta2, a.Eps, a.Decay, a.Correction1, a.Correction2, a.Scale, h.Sums, h.First, h.Size)
 }
 
+// Momentum updates p and m and adds the hashes of their words to h.Sums.
+func (l *lane) Momentum(p, m, g device.F32, a device.Momentum, h device.Hashes) {
+	o := l.beginOp("Momentum")
+	device.CheckVec(o.Check, "p", p, p.N)
+	device.CheckVec(o.Check, "m", m, p.N)
+	device.CheckVec(o.Check, "g", g, p.N)
+	device.CheckRoom(o.Check, "h.Sums", h.Sums, 2)
+	o.launchKernel("momentum", hashGrid(p.N), 256, p, m, g, p.N, a.LR, a.Scale, a.L2, a.Decay,
+		a.Direction.Moment, a.Direction.Gradient, a.Next.Moment, a.Next.Gradient, a.Sign, h.Sums, h.First, h.Size)
+}
+
 // Hash implements exact.HashFloats. It waits for the lane, and returns 0 after an error.
 func (l *lane) Hash(x device.F32, first uint64) uint64 {
 	o := l.beginOp("Hash")

@@ -67,6 +67,7 @@ func scenarios() []scenario {
 		{"SquaredNorm", testSquaredNorm, false},
 		{"Hash", testHash, false},
 		{"AdamW", testAdamW, false},
+		{"Momentum", testMomentum, false},
 		{"NaN", testNaN, false},
 	}
 }

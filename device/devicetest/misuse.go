@@ -145,6 +145,9 @@ var misuses = map[string]func(p *arguments){
 	"AdamW sums": func(p *arguments) {
 		p.l.AdamW(p.v4, p.v4, p.v4, p.v4, device.AdamW{}, device.Hashes{Sums: p.sums.Slice(0, 1)})
 	},
+	"Momentum": func(p *arguments) {
+		p.l.Momentum(p.v4, p.v5, p.v4, device.Momentum{}, device.Hashes{Sums: p.sums})
+	},
 	"Hash": func(p *arguments) { p.l.Hash(device.F32{N: 3}, 0) },
 }
 

@@ -1,6 +1,7 @@
 package devicetest
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/ringleader-dev/ringleader/device"
@@ -136,6 +137,48 @@ func updateOf(p, m, v, g []float32, a device.AdamW) {
 		root := float32(math.Sqrt(float64(float32(v[i] / a.Correction2))))
 		ratio := float32(float32(m[i]/a.Correction1) / float32(root+a.Eps))
 		p[i] -= float32(a.LR * float32(ratio+float32(a.Decay*p[i])))
+	}
+}
+
+func testMomentum(e *env) {
+	a := device.Momentum{
+		LR: 0.1, Scale: 0.731, L2: 0.003, Decay: 0.01,
+		Direction: device.Blend{Moment: 0.81, Gradient: 1.9}, Next: device.Blend{Moment: 0.99, Gradient: 0.3},
+	}
+	const size = 1 << 30 // the state has more words than the buffers
+	for _, n := range []int{0, 1, 9, 15, 16, 255, 1001, 1<<18 + 5} {
+		for _, a.Sign = range []bool{false, true} {
+			p, m, g := e.normalFloats(n, 1), e.normalFloats(n, 0.1), e.edgeFloats(n)
+			for i := 3; i < n; i += 5 {
+				p[i], m[i], g[i] = 0, 0, 0 // a direction without a sign
+			}
+			pb, mb, gb := newBuf(e, p), newBuf(e, m), newBuf(e, g)
+			first, sums := e.rng.Uint64(), []uint64{1, math.MaxUint64}
+			hb := device.Hashes{First: first, Size: size, Sums: newBuf(e, sums)}
+			e.lane.Momentum(pb, mb, gb, a, hb)
+			momentumOf(p, m, g, a)
+			sums[0] += exact.HashFloats(p, first)
+			sums[1] += exact.HashFloats(m, first+size) + exact.HashFloats(make([]float32, n), first+2*size)
+			wantSame(e, "p", readBuf(e, pb), p)
+			wantSame(e, "m", readBuf(e, mb), m)
+			wantSame(e, "g", readBuf(e, gb), g)
+			wantSame(e, "hashes", readBuf(e, hb.Sums), sums)
+		}
+	}
+}
+
+// momentumOf computes Momentum and rounds after every operation.
+//
+//go:norace
+func momentumOf(p, m, g []float32, a device.Momentum) {
+	for i := range g {
+		s := float32(g[i]*a.Scale) + float32(a.L2*p[i])
+		d := float32(a.Direction.Moment*m[i]) + float32(a.Direction.Gradient*s)
+		if a.Sign {
+			d = float32(cmp.Compare(d, 0))
+		}
+		m[i] = float32(a.Next.Moment*m[i]) + float32(a.Next.Gradient*s)
+		p[i] -= float32(a.LR * float32(d+float32(a.Decay*p[i])))
 	}
 }
 

@@ -162,6 +162,10 @@ func (l *lane) AdamW(p, m, v, g device.F32, a device.AdamW, h device.Hashes) {
 	l.timeOperator("AdamW", func() { l.to.AdamW(p, m, v, g, a, h) })
 }
 
+func (l *lane) Momentum(p, m, g device.F32, a device.Momentum, h device.Hashes) {
+	l.timeOperator("Momentum", func() { l.to.Momentum(p, m, g, a, h) })
+}
+
 func (l *lane) Hash(x device.F32, first uint64) (sum uint64) {
 	l.timeOperator("Hash", func() { sum = l.to.Hash(x, first) })
 	return sum

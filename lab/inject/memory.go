@@ -102,6 +102,13 @@ func (l *memoryLane) AdamW(p, m, v, g device.F32, a device.AdamW, h device.Hashe
 	l.Lane.AdamW(p, m, v, g, a, h)
 }
 
+// Momentum implements device.Update. The operator also hashes the state.
+func (l *memoryLane) Momentum(p, m, g device.F32, a device.Momentum, h device.Hashes) {
+	l.recordBuffer(p, h.First)
+	l.recordBuffer(m, h.First+h.Size)
+	l.Lane.Momentum(p, m, g, a, h)
+}
+
 func (l *memoryLane) recordBuffer(x device.F32, first uint64) {
 	if x.N == 0 {
 		return

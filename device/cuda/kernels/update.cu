@@ -162,3 +162,21 @@ extern "C" __global__ void __launch_bounds__(256) adamw(float *p, float *m, floa
   }
   add_to_sum(sums, params), add_to_sum(sums + 1, moments);
 }
+
+// The update with one moment of device.Update. Hashes are those of adamw, with zeros for v. Each
+// thread updates several elements.
+extern "C" __global__ void __launch_bounds__(256) momentum(float *p, float *m, const float *g, int64_t n, float lr, float scale, float l2, float decay,
+    float direction_m, float direction_g, float next_m, float next_g, int sign, uint64_t *sums, uint64_t first, uint64_t size) {
+  uint64_t params = 0, moments = 0;
+  for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) {
+    uint64_t word = first + static_cast<uint64_t>(i);
+    float x = p[i], s = __fadd_rn(__fmul_rn(g[i], scale), __fmul_rn(l2, x));
+    float d = __fadd_rn(__fmul_rn(direction_m, m[i]), __fmul_rn(direction_g, s));
+    if (sign) d = d > 0 ? 1.0f : d < 0 ? -1.0f : 0.0f;
+    float m1 = __fadd_rn(__fmul_rn(next_m, m[i]), __fmul_rn(next_g, s));
+    float y = __fsub_rn(x, __fmul_rn(lr, __fadd_rn(d, __fmul_rn(decay, x))));
+    m[i] = m1, p[i] = y;
+    params += word_hash(y, word), moments += word_hash(m1, word + size) + word_hash(0.0f, word + 2 * size);
+  }
+  add_to_sum(sums, params), add_to_sum(sums + 1, moments);
+}
