@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // OpenData opens a data set with a cache in a temporary directory, without users. closeData closes
@@ -109,9 +110,22 @@ func (m notedModel) Notes() []string { return append(slices.Clip(m.former), m.Tr
 // PinData checks a job against its data set, stores the data set's digest in the job, and returns
 // the job's model.
 func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, error) {
+	pin := o.pinDataSet
 	if spec.What.HasProgram() {
-		return o.pinProgram(ctx, spec)
+		pin = o.pinProgram
 	}
+	m, err := pin(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := training.NewOptimizer(spec.What.Optimizer, m.Tensors()); err != nil {
+		return nil, exitcode.With(exitcode.Input, err)
+	}
+	return m, nil
+}
+
+// pinDataSet is PinData for a job with one of Ringleader's networks.
+func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (model.Trainable, error) {
 	store, err := o.OpenStore(ctx, spec.What.Data)
 	if err != nil {
 		return nil, fmt.Errorf("what.data: %w", err)

@@ -45,6 +45,11 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		return Resume{}, exitcode.With(exitcode.Input,
 			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s: another \"what\" needs %s", runURL, c.Manifest.Job, digest, needs))
 	}
+	if c.Manifest.Job != digest {
+		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
+			return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
+		}
+	}
 	switch {
 	case last > 0 && c.State.Step > last:
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.State.Step, last))
@@ -52,6 +57,22 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		fmt.Fprintf(warn, "note: --resume %s: it is at step %d, where the job ends: nothing is left to train\n", runURL, last)
 	}
 	return Resume{URL: c.URL, Step: c.State.Step, Forked: c.Manifest.Job != digest}, nil
+}
+
+// checkMoments refuses a fork whose optimizer would misread the moments of the checkpoint.
+func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkpoint) error {
+	if c.State.Step == 0 {
+		return nil // the moments are 0
+	}
+	earlier := &job.Optimizer{Name: job.AdamW} // the only one of the first versions
+	if o.readJob(ctx, c) == nil {
+		earlier = &c.Job.What.Optimizer
+	}
+	if next.CanContinue(earlier) {
+		return nil
+	}
+	return fmt.Errorf("it has the moments of %s, and what.optimizer.name is %s; want the same optimizer, "+
+		"or take the weights alone with `ringleader checkpoint export` and `import`", earlier.Name, next.Name)
 }
 
 // isFormerJob tells whether a checkpoint of an earlier version belongs to a job: it stores the same

@@ -340,8 +340,8 @@ type Update interface {
 	// Momentum updates p and m in place from g, all N elements, and rounds like AdamW:
 	//   g = g*Scale + L2*p; d = Direction.Moment*m + Direction.Gradient*g
 	//   m = Next.Moment*m + Next.Gradient*g; p = p - LR*(d + Decay*p)
-	// With Sign, d is -1 if it is negative, 1 if it is positive, and else 0. h.Sums are increased by
-	// the hashes of the written words, and of N zeros in the place of v.
+	// With Sign, d is -1 if it is negative, 1 if it is positive, and else 0. h.Sums are increased
+	// by the hashes of the written words, and of N zeros in the place of v.
 	Momentum(p, m, g F32, a Momentum, h Hashes)
 	// Hash waits for the lane and returns the sum modulo 2^64 of exact.WordHash over the words of
 	// x. The first word has the index first.

@@ -34,7 +34,7 @@ func readTree(doc []byte) (*yaml.Node, error) {
 	if err := d.Decode(&root); errors.Is(err, io.EOF) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("parse job file: %w%s", err, findOddBlank(doc))
+		return nil, fmt.Errorf("parse job file: %w%s%s", err, findOddBlank(doc), findBareStar(doc))
 	}
 	if err := d.Decode(&more); err == nil {
 		return nil, fmt.Errorf("parse job file: line %d: a second document; want one job", more.Line)
@@ -107,6 +107,14 @@ func (d *decoder) decodeField(path string, n *yaml.Node, v reflect.Value) {
 		}
 		d.given[path] = n.Line
 		return
+	}
+	if groups, ok := v.Addr().Interface().(*ParameterGroups); ok {
+		d.decodeGroups(path, n, groups)
+		return
+	}
+	if v.Kind() == reflect.Pointer { // a field for which 0 and no value differ
+		v.Set(reflect.New(v.Type().Elem()))
+		v = v.Elem()
 	}
 	if v.Kind() == reflect.Struct {
 		d.decodeMapping(path, n, v)

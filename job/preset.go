@@ -118,9 +118,7 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 	if open("how.workers.max") {
 		s.How.Workers.Max = w.Shards
 	}
-	if open("what.optimizer.weight_decay") && w.Optimizer.Name == "adam" {
-		w.Optimizer.WeightDecay = 0
-	}
+	w.Optimizer.setDefaultsOfName(open)
 	if w.Task == TaskRank || w.HasProgram() {
 		return // the other fields describe the model of embeddings
 	}

@@ -108,19 +108,6 @@ type Negatives struct {
 	Random  int `yaml:"random" json:"random"`     // uniform draws from the catalogue
 }
 
-// Optimizer describes the update.
-type Optimizer struct {
-	Name        string  `yaml:"name" json:"name"` // adamw, or adam: without weight decay
-	LR          float64 `yaml:"lr" json:"lr"`
-	Beta1       float64 `yaml:"beta1" json:"beta1"`
-	Beta2       float64 `yaml:"beta2" json:"beta2"`
-	Eps         float64 `yaml:"eps" json:"eps"`
-	WeightDecay float64 `yaml:"weight_decay" json:"weight_decay"` // on matrices only
-	Schedule    string  `yaml:"schedule" json:"schedule"`         // cosine or constant
-	Warmup      float64 `yaml:"warmup" json:"warmup"`             // fraction of the steps
-	Clip        float64 `yaml:"clip" json:"clip"`                 // global norm; 0 = none
-}
-
 // PreemptPause is the value of how.preempt that lets a job of higher priority have all workers.
 const PreemptPause = "pause"
 

@@ -50,15 +50,18 @@ what:
   #   random: 256              # drawn uniformly from the catalogue
 
   # optimizer:
-  #   name: adamw              # or adam: without weight decay
+  #   name: adamw              # or adam (without weight decay), sgd, lion; each has defaults of its own
   #   lr: 0.0015
-  #   beta1: 0.9
-  #   beta2: 0.98
-  #   eps: 0.00000001
+  #   beta1: 0.9               # not for sgd
+  #   beta2: 0.98              # not for sgd
+  #   eps: 0.00000001          # for adamw and adam
+  #   momentum: 0              # for sgd
+  #   nesterov: false          # for sgd
   #   weight_decay: 0.01       # on matrices only
-  #   schedule: cosine         # or constant
+  #   schedule: cosine         # or linear, constant
   #   warmup: 0.05             # fraction of the steps
   #   clip: 1                  # global norm of the gradient; 0 = none
+  #   groups: []               # other values for some parameters: [{params: "*.bias", lr: 0.01, weight_decay: 0}]
 
   # precision: float32         # of the operands of matrix products. bfloat16 is faster if the processor has instructions
   #                            # for it (AVX512-BF16, AMX). Sums, parameters and moments are always float32

@@ -234,24 +234,6 @@ func (c *checker) checkObjective(l *Loss, window int) {
 	}
 }
 
-func (c *checker) checkOptimizer(o *Optimizer) {
-	c.checkChoice("what.optimizer.name", o.Name, "adamw", "adam")
-	if o.Name == "adam" && o.WeightDecay != 0 {
-		c.addError("what.optimizer.weight_decay",
-			"is %g; want 0 for the optimizer adam, or the optimizer adamw", o.WeightDecay)
-	}
-	c.checkNumber("what.optimizer.lr", o.LR, o.LR > 0 && o.LR <= 1, "more than 0, at most 1")
-	c.checkNumber("what.optimizer.beta1", o.Beta1, o.Beta1 >= 0 && o.Beta1 < 1, "at least 0, less than 1")
-	c.checkNumber("what.optimizer.beta2", o.Beta2, o.Beta2 >= 0 && o.Beta2 < 1, "at least 0, less than 1")
-	c.checkNumber("what.optimizer.eps", o.Eps, o.Eps >= 1e-16 && o.Eps <= .01, "at least 1e-16, at most 0.01")
-	c.checkNumber("what.optimizer.weight_decay",
-		o.WeightDecay, o.WeightDecay >= 0 && o.WeightDecay <= 1, "at least 0, at most 1")
-	c.checkChoice("what.optimizer.schedule", o.Schedule, "cosine", "constant")
-	c.checkNumber("what.optimizer.warmup",
-		o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: at least 0, less than 1")
-	c.checkNumber("what.optimizer.clip", o.Clip, o.Clip >= 0 && o.Clip <= 1e6, "a norm, at most 1e6, or 0 for none")
-}
-
 func (c *checker) checkHow(h *How, w *What) {
 	shards := w.Shards
 	if h.Store != "" { // only submitted jobs need a store

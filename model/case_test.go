@@ -109,7 +109,8 @@ func (s *setup) upload(t testing.TB, name string, x []float32) device.F32 {
 
 // optimizer returns the optimizer of the setup's job.
 func (s *setup) optimizer() *training.Optimizer {
-	return training.NewOptimizer(s.m.what.Optimizer, s.m.Tensors())
+	o, _ := training.NewOptimizer(s.m.what.Optimizer, s.m.Tensors()) // only groups can fail
+	return o
 }
 
 // serialFor returns a ParallelFor that uses a single lane.

@@ -17,14 +17,14 @@ import (
 func TestCompare(t *testing.T) {
 	old, bad := t.TempDir(), t.TempDir()
 	noError(t, os.WriteFile(filepath.Join(old, lossFile), []byte(oldHeader+"1,4,8\n2,3,8\n"), 0o644))
-	noError(t, os.WriteFile(filepath.Join(old, backends.RunJob), []byte(`{"name":"a","what":{"steps":2,"optimizer":{"lr":0.001}},"how":{"store":"`+old+`"}}`), 0o644))
+	noError(t, os.WriteFile(filepath.Join(old, backends.RunJob), []byte(`{"name":"a","what":{"steps":2,"optimizer":{"lr":0.001,"groups":[{"params":"a"}]}},"how":{"store":"`+old+`"}}`), 0o644))
 	noError(t, os.Mkdir(filepath.Join(old, backends.RunStore), 0o755))
 	a, err := Summarize(t.Context(), backends.Opener{}, old)
 	noError(t, err)
 	b := &Summary{Run: "b\x1b[2J", Steps: 2, What: map[string]any{"what.steps": json.Number("2"), "what.optimizer.lr": json.Number("0.01"), "what.seed": json.Number("7")},
 		Scores: map[string]Estimate{curves.Recall: {Step: 2, Value: .25, Low: .2, High: .3}}}
 	c := Compare([]*Summary{a, b})
-	if got := strings.Join(c.Different, " "); got != "what.optimizer.lr what.seed" {
+	if got := strings.Join(c.Different, " "); got != "what.optimizer.groups[0].params what.optimizer.lr what.seed" {
 		t.Errorf("different: %s", got)
 	}
 	var text bytes.Buffer

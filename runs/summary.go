@@ -114,14 +114,19 @@ func (s *Summary) readWhat(spec []byte) {
 	}
 }
 
-// flattenFields adds the fields of an object by their path.
-func flattenFields(to map[string]any, path string, object map[string]any) {
-	for name, v := range object {
-		if inner, ok := v.(map[string]any); ok {
+// flattenFields adds a value by its path, or the fields of an object or of a list of objects.
+func flattenFields(to map[string]any, path string, v any) {
+	isObject := func(v any) bool { _, ok := v.(map[string]any); return ok }
+	if object, ok := v.(map[string]any); ok {
+		for name, inner := range object {
 			flattenFields(to, path+"."+name, inner)
-		} else {
-			to[path+"."+name] = v
 		}
+	} else if list, _ := v.([]any); slices.ContainsFunc(list, isObject) {
+		for i, inner := range list {
+			flattenFields(to, fmt.Sprintf("%s[%d]", path, i), inner)
+		}
+	} else {
+		to[path] = v
 	}
 }
 

@@ -6,44 +6,32 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/internal/ieee"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-// scheduleConstant is a value of optimizer.schedule; the other is cosine.
-const scheduleConstant = "constant"
-
-// LearningRate returns the learning rate of the update from step to step+1, in a job of the given
-// number of steps. The rate rises linearly to lr over the first warmup*steps updates. Then it stays
-// (constant) or falls along half a cosine towards 0 (cosine). The bits are the same on every
-// machine.
-func LearningRate(o job.Optimizer, step, steps int64) float64 {
-	warm := int64(math.Ceil(float64(o.Warmup * float64(steps))))
-	switch {
-	case step < warm:
-		return float64(o.LR*float64(step+1)) / float64(warm)
-	case o.Schedule == scheduleConstant:
-		return o.LR
-	case step >= steps:
-		return 0
-	}
-	done := float64(step-warm) / float64(steps-warm)
-	return float64(o.LR * float64(.5*(1+ieee.CosTurn(done/2))))
-}
-
-// Optimizer applies AdamW to a flat vector of parameters. Adam is AdamW without weight decay.
+// Optimizer updates a flat vector of parameters with one of these rules:
+//
+//   - adamw: torch.optim.AdamW. adam is adamw without weight decay.
+//   - sgd: torch.optim.SGD, without dampening.
+//   - lion: Chen et al., "Symbolic Discovery of Optimization Algorithms", arXiv:2302.06675.
 type Optimizer struct {
 	settings job.Optimizer
 	size     int
-	runs     []decayRun
+	runs     []settingsRun
 }
 
-// NewOptimizer returns the optimizer of a vector with these tensors.
-func NewOptimizer(settings job.Optimizer, ts []Tensor) *Optimizer {
-	return &Optimizer{settings, SizeOf(ts), decayRuns(ts)}
+// NewOptimizer returns the optimizer of a vector with these tensors. It returns a *JobError if a
+// group of the settings matches no tensor.
+func NewOptimizer(settings job.Optimizer, ts []Tensor) (*Optimizer, error) {
+	runs, err := findRuns(settings, ts)
+	if err != nil {
+		return nil, &JobError{Err: err}
+	}
+	return &Optimizer{settings, SizeOf(ts), runs}, nil
 }
 
-// State is what an update changes. The buffers have an element for each parameter.
+// State is what an update changes. The buffers have an element for each parameter. Only Adam and
+// AdamW change Moment2 and the powers; for the others Moment2 must be 0.
 type State struct {
 	Params, Moment1, Moment2 device.F32
 	Beta1Power, Beta2Power   float64 // running products beta^t in float64; 1 at step 0
@@ -78,29 +66,59 @@ func (o *Optimizer) Update(
 	if math.IsNaN(norm) || math.IsInf(norm, 0) {
 		return norm, fmt.Errorf("update parameters at step %d: norm of the gradient %g: want a finite one", step, norm)
 	}
-	s.Beta1Power = float64(s.Beta1Power * set.Beta1)
-	s.Beta2Power = float64(s.Beta2Power * set.Beta2)
-	a := device.AdamW{
-		LR: float32(LearningRate(*set, step, steps)), Beta1: float32(set.Beta1),
-		Beta2: float32(set.Beta2), Eps: float32(set.Eps),
-		Correction1: float32(1 - s.Beta1Power), Correction2: float32(1 - s.Beta2Power),
-		Scale: clipScale(norm, set.Clip),
+	if set.IsAdam() {
+		s.Beta1Power = float64(s.Beta1Power * set.Beta1)
+		s.Beta2Power = float64(s.Beta2Power * set.Beta2)
 	}
+	scale := clipScale(norm, set.Clip)
 	parallelFor(o.size, func(l device.Lane, lo, hi int) {
 		sums := s.Hashes.Slice(2*(lo/device.ChunkElements), 2*device.ChunkCount(hi))
 		device.Zero(l, sums)
 		for _, r := range o.runs {
-			if lo, hi := max(lo, r.lo), min(hi, r.hi); lo < hi {
-				a := a
-				if r.decay {
-					a.Decay = float32(set.WeightDecay)
-				}
-				l.AdamW(s.Params.Slice(lo, hi), s.Moment1.Slice(lo, hi), s.Moment2.Slice(lo, hi),
-					grad.Slice(lo, hi), a, device.Hashes{First: uint64(lo), Size: uint64(o.size), Sums: sums})
+			lo, hi := max(lo, r.lo), min(hi, r.hi)
+			if lo >= hi {
+				continue
+			}
+			own := *set
+			own.LR, own.WeightDecay = r.lr, r.decay
+			lr := float32(LearningRate(own, step, steps))
+			p, m, g := s.Params.Slice(lo, hi), s.Moment1.Slice(lo, hi), grad.Slice(lo, hi)
+			hashes := device.Hashes{First: uint64(lo), Size: uint64(o.size), Sums: sums}
+			if set.IsAdam() {
+				l.AdamW(p, m, s.Moment2.Slice(lo, hi), g, adamWScalars(&own, s, lr, scale), hashes)
+			} else {
+				l.Momentum(p, m, g, momentumScalars(&own, lr, scale), hashes)
 			}
 		}
 	})
 	return norm, nil
+}
+
+func adamWScalars(o *job.Optimizer, s *State, lr, scale float32) device.AdamW {
+	return device.AdamW{
+		LR: lr, Scale: scale, Decay: float32(o.WeightDecay),
+		Beta1: float32(o.Beta1), Beta2: float32(o.Beta2), Eps: float32(o.Eps),
+		Correction1: float32(1 - s.Beta1Power), Correction2: float32(1 - s.Beta2Power),
+	}
+}
+
+// momentumScalars writes SGD and Lion as blends of the old moment and the gradient.
+func momentumScalars(o *job.Optimizer, lr, scale float32) device.Momentum {
+	blend := func(moment, gradient float64) device.Blend {
+		return device.Blend{Moment: float32(moment), Gradient: float32(gradient)}
+	}
+	a := device.Momentum{LR: lr, Scale: scale}
+	if o.Name == job.Lion {
+		a.Decay, a.Sign = float32(o.WeightDecay), true
+		a.Direction, a.Next = blend(o.Beta1, 1-o.Beta1), blend(o.Beta2, 1-o.Beta2)
+		return a
+	}
+	a.L2, a.Next = float32(o.WeightDecay), blend(o.Momentum, 1)
+	a.Direction = a.Next
+	if o.Nesterov { // g + momentum*(momentum*m + g)
+		a.Direction = blend(o.Momentum*o.Momentum, 1+o.Momentum)
+	}
+	return a
 }
 
 // euclideanNorm returns the norm of x. A chunk of all elements has the sum of all squares, and the
@@ -116,24 +134,4 @@ func clipScale(norm, clip float64) float32 {
 		return 1
 	}
 	return float32(clip / norm)
-}
-
-// decayRun is a range of elements with or without weight decay.
-type decayRun struct {
-	lo, hi int
-	decay  bool
-}
-
-// decayRuns joins neighbouring tensors with the same decay.
-func decayRuns(ts []Tensor) []decayRun {
-	var runs []decayRun
-	for _, t := range ts {
-		end := t.Offset + t.Len()
-		if n := len(runs); n > 0 && runs[n-1].decay == t.Decay {
-			runs[n-1].hi = end
-		} else {
-			runs = append(runs, decayRun{t.Offset, end, t.Decay})
-		}
-	}
-	return runs
 }

@@ -22,6 +22,7 @@ func TestSchedule(t *testing.T) {
 	}{
 		{0, "cosine", .2}, {4, "cosine", 1}, {9, "cosine", 2}, {10, "cosine", 2}, {55, "cosine", 1},
 		{40, "cosine", 1.5}, {70, "cosine", .5}, {99, "cosine", 1 + math.Cos(math.Pi*89/90)}, {100, "cosine", 0}, {120, "cosine", 0},
+		{4, scheduleLinear, 1}, {10, scheduleLinear, 2}, {28, scheduleLinear, 1.6}, {100, scheduleLinear, 0},
 		{0, scheduleConstant, .2}, {9, scheduleConstant, 2}, {10, scheduleConstant, 2}, {99, scheduleConstant, 2}, {1000, scheduleConstant, 2},
 	} {
 		o.Schedule = c.schedule
@@ -60,7 +61,9 @@ func openVectors(t *testing.T, o job.Optimizer, sizes ...int) *vectors {
 	noError(t, err)
 	lane, err := dev.NewLane(nil)
 	noError(t, err)
-	v := &vectors{Optimizer: NewOptimizer(o, ts), dev: dev, lane: lane, first: normals(1, SizeOf(ts))}
+	optimizer, err := NewOptimizer(o, ts)
+	noError(t, err)
+	v := &vectors{Optimizer: optimizer, dev: dev, lane: lane, first: normals(1, SizeOf(ts))}
 	t.Cleanup(func() { noError(t, lane.Close()); noError(t, dev.Close()) })
 	v.grad = v.alloc(t)
 	return v
@@ -180,9 +183,56 @@ func checkUpdate(t *testing.T, o job.Optimizer) {
 	}
 }
 
+// TestOneMoment compares several updates with SGD and Lion in float64, as their sources write them.
+func TestOneMoment(t *testing.T) {
+	for name, o := range map[string]job.Optimizer{
+		"plain":    {Name: job.SGD},
+		"momentum": {Name: job.SGD, Momentum: .9},
+		"nesterov": {Name: job.SGD, Momentum: .9, Nesterov: true},
+		"lion":     {Name: job.Lion, Beta1: .9, Beta2: .99},
+	} {
+		o.LR, o.WeightDecay, o.Clip, o.Schedule = .1, .1, 5, scheduleConstant
+		const first, size = 70, 273 // the second tensor has weight decay
+		v := openVectors(t, o, first, size-first)
+		st := v.begin(t)
+		p, m := make([]float64, size), make([]float64, size)
+		for i := range p {
+			p[i] = float64(v.first[i])
+		}
+		for k := range int64(6) {
+			grad := normals(uint64(5+k), size)
+			norm, err := v.update(v.inChunks, &st, grad, k, 6)
+			noError(t, err)
+			for i := range p {
+				g, decay := float64(grad[i])*o.Clip/norm, o.WeightDecay*float64(min(i/first, 1))
+				if o.Name == job.Lion {
+					p[i] -= o.LR * (math.Copysign(1, o.Beta1*m[i]+(1-o.Beta1)*g) + decay*p[i])
+					m[i] = o.Beta2*m[i] + (1-o.Beta2)*g
+					continue
+				}
+				g += decay * p[i]
+				m[i] = o.Momentum*m[i] + g
+				if o.Nesterov {
+					p[i] -= o.LR * (g + o.Momentum*m[i])
+				} else {
+					p[i] -= o.LR * m[i]
+				}
+			}
+		}
+		for i, got := range v.read(t, st.Params) {
+			if math.Abs(float64(got)-p[i]) > 1e-6*(1+math.Abs(p[i])) {
+				t.Fatalf("%s: element %d is %v, want %v", name, i, got, p[i])
+			}
+		}
+		if st.Beta1Power != 1 || st.Beta2Power != 1 {
+			t.Errorf("%s: powers %v and %v, want 1", name, st.Beta1Power, st.Beta2Power)
+		}
+	}
+}
+
 // TestUpdateRefuses: a gradient with NaN or infinity leaves the state as it is.
 func TestUpdateRefuses(t *testing.T) {
-	v := openVectors(t, job.Optimizer{LR: 1, Beta1: .9, Beta2: .98, Eps: 1e-8}, 50)
+	v := openVectors(t, job.Optimizer{Name: job.AdamW, LR: 1, Beta1: .9, Beta2: .98, Eps: 1e-8}, 50)
 	st := v.begin(t)
 	before := st
 	for _, bad := range []float64{math.NaN(), math.Inf(1)} {
@@ -206,7 +256,7 @@ func TestUpdateRefuses(t *testing.T) {
 // TestUpdateSpread: the bits of an update do not depend on the order and size of its chunks, and
 // norms and hashes of the chunks add up to those of the whole.
 func TestUpdateSpread(t *testing.T) {
-	v := openVectors(t, job.Optimizer{LR: .1, Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .1, Clip: 1}, 100, 3*device.ChunkElements, 100)
+	v := openVectors(t, job.Optimizer{Name: job.AdamW, LR: .1, Beta1: .9, Beta2: .98, Eps: 1e-8, WeightDecay: .1, Clip: 1}, 100, 3*device.ChunkElements, 100)
 	n, g := v.size, normals(8, v.size)
 	backwards := func(n int, do func(l device.Lane, lo, hi int)) {
 		for lo := (n - 1) / device.ChunkElements * device.ChunkElements; lo >= 0; lo -= device.ChunkElements {

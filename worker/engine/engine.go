@@ -70,10 +70,13 @@ func Open(cfg Config) (*Engine, error) { return openWithBuckets(cfg, 0) }
 // exponents, or 0 for the size that suits the reduction.
 func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	m := cfg.Source.Model()
+	optimizer, err := training.NewOptimizer(cfg.What.Optimizer, m.Tensors)
+	if err != nil {
+		return nil, err
+	}
 	e := &Engine{
 		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
-		size: m.Size(), step: NoState,
-		optimizer: training.NewOptimizer(cfg.What.Optimizer, m.Tensors), bucketSize: bucketSize,
+		size: m.Size(), step: NoState, optimizer: optimizer, bucketSize: bucketSize,
 		shardHashes: make([]int64, cfg.What.Shards),
 		statistics:  statistics{tensors: training.Statistics(m.Tensors)},
 	}
