@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // TestEvaluationWhileTraining checks that a member of a gang, which has opened only its own shards,
@@ -38,7 +40,7 @@ def evaluate(params, config):
 // worker that evaluates it dies.
 func TestLastEvaluationSurvivesKill(t *testing.T) {
 	t.Parallel()
-	python, dir := numpyPython(t), t.TempDir()
+	python, dir := pythontest.NumPy(t), t.TempDir()
 	file := filepath.Join(dir, "killing.py")
 	noError(t, os.WriteFile(file, []byte(readFile(t, "../examples/programs/regression.py")+killingEvaluation), 0o600))
 	who, err := user.Current()

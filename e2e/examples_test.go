@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 var wholeExamples = flag.Bool("whole-examples", false, "train each program in examples/ to its end")
@@ -16,7 +18,7 @@ func TestWholeExamples(t *testing.T) {
 	if !*wholeExamples {
 		t.Skip("takes a quarter of an hour; make test-examples runs it")
 	}
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	limit = 15 * time.Minute // LoRA
 	for _, name := range []string{"regression", "regression_jax", "digits", "lightning_digits", "resnet", "chars", "lora"} {
 		t.Run(name, func(t *testing.T) {
@@ -50,7 +52,7 @@ print(int(network[0][1].num_batches_tracked), "steps,", "learned" if accuracy > 
 // TestBatchNormalization: running statistics have the same bits on any number of workers, and plain
 // PyTorch classifies with those of a checkpoint.
 func TestBatchNormalization(t *testing.T) {
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	dir := trainTwice(t, "resnet.yaml", python, "what.epochs=4")
 	out, err := exec.CommandContext(t.Context(), python, "-c", loadResNet, filepath.Join(dir, "store")).CombinedOutput()
 	if want := "64 steps, learned"; err != nil || !strings.Contains(string(out), want) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // trainTwice trains an example on two workers, one of which is killed, and on one worker. Both must
@@ -30,33 +31,13 @@ func trainTwice(t *testing.T, file, python string, set ...string) string {
 	return alone
 }
 
-// torchPython returns a Python with PyTorch and JAX, and skips the test without one.
-func torchPython(t *testing.T) string {
-	t.Helper()
-	python := os.Getenv("RINGLEADER_TORCH")
-	if python == "" {
-		t.Skip("RINGLEADER_TORCH does not name a Python with torch and jax; scripts/program-python.sh makes one")
-	}
-	return python
-}
-
 func digestOf(t *testing.T, dir string) string {
 	t.Helper()
 	return strings.TrimSpace(mustRun(t, "checkpoint", "digest", dir))
 }
 
-// numpyPython returns a Python with NumPy, and skips the test without one.
-func numpyPython(t *testing.T) string {
-	t.Helper()
-	python := os.Getenv("RINGLEADER_PYTHON")
-	if python == "" {
-		t.Skip("RINGLEADER_PYTHON does not name a Python with numpy; scripts/python-venv.sh makes one")
-	}
-	return python
-}
-
 func TestNumPyProgram(t *testing.T) {
-	python := numpyPython(t)
+	python := pythontest.NumPy(t)
 	dir := trainTwice(t, "regression.yaml", python, "what.epochs=1")
 
 	// NumPy needs no GPU, so a worker for programs on GPUs can train the job here.
@@ -70,7 +51,7 @@ func TestNumPyProgram(t *testing.T) {
 // TestTorchPrograms trains the examples that need no download. Most of the time is the import of
 // PyTorch in each process.
 func TestTorchPrograms(t *testing.T) {
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	trainTwice(t, "chars.yaml", python, "what.steps=10")
 	for _, file := range []string{"digits.yaml", "lightning_digits.yaml", "regression_jax.yaml"} {
 		runLocal(t, "../examples/programs/"+file, "--set", "how.python="+python, "--set", "what.epochs=1", "--set", "how.deadlines.hang=20s")
@@ -79,7 +60,7 @@ func TestTorchPrograms(t *testing.T) {
 
 // TestProgramOnData trains SASRec on a data set of Ringleader, and computes with its checkpoint.
 func TestProgramOnData(t *testing.T) {
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	data := t.TempDir()
 	if _, err := synth.Write(data, synth.Options{}); err != nil {
 		t.Fatal(err)

@@ -10,14 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // TestProgramOverHTTP submits a program by its text. Only a worker that allows programs runs it.
 func TestProgramOverHTTP(t *testing.T) {
-	python := os.Getenv("RINGLEADER_PYTHON")
-	if python == "" {
-		t.Skip("RINGLEADER_PYTHON does not name a Python with numpy; scripts/python-venv.sh makes one")
-	}
+	python := pythontest.NumPy(t)
 	address := findFreeAddress(t)
 	d := startCoordinator(t, "--http", address)
 	token := strings.TrimSpace(mustRun(t, "token", "issue", "--role", "submitter", "--name", "ci", "--token-file", d.flags[3]))

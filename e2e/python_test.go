@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // listTensors prints the names, shapes and types of the tensors in safetensors files.
@@ -30,10 +32,7 @@ var shownTensor = regexp.MustCompile(`(?m)^tensor +(\S+) +(\[[0-9 ]*\]) +(\S+)$`
 
 // TestPythonReadsTheModel: Python's safetensors reads the same tensors as checkpoint show.
 func TestPythonReadsTheModel(t *testing.T) {
-	python := os.Getenv("RINGLEADER_PYTHON")
-	if python == "" {
-		t.Skip("RINGLEADER_PYTHON does not name a Python with safetensors and numpy; scripts/python-venv.sh makes one")
-	}
+	python := pythontest.NumPy(t)
 	dir, _ := runLocal(t, writeJob(t, 5), "--workers", "2")
 	steps, err := filepath.Glob(filepath.Join(dir, "store", "step-00000005-*"))
 	if err != nil || len(steps) != 1 {

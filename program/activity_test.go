@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // TestChildComputes: a lane does not hang while it waits for a child that computes.
 func TestChildComputes(t *testing.T) {
-	o := optionsFor(numpyPython(t), replaced(t, "    error =", `    if len(batch) == 1:
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", `    if len(batch) == 1:
         import subprocess, sys
         subprocess.run([sys.executable, "-c", "import time\nwhile time.process_time() < 1.5: pass"], check=True)
     error =`))
@@ -22,7 +24,7 @@ func TestChildComputes(t *testing.T) {
 // TestCompilerWaits: torch.compile may wait for longer than the deadline, as it does for the lock
 // of its cache. Here it compiles again for a batch of another size.
 func TestCompilerWaits(t *testing.T) {
-	o := optionsFor(torchPython(t), strings.Replace(classifier, "model(x)", "model(double(x))", 1)+`
+	o := optionsFor(pythontest.Torch(t), strings.Replace(classifier, "model(x)", "model(double(x))", 1)+`
 import threading
 
 def backend(graph, inputs):

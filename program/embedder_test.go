@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // counting makes vectors that a test can compute from the histories.
@@ -55,7 +56,7 @@ func openData(t *testing.T, seed uint64) *dataset.Dataset {
 // openCounting opens the program, and an embedder whose parameter scale is {1, 2}.
 func openCounting(t *testing.T, data *dataset.Dataset) (*Program, *Embedder) {
 	t.Helper()
-	o := optionsFor(numpyPython(t), counting)
+	o := optionsFor(pythontest.NumPy(t), counting)
 	o.Data = data
 	p := open(t, o)
 	items := data.Meta().Items
@@ -123,7 +124,7 @@ func checkUnit(t *testing.T, got []float32, x, y float64) {
 // TestDataDecidesFingerprint: a worker with another data set is refused, even if the examples that
 // the program makes of it are the same.
 func TestDataDecidesFingerprint(t *testing.T) {
-	o := optionsFor(numpyPython(t), strings.Replace(regression, "def dataset(config):", "def dataset(config, sequences):", 1))
+	o := optionsFor(pythontest.NumPy(t), strings.Replace(regression, "def dataset(config):", "def dataset(config, sequences):", 1))
 	var found []string
 	for _, seed := range []uint64{1, 1, 2} {
 		o.Data = openData(t, seed)

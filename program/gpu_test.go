@@ -3,12 +3,14 @@ package program
 import (
 	"slices"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // TestGPUComputesWithCopies: a program on a GPU has copies of parameters and gradient. Here they
 // lie in other memory of the CPU, so that the test needs no GPU.
 func TestGPUComputesWithCopies(t *testing.T) {
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	compute := func(device string) (found [][]float32) {
 		o := optionsFor(python, classifier)
 		o.Device = device

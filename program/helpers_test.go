@@ -26,16 +26,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// numpyPython returns a Python with NumPy, and skips the test without one.
-func numpyPython(t *testing.T) string {
-	t.Helper()
-	python := os.Getenv("RINGLEADER_PYTHON")
-	if python == "" {
-		t.Skip("RINGLEADER_PYTHON does not name a Python with numpy; scripts/python-venv.sh makes one")
-	}
-	return python
-}
-
 // regression fits a line: the loss of an example is (weight*x - 2*x)^2 / 2.
 const regression = `
 import numpy as np

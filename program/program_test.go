@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 
@@ -31,7 +32,7 @@ func mapWritable(file *os.File) ([]byte, error) {
 }
 
 func TestGradient(t *testing.T) {
-	p := open(t, optionsFor(numpyPython(t), regression))
+	p := open(t, optionsFor(pythontest.NumPy(t), regression))
 	if len(p.Tensors) != 1 || p.Tensors[0].Name != "line.weight" || p.Examples != 10 || p.Evaluates || len(p.Gradient) != 16 || !strings.Contains(p.Versions, "numpy") {
 		t.Errorf("description %+v", p.Description)
 	}
@@ -53,7 +54,7 @@ func TestGradient(t *testing.T) {
 
 // TestKilledProcesses: neither a dead lane nor a dead opener costs more than the shard.
 func TestKilledProcesses(t *testing.T) {
-	p := open(t, optionsFor(numpyPython(t), regression))
+	p := open(t, optionsFor(pythontest.NumPy(t), regression))
 	l, _, grad := openLane(t, p)
 	compute := func(want float32) {
 		t.Helper()
@@ -83,7 +84,7 @@ func TestKilledWhileOpening(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	worker := exec.CommandContext(ctx, os.Args[0])
-	worker.Env = append(os.Environ(), openUntilKilled+"="+numpyPython(t))
+	worker.Env = append(os.Environ(), openUntilKilled+"="+pythontest.NumPy(t))
 	output, err := worker.StderrPipe() // Python has it too
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +110,7 @@ func TestKilledWhileOpening(t *testing.T) {
 // TestCancelledGradient: a gradient ends at once when its context ends.
 func TestCancelledGradient(t *testing.T) {
 	source := replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params")
-	p := open(t, optionsFor(numpyPython(t), source))
+	p := open(t, optionsFor(pythontest.NumPy(t), source))
 	l, params, _ := openLane(t, p)
 	params[0] = 7
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -125,7 +126,7 @@ func TestCancelledGradient(t *testing.T) {
 
 // TestFailingGradient: errors in the middle of a training name the line, and what to do.
 func TestFailingGradient(t *testing.T) {
-	python := numpyPython(t)
+	python := pythontest.NumPy(t)
 	for name, c := range map[string]struct{ line, want string }{
 		"raises":  {"raise ValueError('too\\nlarge')", "train.py line 11 in gradient: ValueError: too large"},
 		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done"},
@@ -151,7 +152,7 @@ func TestFailingGradient(t *testing.T) {
 }
 
 func TestEndlessLoop(t *testing.T) {
-	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
 	o.Hang = time.Second
 	p := open(t, o)
 	if got := p.findPatience().limit; got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
@@ -175,7 +176,7 @@ func TestEndlessOpening(t *testing.T) {
 	for line, place := range map[string]string{"    return [np": "5 in dataset", "    error = params": "11 in gradient"} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			o := optionsFor(numpyPython(t), replaced(t, line, "    while True: pass\n"+line))
+			o := optionsFor(pythontest.NumPy(t), replaced(t, line, "    while True: pass\n"+line))
 			o.Assemble = 6 * time.Second / slowOpen // long enough to import NumPy on a busy machine
 			want := "train.py line " + place + ": the program still computes after 6s; " +
 				"end its loop, or raise how.deadlines.assemble"
@@ -189,7 +190,7 @@ func TestEndlessOpening(t *testing.T) {
 // TestOtherProgram: a worker with other data, files or libraries than those of the job is refused,
 // and the others train without it.
 func TestOtherProgram(t *testing.T) {
-	o := optionsFor(numpyPython(t), regression)
+	o := optionsFor(pythontest.NumPy(t), regression)
 	p := open(t, o)
 	for _, c := range []struct {
 		change func(w *job.What)
@@ -214,7 +215,7 @@ func TestOtherProgram(t *testing.T) {
 // TestEvaluate: the numbers of evaluate are curves, and do not replace the curves of the steps.
 func TestEvaluate(t *testing.T) {
 	evaluate := "def evaluate(params, config):\n    return {'accuracy': params['line']['weight'][0], 'loss': 2}\n"
-	s := &Source{program: open(t, optionsFor(numpyPython(t), regression+evaluate))}
+	s := &Source{program: open(t, optionsFor(pythontest.NumPy(t), regression+evaluate))}
 	params := []checkpoints.Tensor{{Name: "line.weight", Shape: []int{1}, Data: []float32{.25}}}
 	got, err := s.Evaluate(t.Context(), params)
 	want := training.Evaluation{Text: "accuracy 0.25, loss 2", Score: .25, Figures: map[string]float64{"accuracy": .25, "evaluated loss": 2}}
@@ -229,7 +230,7 @@ func TestEvaluate(t *testing.T) {
 
 // TestRefusedPrograms: a program that cannot be trained is refused before the first step.
 func TestRefusedPrograms(t *testing.T) {
-	openError := openErrors(t, numpyPython(t))
+	openError := openErrors(t, pythontest.NumPy(t))
 	for name, c := range map[string]struct{ line, by, want string }{
 		"syntax":       {"def dataset(config):", "def dataset(config)", "train.py line 4: SyntaxError: expected ':'"},
 		"no module":    {"import numpy as np", "import numpy as np, pandas_of_mine", "train.py line 2 in <module>: ModuleNotFoundError: No module named 'pandas_of_mine'; install the module for how.python on every worker"},
@@ -254,7 +255,7 @@ func TestRefusedPrograms(t *testing.T) {
 func TestProgramsWithoutAProcess(t *testing.T) {
 	for _, c := range []struct{ python, source, want string }{
 		{"/no/python", regression, "how.python: fork/exec /no/python: no such file or directory; install Python there"},
-		{numpyPython(t), "import os; os._exit(0)", "train.py: exit status 0"},
+		{pythontest.NumPy(t), "import os; os._exit(0)", "train.py: exit status 0"},
 	} {
 		if _, err := Open(t.Context(), optionsFor(c.python, c.source)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("\n got  %v\n want %s", err, c.want)
@@ -265,7 +266,7 @@ func TestProgramsWithoutAProcess(t *testing.T) {
 // TestProgramsThatMisbehave: printing, and processes that the program starts, do no harm.
 func TestProgramsThatMisbehave(t *testing.T) {
 	source := replaced(t, "    error = params", "    print('hello'); import os; os.fork()\n    error = params")
-	if got := openErrors(t, numpyPython(t))(source); got != "no error" {
+	if got := openErrors(t, pythontest.NumPy(t))(source); got != "no error" {
 		t.Error(got)
 	}
 }
@@ -282,7 +283,7 @@ func TestAnotherUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can run programs as another user")
 	}
-	o := optionsFor(numpyPython(t), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [], os.getgroups()"))
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [], os.getgroups()"))
 	o.User = "nobody"
 	p, err := Open(t.Context(), o)
 	if errors.Is(err, os.ErrPermission) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -40,7 +41,7 @@ func TestCutSpans(t *testing.T) {
 func TestSpansAreComplete(t *testing.T) {
 	wide := strings.Replace(classifier, "nn.Linear(4, 8), nn.Dropout(0.5), nn.Linear(8, 2)",
 		"nn.Linear(4, 1200), nn.ReLU(), nn.Linear(1200, 1200), nn.Dropout(0.5), nn.Linear(1200, 1200), nn.Linear(1200, 2)", 1)
-	p := open(t, optionsFor(torchPython(t), wide))
+	p := open(t, optionsFor(pythontest.Torch(t), wide))
 	spans, _ := cutSpans(p.ModelTensors())
 	l, _, grad := openLane(t, p)
 	var early [][]float32
@@ -62,7 +63,7 @@ func TestSpansAreComplete(t *testing.T) {
 	}
 	clear(grad)
 	twice := strings.Replace(wide, "    x, y = batch", "    x, y = batch\n    x = torch.utils.checkpoint.checkpoint(lambda x: x * model[5].weight.sum(), x.requires_grad_(), use_reentrant=True)", 1)
-	p = open(t, optionsFor(torchPython(t), strings.Replace(twice, "import torch\n", "import torch, torch.utils.checkpoint\n", 1)))
+	p = open(t, optionsFor(pythontest.Torch(t), strings.Replace(twice, "import torch\n", "import torch, torch.utils.checkpoint\n", 1)))
 	l, _, _ = openLane(t, p)
 	if _, err := l.Gradient(t.Context(), 0, 0, []int{1}, func(int) {}); err == nil || !strings.Contains(err.Error(), "loss adds to the gradient of 5.weight twice") {
 		t.Errorf("a gradient that changes after its span was complete gives the error %v", err)

@@ -1,21 +1,12 @@
 package program
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
-)
 
-// torchPython returns a Python with PyTorch and JAX, and skips the test without one.
-func torchPython(t *testing.T) string {
-	t.Helper()
-	python := os.Getenv("RINGLEADER_TORCH")
-	if python == "" {
-		t.Skip("RINGLEADER_TORCH does not name a Python with torch and jax; scripts/program-python.sh makes one")
-	}
-	return python
-}
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
+)
 
 // classifier has an input that tells the class.
 const classifier = `
@@ -36,7 +27,7 @@ def loss(model, batch):
 `
 
 func TestTorchPrograms(t *testing.T) {
-	openError := openErrors(t, torchPython(t))
+	openError := openErrors(t, pythontest.Torch(t))
 	for name, c := range map[string]struct{ line, by, want string }{
 		"unchanged":        {"", "", "no error"},
 		"counts":           {`reduction="sum")`, `reduction="sum"), 7`, "no error"},
@@ -73,7 +64,7 @@ drawn, shift = [], numpy.random.rand() + torch.rand(1)
 def evaluate(model, config):
     return torch.equal(dataset(config).tensors[0], drawn[0])
 `
-	o := optionsFor(torchPython(t), source)
+	o := optionsFor(pythontest.Torch(t), source)
 	a, b := open(t, o), open(t, o)
 	if a.Fingerprint != b.Fingerprint {
 		t.Errorf("two processes have the fingerprints %s and %s", a.Fingerprint, b.Fingerprint)
@@ -101,7 +92,7 @@ def loss(model, batch):
 // TestRunningStatistics: each shard begins with the statistics of the state, and writes the new
 // ones to the gradient. Frozen statistics are no part of the state.
 func TestRunningStatistics(t *testing.T) {
-	o := optionsFor(torchPython(t), normalized)
+	o := optionsFor(pythontest.Torch(t), normalized)
 	o.Device = "cpu:0" // with copies, as on a GPU
 	l, params, grad := openLane(t, open(t, o))
 	copy(params, []float32{10, 20, 7}) // mean, variance, batches
@@ -136,7 +127,7 @@ def gradient(params, batch):
 `
 
 func TestJAXProgram(t *testing.T) {
-	if got := openErrors(t, torchPython(t))(jaxRegression); got != "no error" {
+	if got := openErrors(t, pythontest.Torch(t))(jaxRegression); got != "no error" {
 		t.Error(got)
 	}
 }
