@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -32,8 +33,8 @@ func (r *run) cancelFinishing(ctx context.Context) {
 const listLimit = 3 * time.Second
 
 // explainInterruption returns the error of an interrupted run whose workers have ended. The error
-// says whether the store has a checkpoint to resume from.
-func (p *Plan) explainInterruption(ctx context.Context) error {
+// says whether the store has a checkpoint to resume from, and the report gets the newest one.
+func (p *Plan) explainInterruption(ctx context.Context, report *Report) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listLimit)
 	defer cancel()
 	var found []checkpoints.Found
@@ -42,11 +43,19 @@ func (p *Plan) explainInterruption(ctx context.Context) error {
 		defer store.Close()
 		found, err = checkpoints.List(ctx, store, "")
 	}
+	newest := slices.IndexFunc(found, func(f checkpoints.Found) bool { return f.Committed })
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; list checkpoints in %s: %w", errInterrupted, p.Job.How.Store, err)
-	case slices.ContainsFunc(found, func(f checkpoints.Found) bool { return f.Committed }):
+	case newest >= 0:
 		err = fmt.Errorf("%w; the last checkpoint is in %s", errInterrupted, p.Job.How.Store)
+		dir := found[newest].Dir
+		if m, _, unread := checkpoints.ReadManifest(ctx, store, dir); unread != nil {
+			err = fmt.Errorf("%w; %w", err, unread)
+		} else {
+			report.Steps = max(report.Steps, m.Step)
+			report.StateDigest, report.Checkpoint = m.State.String(), backends.JoinURL(p.Job.How.Store, dir)
+		}
 	default:
 		err = fmt.Errorf("%w; there is no checkpoint in %s", errInterrupted, p.Job.How.Store)
 	}

@@ -17,11 +17,12 @@ func TestExplainInterruption(t *testing.T) {
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
 	dir := filepath.Join(t.TempDir(), "store")
+	report := NewReport()
 	check := func(store, want string) {
 		t.Helper()
 		var p Plan
 		p.Job.How.Store = store
-		err := p.explainInterruption(interrupted)
+		err := p.explainInterruption(interrupted, report)
 		if exitcode.Of(t.Context(), err) != exitcode.Interrupted || !strings.Contains(err.Error(), want+store) {
 			t.Errorf("%v, want %q and the exit code of an interrupt", err, want)
 		}
@@ -37,4 +38,15 @@ func TestExplainInterruption(t *testing.T) {
 	_, err = checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	check(dir, "the last checkpoint is in ")
+
+	// The workers store a newer one while they stop.
+	last := checkpoints.Start(1, nil)
+	last.Step = 7
+	_, err = checkpoints.Write(t.Context(), store, "", last, []byte("{}"), checkpoints.Manifest{})
+	noError(t, err)
+	check(dir, "the last checkpoint is in ")
+	want := filepath.Join(dir, checkpoints.Dir(7, last.Digest()))
+	if report.Checkpoint != want || report.StateDigest != last.Digest().String() || report.Steps != 7 {
+		t.Errorf("report %+v, want the checkpoint %s", report, want)
+	}
 }

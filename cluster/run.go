@@ -99,7 +99,7 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	}
 	stopErr := r.cluster.Stop()
 	if errors.Is(err, errInterrupted) { // workers may store a checkpoint while they stop
-		err = p.explainInterruption(ctx)
+		err = p.explainInterruption(ctx, r.report)
 	}
 	for _, p := range slices.Concat(r.cluster.Workers, r.cluster.Coordinators) {
 		if p.Killed {
