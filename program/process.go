@@ -41,6 +41,8 @@ type process struct {
 
 	activity activity
 	at       time.Time // when the process was last busy
+
+	stuckInLoss bool // abort has found the process in the program's loss or gradient
 }
 
 // patience is how long a call may compute before it counts as an endless loop.
@@ -110,7 +112,8 @@ func (p *process) end() (place, how string) {
 	defer p.close()
 	p.kill(syscall.SIGKILL) // until wait, no other process can have this number
 	how = p.wait()
-	return findCrash(p.crashes, p.program), how
+	place, _ = findCrash(p.crashes, p.program)
+	return place, how
 }
 
 // endAfter ends the process after a call that has failed, and returns the error of the call. If
@@ -271,7 +274,7 @@ func (p *process) watch() error {
 	switch {
 	case p.hang > 0 && time.Since(p.at) >= limit:
 		p.abort()
-		return fmt.Errorf("the program has not computed for %v; raise how.deadlines.hang if it waits for data", limit)
+		return fmt.Errorf("the program has not computed for %v; end its wait, or raise how.deadlines.hang if it waits for data", limit)
 	case p.patience.endsWithin(p.waited):
 		p.abort()
 		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.%s",
@@ -285,4 +288,5 @@ func (p *process) abort() {
 	p.kill(syscall.SIGABRT)
 	_ = p.conn.SetReadDeadline(time.Now().Add(time.Second))
 	_, _ = p.conn.Read(make([]byte, 1)) // waits until Python has written
+	_, p.stuckInLoss = findCrash(p.crashes, p.program)
 }

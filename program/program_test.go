@@ -132,7 +132,7 @@ func TestFailingGradient(t *testing.T) {
 		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done"},
 		"leaves":  {"import os; os._exit(3)", "train.py line 11 in gradient: exit status 3; the program must not end its process (3 attempts)"},
 		"crashes": {"import ctypes; ctypes.string_at(0)", "train.py line 11 in gradient: signal 11: Segmentation fault (3 attempts)"},
-		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; raise how.deadlines.hang if it waits for data (3 attempts"},
+		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; end its wait, or raise how.deadlines.hang if it waits for data (3 attempts"},
 		"memory":  {"np.zeros(1 << 50)", "train.py line 11 in gradient: MemoryError: Unable to allocate 8.00 PiB for an array with shape (1125899906842624,) and data type float64; lower what.examples_per_shard, or --lanes of the worker"},
 		"killed":  {"import os; os.kill(os.getpid(), 9)", "train.py: signal 9: Killed; if the machine had no memory left, lower what.examples_per_shard, or --lanes of the worker (3 attempts"},
 		"writes":  {"params['line']['weight'][0] = 1", "train.py line 11 in gradient: ValueError: assignment destination is read-only"},
@@ -148,6 +148,42 @@ func TestFailingGradient(t *testing.T) {
 				t.Errorf("\n got  %v\n want %s", err, c.want)
 			}
 		})
+	}
+}
+
+// TestStuckProgram: a loss that waits in each attempt ends the job. Other machines get a shard
+// whose data does not come.
+func TestStuckProgram(t *testing.T) {
+	const waits = "import threading; threading.Event().wait()"
+	for source, endsJob := range map[string]bool{
+		replaced(t, "    error =", "    if len(batch) == 1: "+waits+"\n    error ="):                                   true,
+		regression + "def collate(examples):\n    if len(examples) == 1: " + waits + "\n    return np.stack(examples)": false,
+	} {
+		o := optionsFor(pythontest.NumPy(t), source)
+		o.Hang = 200 * time.Millisecond
+		l, _, _ := openLane(t, open(t, o))
+		_, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil)
+		if err == nil || training.IsJobError(asTrainingError(err)) != endsJob {
+			t.Errorf("%v; want an error that ends the job: %v", err, endsJob)
+		}
+	}
+}
+
+// TestShardsAfterAFailure: a lane does not compute the later shards of a step that has failed.
+func TestShardsAfterAFailure(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", "    assert params['line']['weight'] != 7\n    error ="))
+	p := open(t, o)
+	l, params, _ := openLane(t, p)
+	g := &gradients{&Source{sampler: NewSampler(o.What, p.Examples)}, l}
+	params[0] = 7
+	_, first := g.Gradient(t.Context(), 0, 0, nil)
+	params[0] = 1
+	if _, err := g.Gradient(t.Context(), 0, 1, nil); first == nil || !errors.Is(err, first) {
+		t.Errorf("the next shard: %v, want %v", err, first)
+	}
+	g.Reload()
+	if _, err := g.Gradient(t.Context(), 0, 1, nil); err != nil {
+		t.Errorf("the step again: %v", err)
 	}
 }
 
@@ -167,7 +203,7 @@ func TestEndlessLoop(t *testing.T) {
 	params[0] = 7
 	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
 	const want = "train.py line 11 in gradient: the program still computes after 1s; end its loop, or raise how.deadlines.hang"
-	if !errors.As(err, new(*Error)) || err.Error() != want {
+	if !training.IsJobError(asTrainingError(err)) || err.Error() != want {
 		t.Errorf("\n got  %v\n want %s", err, want)
 	}
 }

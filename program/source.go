@@ -175,6 +175,9 @@ func (g *gradients) Gradient(
 	if len(indices) == 0 {
 		return res, nil
 	}
+	if g.failure != nil && s > g.failedShard {
+		return res, g.failure // only the first failure is shown, and each may take long
+	}
 	known := 0 // spans; a process that died may have completed some
 	var early func(span int)
 	if final != nil {
@@ -187,7 +190,10 @@ func (g *gradients) Gradient(
 	}
 	answer, err := g.Lane.Gradient(ctx, step, s, indices, early)
 	if err != nil {
-		return res, g.source.explainFailure(err, step, s)
+		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
+			g.failure, g.failedShard = err, s
+		}
+		return res, err
 	}
 	res.Loss, res.Count = math.Float64frombits(answer.Loss), answer.Count
 	for ; final != nil && known < len(g.source.model.Spans); known++ {
