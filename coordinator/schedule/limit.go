@@ -30,8 +30,14 @@ func describeLimit(j *logpb.Job) string {
 	return fmt.Sprintf("it has had workers for how.time_limit, %v", limit)
 }
 
-// IsPausedAtLimit reports whether a job was paused by the time limit that it still has. If it were
-// resumed, the next decision would pause it again.
+// IsPausedAtLimit reports whether a paused job has used up the time limit that it has now. If it
+// were resumed, the next decision would pause it again. The newest mark may be older than the
+// pause, so the reason counts too: its ends, since a person's name may stand between them.
 func IsPausedAtLimit(j *logpb.Job) bool {
-	return j.GetState() == logpb.JobState_JOB_STATE_PAUSED && strings.HasSuffix(j.Reason, describeLimit(j))
+	if j.GetState() != logpb.JobState_JOB_STATE_PAUSED || j.Demand.TimeLimitMs == 0 {
+		return false
+	}
+	why := describeLimit(j)
+	return j.GetMark().GetTrainedMs() >= j.Demand.TimeLimitMs ||
+		strings.HasSuffix(j.Reason, why) || strings.HasPrefix(j.Reason, "paused: "+why)
 }
