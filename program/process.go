@@ -87,6 +87,10 @@ func (p *process) fork(o *Options) (*process, error) {
 		lane.close()
 		return nil, err
 	}
+	if forked.Pid <= 1 { // kill would end the worker's own group, or all processes
+		lane.close()
+		return nil, fmt.Errorf("start a process for the program: it has the number %d", forked.Pid)
+	}
 	lane.pid = forked.Pid
 	lane.wait = func() string {
 		var ended struct{ How string }

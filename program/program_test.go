@@ -301,9 +301,16 @@ func TestProgramsWithoutAProcess(t *testing.T) {
 
 // TestProgramsThatMisbehave: printing, and processes that the program starts, do no harm.
 func TestProgramsThatMisbehave(t *testing.T) {
-	source := replaced(t, "    error = params", "    print('hello'); import os; os.fork()\n    error = params")
-	if got := openErrors(t, pythontest.NumPy(t))(source); got != "no error" {
-		t.Error(got)
+	openError := openErrors(t, pythontest.NumPy(t))
+	for _, c := range []struct{ before, line string }{
+		{"    error =", "print('hello'); os.fork()"},
+		{"    error =", "assert (os.wait()[1] if os.fork() else sys.exit(3)) == 3 << 8"},
+		{"    error =", "assert (os.wait()[1] if os.fork() else 1 / 0) == 1 << 8"},
+		{"    return [np", "os.fork() and os.wait()"},
+	} {
+		if got := openError(replaced(t, c.before, "    import os, sys; "+c.line+"\n"+c.before)); got != "no error" {
+			t.Errorf("%s: %s", c.line, got)
+		}
 	}
 }
 

@@ -169,6 +169,7 @@ def keep_memory() -> None:
 
 def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
     """Answers each request. A request that fails has an error as its answer."""
+    own = os.getpid()
     while True:
         request, files = channel.receive()
         if request is None:
@@ -177,9 +178,21 @@ def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
         try:
             reply = answer(request, files)
         except BaseException as error:  # SystemExit too
+            if os.getpid() != own:
+                end_copy(error, file())
             reply = {"error": describe_error(error, file()), "local": is_local(error)}
             print_trace(error, file())
             broken = breaks_gpu(error)
+        if os.getpid() != own:
+            os._exit(0)  # a copy that the program has made of itself must not answer
         channel.send(reply)
         if broken:
             return
+
+
+def end_copy(error: BaseException, file: str) -> NoReturn:
+    """Ends a copy that the program has made of its process, as an exception ends Python."""
+    if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+        os._exit(error.code or 0)
+    print_trace(error, file)
+    os._exit(1)
