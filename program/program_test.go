@@ -129,7 +129,7 @@ func TestFailingGradient(t *testing.T) {
 	python := pythontest.NumPy(t)
 	for name, c := range map[string]struct{ line, want string }{
 		"raises":  {"raise ValueError('too\\nlarge')", "train.py line 11 in gradient: ValueError: too large"},
-		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done"},
+		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done; the program must not end its process"},
 		"leaves":  {"import os; os._exit(3)", "train.py line 11 in gradient: exit status 3; the program must not end its process (3 attempts)"},
 		"crashes": {"import ctypes; ctypes.string_at(0)", "train.py line 11 in gradient: signal 11: Segmentation fault (3 attempts)"},
 		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; end its wait, or raise how.deadlines.hang if it waits for data (3 attempts"},
@@ -291,7 +291,7 @@ func TestRefusedPrograms(t *testing.T) {
 func TestProgramsWithoutAProcess(t *testing.T) {
 	for _, c := range []struct{ python, source, want string }{
 		{"/no/python", regression, "how.python: fork/exec /no/python: no such file or directory; install Python there"},
-		{pythontest.NumPy(t), "import os; os._exit(0)", "train.py: exit status 0"},
+		{pythontest.NumPy(t), "import os; os._exit(0)", "train.py line 1 in <module>: exit status 0; the program must not end its process"},
 	} {
 		if _, err := Open(t.Context(), optionsFor(c.python, c.source)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("\n got  %v\n want %s", err, c.want)

@@ -75,16 +75,14 @@ func startPython(o *Options) (*process, error) {
 		}
 		return nil, fmt.Errorf("how.python: %w; %s", err, advice)
 	}
-	p.pid, p.wait = cmd.Process.Pid, func() string { return describeEnd(cmd.Wait()) }
-	return p, nil
-}
-
-// describeEnd says how a child of this process has ended.
-func describeEnd(err error) string {
-	if err == nil {
-		return "exit status 0"
+	p.pid, p.wait = cmd.Process.Pid, func() string {
+		_ = cmd.Wait() // the state says more
+		if place, _ := findCrash(p.crashes, p.program); place != "" && cmd.ProcessState.ExitCode() >= 0 {
+			return cmd.ProcessState.String() + "; the program must not end its process"
+		}
+		return cmd.ProcessState.String()
 	}
-	return err.Error()
+	return p, nil
 }
 
 // secrets are parts of the names of environment variables that a program must not get.

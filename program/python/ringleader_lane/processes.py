@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from .channel import Channel, Message
-from .errors import USE_LESS_MEMORY, breaks_gpu, describe_error, is_local, print_trace
+from .errors import DO_NOT_EXIT, USE_LESS_MEMORY, breaks_gpu, describe_error, is_local, print_trace
 from .inspection import inspect_program
 from .program import Program
 
@@ -25,6 +25,7 @@ def main() -> None:
     """Answers the worker on the socket with the number in the first argument, until it has gone."""
     control, crashes = Channel(int(sys.argv[1])), int(sys.argv[2])
     faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
     sys.path.pop(0)  # the place of this package
     os.dup2(2, 1)  # what the program prints goes to the worker's log
     opener = Opener(control)
@@ -76,7 +77,7 @@ class Opener:
         self.lanes.discard(pid)
         code = os.waitstatus_to_exitcode(status)
         if code >= 0:
-            return f"exit status {code}; the program must not end its process"
+            return f"exit status {code}; {DO_NOT_EXIT}"
         how = f"signal {-code}: {signal.strsignal(-code)}"
         if code == -signal.SIGKILL:  # the kernel has sent it if no memory is left
             how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
