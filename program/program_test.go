@@ -187,6 +187,22 @@ func TestShardsAfterAFailure(t *testing.T) {
 	}
 }
 
+// TestLateCounter: a global that begins to change after the inspection ends the job.
+func TestLateCounter(t *testing.T) {
+	source := replaced(t, "    error =", "    global calls\n    if len(batch) == 1: calls += 1\n    error =")
+	l, _, _ := openLane(t, open(t, optionsFor(pythontest.NumPy(t), source+"calls, missing = 0, np.nan")))
+	for range 2 {
+		if _, err := l.Gradient(t.Context(), 0, 0, []int{1, 2}, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := l.Gradient(t.Context(), 1, 0, []int{1}, nil)
+	const want = "train.py line 10: gradient or the data set changes the global variable calls"
+	if !training.IsJobError(asTrainingError(err)) || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("\n got  %v\n want %s", err, want)
+	}
+}
+
 func TestEndlessLoop(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
 	o.Hang = time.Second

@@ -22,6 +22,14 @@ class Refused(Exception):
         self.function, self.local = function, local
 
 
+def refuse_global(function: str, name: str) -> Refused:
+    return Refused(
+        f"{function} or the data set changes the global variable {name}, so the result "
+        "would depend on the order of the shards; want functions that change no globals",
+        function,
+    )
+
+
 USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
 DO_NOT_EXIT = "the program must not end its process"
 

@@ -8,7 +8,7 @@ import os
 import sys
 
 from .channel import Message, map_memory
-from .errors import Refused
+from .errors import Refused, refuse_global
 from .fingerprint import fingerprint, fingerprint_globals
 from .program import Program
 from .seeds import seed_libraries
@@ -86,11 +86,7 @@ def check_gradients(
             raise Refused(f"{function} changes parameters; only the optimizer may do so", function)
     for name, value in fingerprint_globals(program.module).items():
         if value != variables.get(name):
-            raise Refused(
-                f"{function} or the data set changes the global variable {name}, so the result "
-                "would depend on the order of the shards; want functions that change no globals",
-                function,
-            )
+            raise refuse_global(function, name)
     if found[0] != found[-1]:
         raise Refused(
             f"{function} gives another gradient when it is called again with the same examples; "

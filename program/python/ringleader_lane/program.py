@@ -9,10 +9,11 @@ import struct
 import sys
 import types
 from collections.abc import Callable
+from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from .channel import Message, map_memory
-from .errors import MODULE, Refused
+from .errors import MODULE, Refused, refuse_global
 from .seeds import save_generators, seed_imports, seed_libraries
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ class Program:
         """files has the memory with the sequences of a data set of Ringleader, if there is one."""
         self.process = 0  # the lane's; set after the fork, like tell
         self.tell: Callable[[Message], None]  # sends a message before the answer
+        self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
         self.file: str = request["file"]
         self.device: str = request["device"]
         self.config = request["config"]
@@ -104,8 +106,22 @@ class Program:
         """Adds the gradient of some examples to the worker's memory."""
         self.network.begin_shard(request["load"], request["clear"])
         loss, count = self.network.add_gradient(self.call_network(request), request["early"])
+        self.check_numbers()
         (bits,) = struct.unpack("<Q", struct.pack("<d", loss))
         return {"loss": bits, "count": len(request["indices"]) if count is None else count}
+
+    def check_numbers(self) -> None:
+        """Refuses a global number that has changed since the shard before, such as a counter.
+
+        The inspection compares all globals, but sees only the first step.
+        """
+        now = {name: v for name, v in vars(self.module).items() if isinstance(v, Number)}
+        before = now if self.global_numbers is None else self.global_numbers
+        self.global_numbers = now
+        for name, value in now.items():
+            old = before.get(name)
+            if old is not value and old != value and not name.startswith("__"):
+                raise refuse_global(self.network.function, name)
 
     def evaluate(self) -> Message:
         """Returns the numbers of the program's evaluate."""
