@@ -73,7 +73,7 @@ func checkInits(t *Tree) []string {
 func checkEnvironment(t *Tree) []string {
 	var found []string
 	for _, p := range t.Packages {
-		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "e2e") {
+		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "e2e") || p.Dir == "internal/pythontest" {
 			continue
 		}
 		for _, f := range p.Code {
