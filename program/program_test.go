@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 
@@ -31,7 +32,7 @@ func mapWritable(file *os.File) ([]byte, error) {
 }
 
 func TestGradient(t *testing.T) {
-	p := open(t, optionsFor(numpyPython(t), regression))
+	p := open(t, optionsFor(pythontest.NumPy(t), regression))
 	if len(p.Tensors) != 1 || p.Tensors[0].Name != "line.weight" || p.Examples != 10 || p.Evaluates || len(p.Gradient) != 16 || !strings.Contains(p.Versions, "numpy") {
 		t.Errorf("description %+v", p.Description)
 	}
@@ -53,7 +54,7 @@ func TestGradient(t *testing.T) {
 
 // TestKilledProcesses: neither a dead lane nor a dead opener costs more than the shard.
 func TestKilledProcesses(t *testing.T) {
-	p := open(t, optionsFor(numpyPython(t), regression))
+	p := open(t, optionsFor(pythontest.NumPy(t), regression))
 	l, _, grad := openLane(t, p)
 	compute := func(want float32) {
 		t.Helper()
@@ -83,7 +84,7 @@ func TestKilledWhileOpening(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	worker := exec.CommandContext(ctx, os.Args[0])
-	worker.Env = append(os.Environ(), openUntilKilled+"="+numpyPython(t))
+	worker.Env = append(os.Environ(), openUntilKilled+"="+pythontest.NumPy(t))
 	output, err := worker.StderrPipe() // Python has it too
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +110,7 @@ func TestKilledWhileOpening(t *testing.T) {
 // TestCancelledGradient: a gradient ends at once when its context ends.
 func TestCancelledGradient(t *testing.T) {
 	source := replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params")
-	p := open(t, optionsFor(numpyPython(t), source))
+	p := open(t, optionsFor(pythontest.NumPy(t), source))
 	l, params, _ := openLane(t, p)
 	params[0] = 7
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -125,13 +126,13 @@ func TestCancelledGradient(t *testing.T) {
 
 // TestFailingGradient: errors in the middle of a training name the line, and what to do.
 func TestFailingGradient(t *testing.T) {
-	python := numpyPython(t)
+	python := pythontest.NumPy(t)
 	for name, c := range map[string]struct{ line, want string }{
 		"raises":  {"raise ValueError('too\\nlarge')", "train.py line 11 in gradient: ValueError: too large"},
-		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done"},
+		"exits":   {"import sys; sys.exit('done')", "train.py line 11 in gradient: SystemExit: done; the program must not end its process"},
 		"leaves":  {"import os; os._exit(3)", "train.py line 11 in gradient: exit status 3; the program must not end its process (3 attempts)"},
 		"crashes": {"import ctypes; ctypes.string_at(0)", "train.py line 11 in gradient: signal 11: Segmentation fault (3 attempts)"},
-		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; raise how.deadlines.hang if it waits for data (3 attempts"},
+		"hangs":   {"import time; time.sleep(100)", "train.py line 11 in gradient: the program has not computed for 200ms; end its wait, or raise how.deadlines.hang if it waits for data (3 attempts"},
 		"memory":  {"np.zeros(1 << 50)", "train.py line 11 in gradient: MemoryError: Unable to allocate 8.00 PiB for an array with shape (1125899906842624,) and data type float64; lower what.examples_per_shard, or --lanes of the worker"},
 		"killed":  {"import os; os.kill(os.getpid(), 9)", "train.py: signal 9: Killed; if the machine had no memory left, lower what.examples_per_shard, or --lanes of the worker (3 attempts"},
 		"writes":  {"params['line']['weight'][0] = 1", "train.py line 11 in gradient: ValueError: assignment destination is read-only"},
@@ -150,8 +151,60 @@ func TestFailingGradient(t *testing.T) {
 	}
 }
 
+// TestStuckProgram: a loss that waits in each attempt ends the job. Other machines get a shard
+// whose data does not come.
+func TestStuckProgram(t *testing.T) {
+	const waits = "import threading; threading.Event().wait()"
+	for source, endsJob := range map[string]bool{
+		replaced(t, "    error =", "    if len(batch) == 1: "+waits+"\n    error ="):                                   true,
+		regression + "def collate(examples):\n    if len(examples) == 1: " + waits + "\n    return np.stack(examples)": false,
+	} {
+		o := optionsFor(pythontest.NumPy(t), source)
+		o.Hang = 200 * time.Millisecond
+		l, _, _ := openLane(t, open(t, o))
+		_, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil)
+		if err == nil || training.IsJobError(asTrainingError(err)) != endsJob {
+			t.Errorf("%v; want an error that ends the job: %v", err, endsJob)
+		}
+	}
+}
+
+// TestShardsAfterAFailure: a lane does not compute the later shards of a step that has failed.
+func TestShardsAfterAFailure(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", "    assert params['line']['weight'] != 7\n    error ="))
+	p := open(t, o)
+	l, params, _ := openLane(t, p)
+	g := &gradients{&Source{sampler: NewSampler(o.What, p.Examples)}, l}
+	params[0] = 7
+	_, first := g.Gradient(t.Context(), 0, 0, nil)
+	params[0] = 1
+	if _, err := g.Gradient(t.Context(), 0, 1, nil); first == nil || !errors.Is(err, first) {
+		t.Errorf("the next shard: %v, want %v", err, first)
+	}
+	g.Reload()
+	if _, err := g.Gradient(t.Context(), 0, 1, nil); err != nil {
+		t.Errorf("the step again: %v", err)
+	}
+}
+
+// TestLateCounter: a global that begins to change after the inspection ends the job.
+func TestLateCounter(t *testing.T) {
+	source := replaced(t, "    error =", "    global calls\n    if len(batch) == 1: calls += 1\n    error =")
+	l, _, _ := openLane(t, open(t, optionsFor(pythontest.NumPy(t), source+"calls, missing = 0, np.nan")))
+	for range 2 {
+		if _, err := l.Gradient(t.Context(), 0, 0, []int{1, 2}, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := l.Gradient(t.Context(), 1, 0, []int{1}, nil)
+	const want = "train.py line 10: gradient or the data set changes the global variable calls"
+	if !training.IsJobError(asTrainingError(err)) || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("\n got  %v\n want %s", err, want)
+	}
+}
+
 func TestEndlessLoop(t *testing.T) {
-	o := optionsFor(numpyPython(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
 	o.Hang = time.Second
 	p := open(t, o)
 	if got := p.findPatience().limit; got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
@@ -166,7 +219,7 @@ func TestEndlessLoop(t *testing.T) {
 	params[0] = 7
 	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
 	const want = "train.py line 11 in gradient: the program still computes after 1s; end its loop, or raise how.deadlines.hang"
-	if !errors.As(err, new(*Error)) || err.Error() != want {
+	if !training.IsJobError(asTrainingError(err)) || err.Error() != want {
 		t.Errorf("\n got  %v\n want %s", err, want)
 	}
 }
@@ -175,7 +228,7 @@ func TestEndlessOpening(t *testing.T) {
 	for line, place := range map[string]string{"    return [np": "5 in dataset", "    error = params": "11 in gradient"} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			o := optionsFor(numpyPython(t), replaced(t, line, "    while True: pass\n"+line))
+			o := optionsFor(pythontest.NumPy(t), replaced(t, line, "    while True: pass\n"+line))
 			o.Assemble = 6 * time.Second / slowOpen // long enough to import NumPy on a busy machine
 			want := "train.py line " + place + ": the program still computes after 6s; " +
 				"end its loop, or raise how.deadlines.assemble"
@@ -189,7 +242,7 @@ func TestEndlessOpening(t *testing.T) {
 // TestOtherProgram: a worker with other data, files or libraries than those of the job is refused,
 // and the others train without it.
 func TestOtherProgram(t *testing.T) {
-	o := optionsFor(numpyPython(t), regression)
+	o := optionsFor(pythontest.NumPy(t), regression)
 	p := open(t, o)
 	for _, c := range []struct {
 		change func(w *job.What)
@@ -214,7 +267,7 @@ func TestOtherProgram(t *testing.T) {
 // TestEvaluate: the numbers of evaluate are curves, and do not replace the curves of the steps.
 func TestEvaluate(t *testing.T) {
 	evaluate := "def evaluate(params, config):\n    return {'accuracy': params['line']['weight'][0], 'loss': 2}\n"
-	s := &Source{program: open(t, optionsFor(numpyPython(t), regression+evaluate))}
+	s := &Source{program: open(t, optionsFor(pythontest.NumPy(t), regression+evaluate))}
 	params := []checkpoints.Tensor{{Name: "line.weight", Shape: []int{1}, Data: []float32{.25}}}
 	got, err := s.Evaluate(t.Context(), params)
 	want := training.Evaluation{Text: "accuracy 0.25, loss 2", Score: .25, Figures: map[string]float64{"accuracy": .25, "evaluated loss": 2}}
@@ -229,7 +282,7 @@ func TestEvaluate(t *testing.T) {
 
 // TestRefusedPrograms: a program that cannot be trained is refused before the first step.
 func TestRefusedPrograms(t *testing.T) {
-	openError := openErrors(t, numpyPython(t))
+	openError := openErrors(t, pythontest.NumPy(t))
 	for name, c := range map[string]struct{ line, by, want string }{
 		"syntax":       {"def dataset(config):", "def dataset(config)", "train.py line 4: SyntaxError: expected ':'"},
 		"no module":    {"import numpy as np", "import numpy as np, pandas_of_mine", "train.py line 2 in <module>: ModuleNotFoundError: No module named 'pandas_of_mine'; install the module for how.python on every worker"},
@@ -254,7 +307,7 @@ func TestRefusedPrograms(t *testing.T) {
 func TestProgramsWithoutAProcess(t *testing.T) {
 	for _, c := range []struct{ python, source, want string }{
 		{"/no/python", regression, "how.python: fork/exec /no/python: no such file or directory; install Python there"},
-		{numpyPython(t), "import os; os._exit(0)", "train.py: exit status 0"},
+		{pythontest.NumPy(t), "import os; os._exit(0)", "train.py line 1 in <module>: exit status 0; the program must not end its process"},
 	} {
 		if _, err := Open(t.Context(), optionsFor(c.python, c.source)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("\n got  %v\n want %s", err, c.want)
@@ -264,9 +317,16 @@ func TestProgramsWithoutAProcess(t *testing.T) {
 
 // TestProgramsThatMisbehave: printing, and processes that the program starts, do no harm.
 func TestProgramsThatMisbehave(t *testing.T) {
-	source := replaced(t, "    error = params", "    print('hello'); import os; os.fork()\n    error = params")
-	if got := openErrors(t, numpyPython(t))(source); got != "no error" {
-		t.Error(got)
+	openError := openErrors(t, pythontest.NumPy(t))
+	for _, c := range []struct{ before, line string }{
+		{"    error =", "print('hello'); os.fork()"},
+		{"    error =", "assert (os.wait()[1] if os.fork() else sys.exit(3)) == 3 << 8"},
+		{"    error =", "assert (os.wait()[1] if os.fork() else 1 / 0) == 1 << 8"},
+		{"    return [np", "os.fork() and os.wait()"},
+	} {
+		if got := openError(replaced(t, c.before, "    import os, sys; "+c.line+"\n"+c.before)); got != "no error" {
+			t.Errorf("%s: %s", c.line, got)
+		}
 	}
 }
 
@@ -282,7 +342,7 @@ func TestAnotherUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can run programs as another user")
 	}
-	o := optionsFor(numpyPython(t), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [], os.getgroups()"))
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [], os.getgroups()"))
 	o.User = "nobody"
 	p, err := Open(t.Context(), o)
 	if errors.Is(err, os.ErrPermission) {

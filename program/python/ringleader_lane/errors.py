@@ -22,13 +22,24 @@ class Refused(Exception):
         self.function, self.local = function, local
 
 
+def refuse_global(function: str, name: str) -> Refused:
+    return Refused(
+        f"{function} or the data set changes the global variable {name}, so the result "
+        "would depend on the order of the shards; want functions that change no globals",
+        function,
+    )
+
+
 USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
+DO_NOT_EXIT = "the program must not end its process"
 
 
 def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
         return "; install the module for how.python on every worker; a program is a single file"
+    if isinstance(error, SystemExit):
+        return f"; {DO_NOT_EXIT}"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from .channel import Channel, Message
-from .errors import USE_LESS_MEMORY, breaks_gpu, describe_error, is_local, print_trace
+from .errors import DO_NOT_EXIT, USE_LESS_MEMORY, breaks_gpu, describe_error, is_local, print_trace
 from .inspection import inspect_program
 from .program import Program
 
@@ -25,6 +25,7 @@ def main() -> None:
     """Answers the worker on the socket with the number in the first argument, until it has gone."""
     control, crashes = Channel(int(sys.argv[1])), int(sys.argv[2])
     faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
     sys.path.pop(0)  # the place of this package
     os.dup2(2, 1)  # what the program prints goes to the worker's log
     opener = Opener(control)
@@ -76,7 +77,7 @@ class Opener:
         self.lanes.discard(pid)
         code = os.waitstatus_to_exitcode(status)
         if code >= 0:
-            return f"exit status {code}; the program must not end its process"
+            return f"exit status {code}; {DO_NOT_EXIT}"
         how = f"signal {-code}: {signal.strsignal(-code)}"
         if code == -signal.SIGKILL:  # the kernel has sent it if no memory is left
             how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
@@ -169,6 +170,7 @@ def keep_memory() -> None:
 
 def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
     """Answers each request. A request that fails has an error as its answer."""
+    own = os.getpid()
     while True:
         request, files = channel.receive()
         if request is None:
@@ -177,9 +179,21 @@ def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
         try:
             reply = answer(request, files)
         except BaseException as error:  # SystemExit too
+            if os.getpid() != own:
+                end_copy(error, file())
             reply = {"error": describe_error(error, file()), "local": is_local(error)}
             print_trace(error, file())
             broken = breaks_gpu(error)
+        if os.getpid() != own:
+            os._exit(0)  # a copy that the program has made of itself must not answer
         channel.send(reply)
         if broken:
             return
+
+
+def end_copy(error: BaseException, file: str) -> NoReturn:
+    """Ends a copy that the program has made of its process, as an exception ends Python."""
+    if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+        os._exit(error.code or 0)
+    print_trace(error, file)
+    os._exit(1)
