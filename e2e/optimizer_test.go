@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
 // compareWithTorch trains regression.py with torch.optim, on all examples in each step. It prints
@@ -39,7 +41,7 @@ for run, make in zip(sys.argv[1:], makers, strict=True):
 
 // TestOptimizersOfTorch: optimizers with groups and a linear schedule follow those of PyTorch.
 func TestOptimizersOfTorch(t *testing.T) {
-	python := torchPython(t)
+	python := pythontest.Torch(t)
 	train := func(set ...string) string {
 		args := []string{"--set", "how.python=" + python}
 		for _, s := range slices.Concat(set, []string{
@@ -62,7 +64,7 @@ func TestOptimizersOfTorch(t *testing.T) {
 // TestLion: an optimizer with one moment keeps the promise, and another optimizer does not take
 // over its moment.
 func TestLion(t *testing.T) {
-	python := numpyPython(t)
+	python := pythontest.NumPy(t)
 	dir := trainTwice(t, "regression.yaml", python, "what.epochs=1", "what.optimizer.name=lion")
 	for want, args := range map[string][]string{
 		"it has the moments of lion, and what.optimizer.name is adamw": {"--resume", dir, "--fork"},

@@ -1,7 +1,6 @@
 package program
 
 import (
-	"cmp"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,7 +11,7 @@ import (
 type Error struct {
 	Text string
 	// Local: another machine may not have the error. It comes from a missing module or file, from
-	// too little memory, from a process that died, or from a wait for data.
+	// too little memory, or from a process that died.
 	Local bool
 }
 
@@ -22,17 +21,16 @@ func (e *Error) Error() string { return e.Text }
 var crashFrame = regexp.MustCompile(`File "([^"]+)", line (\d+) in (\S+)`)
 
 // findCrash returns the innermost call in the program's file, as in "train.py line 7 in loss", from
-// what Python has written about a crash. inLoss: it was made within loss or gradient.
-func findCrash(crashes *os.File, program string) (place string, inLoss bool) {
+// what Python has written about a crash.
+func findCrash(crashes *os.File, program string) string {
 	text, err := io.ReadAll(io.NewSectionReader(crashes, 0, 1<<16))
 	if err != nil {
-		return "", false
+		return ""
 	}
-	for _, frame := range crashFrame.FindAllStringSubmatch(string(text), -1) {
-		if frame[1] == program {
-			place = cmp.Or(place, filepath.Base(program)+" line "+frame[2]+" in "+frame[3])
-			inLoss = inLoss || frame[3] == "loss" || frame[3] == "gradient"
+	for _, frame := range crashFrame.FindAllSubmatch(text, -1) {
+		if string(frame[1]) == program {
+			return filepath.Base(program) + " line " + string(frame[2]) + " in " + string(frame[3])
 		}
 	}
-	return place, inLoss
+	return ""
 }

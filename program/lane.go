@@ -21,7 +21,6 @@ type Lane struct {
 	early    func(span int)
 	patience patience // of the present request
 	reload   bool     // the parameters may have changed since the last gradient
-	stuck    int      // how many processes were stuck in the loss of the present shard
 
 	// an error that ends the job, and its shard; Reload forgets it
 	failure     error
@@ -71,7 +70,6 @@ func (l *Lane) Gradient(
 	request := newShardRequest(&l.program.options.What, step, s, indices)
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
-	l.stuck = 0
 	for attempt := 1; ; attempt++ {
 		var answer Gradient
 		began := time.Now()
@@ -79,21 +77,16 @@ func (l *Lane) Gradient(
 		if err == nil {
 			l.program.recordShard(time.Since(began))
 		}
-		if err == nil || ctx.Err() != nil || l.process != nil {
+		// Another process of this machine would not end an endless loop either.
+		if err == nil || ctx.Err() != nil || l.process != nil || l.patience.endsWithin(time.Since(began)) {
 			return answer, err
-		}
-		// A machine may wait for its data or its GPU. A loss on a CPU has all that it needs, so one
-		// that is stuck each time would be stuck on other machines too.
-		local := l.stuck < attempt || l.program.options.torchDevice() != "cpu"
-		if l.patience.endsWithin(time.Since(began)) { // another process would loop too
-			return answer, &Error{err.Error(), local}
 		}
 		if log := l.program.options.Log; log != nil {
 			log.Warn("a process of the program ended; another one computes the shard again",
 				"step", step, "shard", s, "attempt", attempt, "error", err)
 		}
 		if attempt == maxAttempts {
-			return answer, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), local}
+			return answer, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), true}
 		}
 		request.Clear = true
 	}
@@ -118,9 +111,6 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 	}
 	if err == nil || errors.As(err, new(*Error)) {
 		return err
-	}
-	if l.process.stuckInLoss {
-		l.stuck++
 	}
 	err = l.process.endAfter(ctx, err)
 	l.process = nil

@@ -41,8 +41,6 @@ type process struct {
 
 	activity activity
 	at       time.Time // when the process was last busy
-
-	stuckInLoss bool // abort has found the process in the program's loss or gradient
 }
 
 // patience is how long a call may compute before it counts as an endless loop.
@@ -116,8 +114,7 @@ func (p *process) end() (place, how string) {
 	defer p.close()
 	p.kill(syscall.SIGKILL) // until wait, no other process can have this number
 	how = p.wait()
-	place, _ = findCrash(p.crashes, p.program)
-	return place, how
+	return findCrash(p.crashes, p.program), how
 }
 
 // endAfter ends the process after a call that has failed, and returns the error of the call. If
@@ -292,5 +289,4 @@ func (p *process) abort() {
 	p.kill(syscall.SIGABRT)
 	_ = p.conn.SetReadDeadline(time.Now().Add(time.Second))
 	_, _ = p.conn.Read(make([]byte, 1)) // waits until Python has written
-	_, p.stuckInLoss = findCrash(p.crashes, p.program)
 }

@@ -151,24 +151,6 @@ func TestFailingGradient(t *testing.T) {
 	}
 }
 
-// TestStuckProgram: a loss that waits in each attempt ends the job. Other machines get a shard
-// whose data does not come.
-func TestStuckProgram(t *testing.T) {
-	const waits = "import threading; threading.Event().wait()"
-	for source, endsJob := range map[string]bool{
-		replaced(t, "    error =", "    if len(batch) == 1: "+waits+"\n    error ="):                                   true,
-		regression + "def collate(examples):\n    if len(examples) == 1: " + waits + "\n    return np.stack(examples)": false,
-	} {
-		o := optionsFor(pythontest.NumPy(t), source)
-		o.Hang = 200 * time.Millisecond
-		l, _, _ := openLane(t, open(t, o))
-		_, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil)
-		if err == nil || training.IsJobError(asTrainingError(err)) != endsJob {
-			t.Errorf("%v; want an error that ends the job: %v", err, endsJob)
-		}
-	}
-}
-
 // TestShardsAfterAFailure: a lane does not compute the later shards of a step that has failed.
 func TestShardsAfterAFailure(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", "    assert params['line']['weight'] != 7\n    error ="))
@@ -219,7 +201,7 @@ func TestEndlessLoop(t *testing.T) {
 	params[0] = 7
 	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
 	const want = "train.py line 11 in gradient: the program still computes after 1s; end its loop, or raise how.deadlines.hang"
-	if !training.IsJobError(asTrainingError(err)) || err.Error() != want {
+	if !errors.As(err, new(*Error)) || err.Error() != want {
 		t.Errorf("\n got  %v\n want %s", err, want)
 	}
 }

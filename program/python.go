@@ -77,7 +77,7 @@ func startPython(o *Options) (*process, error) {
 	}
 	p.pid, p.wait = cmd.Process.Pid, func() string {
 		_ = cmd.Wait() // the state says more
-		if place, _ := findCrash(p.crashes, p.program); place != "" && cmd.ProcessState.ExitCode() >= 0 {
+		if findCrash(p.crashes, p.program) != "" && cmd.ProcessState.ExitCode() >= 0 {
 			return cmd.ProcessState.String() + "; the program must not end its process"
 		}
 		return cmd.ProcessState.String()
