@@ -200,6 +200,7 @@ type Link interface {
 	// replace an older one that has not been sent yet.
 	SendHeartbeat(heartbeat uint64)
 	// Heartbeat returns the newest heartbeat value received from the peer, or 0 before the first.
+	// The value may stand still while Recv waits in vain for a frame that the peer has sent.
 	Heartbeat() uint64
 	// Done is closed when either side has ended the link, even if no call of Recv is waiting.
 	Done() <-chan struct{}

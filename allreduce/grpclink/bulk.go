@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -110,6 +111,10 @@ type bulkReceiver struct {
 	// Bytes of the next frame that have arrived: of its header, and of its payload in buffer.
 	headed, filled int
 	frame          allreduce.Frame
+
+	frames  uint64        // number of frames received
+	awaited atomic.Uint64 // number of the frame that receive waits for, from 1; or 0
+	moved   atomic.Bool   // bytes have arrived since the last heartbeat
 }
 
 // aheadBytes is the size of the buffer behind bulkReceiver.in.
@@ -123,6 +128,8 @@ func newBulkReceiver(c *bulkConn) *bulkReceiver {
 // into is received there. If ctx ends meanwhile, the next call goes on.
 func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Frame, error) {
 	defer interruptAfter(ctx, b.raw.SetReadDeadline)()
+	b.awaited.Store(b.frames + 1)
+	defer b.awaited.Store(0)
 	if err := b.fill(ctx, b.header[:], &b.headed); err != nil {
 		return nil, err
 	}
@@ -150,6 +157,7 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 		return nil, err
 	}
 	b.headed, b.filled = 0, 0
+	b.frames++
 	b.frame.Payload = append(b.frame.Payload[:0], payload)
 	if b.hashed {
 		if err := checkHash(b.header[:], payload); err != nil {
@@ -165,6 +173,7 @@ func (b *bulkReceiver) fill(ctx context.Context, to []byte, filled *int) error {
 	for *filled < len(to) {
 		n, err := b.in.Read(to[*filled:])
 		*filled += n
+		b.moved.Store(true)
 		if err != nil && ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -213,6 +222,19 @@ func (l *link) receiveBulk(ctx context.Context, into []byte) (*allreduce.Frame, 
 		return nil, l.explainBulkError(ctx, err)
 	}
 	return f, nil
+}
+
+// bulkStalled reports whether this end waits for one of the frames that the peer has sent, and has
+// received no byte since the last call. The peer's heartbeat does not count then. So a bulk
+// connection that loses all packets looks like a hang, as it does if the stream loses them too.
+func (l *link) bulkStalled(sent uint64) bool {
+	select {
+	case <-l.bulkArrived:
+		moved, awaited := l.bulkIn.moved.Swap(false), l.bulkIn.awaited.Load()
+		return !moved && awaited != 0 && awaited <= sent
+	default:
+		return false
+	}
 }
 
 // explainBulkError returns the reason why a call on the bulk connection failed. The stream has the

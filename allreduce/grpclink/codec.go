@@ -17,7 +17,7 @@ import (
 const (
 	kindFrame     = 1 // frameHeader, payload
 	kindCredit    = 2 // value: number of additional frames that the peer may send
-	kindHeartbeat = 3 // value: heartbeat counter
+	kindHeartbeat = 3 // value: heartbeat counter; the 7 bytes before it: frames sent, or 0
 	kindEnd       = 4 // value 0, cause
 	kindWakeup    = 5 // value 0: a counter in shared memory that this end waits for has changed
 )
@@ -35,6 +35,7 @@ type message struct {
 
 	kind  byte // set in received messages, as all fields below
 	value uint64
+	sent  uint64 // of a heartbeat
 	cause []byte
 	frame *receivedFrame // set if kind is kindFrame
 }
@@ -57,6 +58,12 @@ func valueMessage(kind byte, value uint64, cause []byte) *message {
 	b[0] = kind
 	b = binary.LittleEndian.AppendUint64(b, value)
 	return &message{out: mem.SliceBuffer(append(b, cause...))}
+}
+
+// heartbeatMessage encodes a heartbeat, with the number of frames that this end has begun to send.
+func heartbeatMessage(heartbeat, sent uint64) *message {
+	b := binary.LittleEndian.AppendUint64(make([]byte, 0, valueHeader), sent<<8|kindHeartbeat)
+	return &message{out: mem.SliceBuffer(binary.LittleEndian.AppendUint64(b, heartbeat))}
 }
 
 // wakeupMessage wakes a peer that waits for a counter in shared memory.
@@ -101,7 +108,7 @@ func (m *message) parseMessage(data mem.BufferSlice) error {
 		data = mem.BufferSlice{mem.SliceBuffer(data.Materialize())}
 	}
 	head := data[0].ReadOnlyData()
-	m.kind, m.value = head[0], binary.LittleEndian.Uint64(head[8:])
+	m.kind, m.sent, m.value = head[0], binary.LittleEndian.Uint64(head)>>8, binary.LittleEndian.Uint64(head[8:])
 	switch m.kind {
 	case kindFrame:
 		return m.frame.parseFrame(data, size)

@@ -53,6 +53,7 @@ type link struct {
 	owed         atomic.Uint64 // credit that has not yet been granted to the peer
 	heartbeatOut atomic.Uint64
 	heartbeatIn  atomic.Uint64
+	framesOut    atomic.Uint64 // frames that Send has begun to send
 
 	done    chan struct{} // closed when the link has ended
 	written chan struct{} // closed when writeMessages has returned
@@ -97,6 +98,7 @@ func (l *link) Send(ctx context.Context, f *allreduce.Frame) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
+	l.framesOut.Add(1)
 	if l.sharedOut != nil {
 		return l.sendShared(ctx, f)
 	}

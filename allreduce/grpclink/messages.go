@@ -48,7 +48,9 @@ func (l *link) handleMessage(m *message) bool {
 		}
 		l.recycleUnused(m)
 	case kindHeartbeat:
-		l.heartbeatIn.Store(m.value)
+		if !l.bulkStalled(m.sent) {
+			l.heartbeatIn.Store(m.value)
+		}
 		l.recycleUnused(m)
 	case kindWakeup:
 		select {
@@ -115,7 +117,7 @@ func (l *link) writeSignals(sent *uint64) error {
 	}
 	if heartbeat := l.heartbeatOut.Load(); heartbeat != *sent {
 		*sent = heartbeat
-		return l.writeMessage(valueMessage(kindHeartbeat, heartbeat, nil))
+		return l.writeMessage(heartbeatMessage(heartbeat, l.framesOut.Load()))
 	}
 	return nil
 }
