@@ -151,3 +151,14 @@ func TestSameBits(t *testing.T) {
 		t.Errorf("same bits as %v, want job b", same)
 	}
 }
+
+func TestPageMarksWorkersInClear(t *testing.T) {
+	for setting, want := range map[string]bool{"on": false, "off": true} {
+		v := clusterView{Workers: []workerRow{{Worker: api.Worker{ID: "w-1", RingEncryption: setting}}}}
+		var page strings.Builder
+		noError(t, templates.ExecuteTemplate(&page, "workers", v))
+		if got := strings.Contains(page.String(), "not encrypted"); got != want {
+			t.Errorf("encryption %s: marked %t, want %t", setting, got, want)
+		}
+	}
+}
