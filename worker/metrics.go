@@ -47,7 +47,7 @@ func NewMetrics() *Metrics {
 		since: time.Now(),
 		spent: map[string]time.Duration{phaseCompute: 0, phaseRing: 0, phaseUpdate: 0, phaseWait: 0},
 		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ringleader_ring_bytes_total",
-			Help: "Gradients that the worker has exchanged with its neighbours, by path (tcp, unix, memory) and direction (in, out)."}, []string{"path", "direction"}),
+			Help: "Gradients that the worker has exchanged with its neighbours, by path (tcp, stream, unix, memory) and direction (in, out)."}, []string{"path", "direction"}),
 		corrupt: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "ringleader_ring_corrupt_frames_total", Help: "Received frames whose checksum was wrong.",
 		}),
@@ -135,13 +135,13 @@ func (m *Metrics) countEnd(err error) {
 
 // countLink returns the link, with its payloads counted.
 func (m *Metrics) countLink(l allreduce.Link) allreduce.Link {
-	path := grpclink.Path(l)
-	return &countedLink{l, m.bytes.WithLabelValues(path, "out"), m.bytes.WithLabelValues(path, "in")}
+	return &countedLink{Link: l, bytes: m.bytes, out: m.bytes.WithLabelValues(grpclink.Path(l), "out")}
 }
 
 type countedLink struct {
 	allreduce.Link
-	out, in prometheus.Counter
+	bytes   *prometheus.CounterVec
+	out, in prometheus.Counter // in is nil until the first frame, which decides the path
 }
 
 // Send implements allreduce.Link.
@@ -162,6 +162,9 @@ func (l *countedLink) ProvesFrames() bool { return allreduce.ProvesFrames(l.Link
 func (l *countedLink) RecvInto(ctx context.Context, dst []byte) (*allreduce.Frame, error) {
 	f, err := allreduce.RecvInto(ctx, l.Link, dst)
 	if err == nil {
+		if l.in == nil {
+			l.in = l.bytes.WithLabelValues(grpclink.Path(l.Link), "in")
+		}
 		l.in.Add(float64(f.Payload.Len()))
 	}
 	return f, err

@@ -228,10 +228,18 @@ func (l *link) receiveBulk(ctx context.Context, into []byte) (*allreduce.Frame, 
 // received no byte since the last call. The peer's heartbeat does not count then. So a bulk
 // connection that loses all packets looks like a hang, as it does if the stream loses them too.
 func (l *link) bulkStalled(sent uint64) bool {
+	if !l.receivesBulk() {
+		return false
+	}
+	moved, awaited := l.bulkIn.moved.Swap(false), l.bulkIn.awaited.Load()
+	return !moved && awaited != 0 && awaited <= sent
+}
+
+// receivesBulk reports whether the bulk connection for receiving has arrived.
+func (l *link) receivesBulk() bool {
 	select {
 	case <-l.bulkArrived:
-		moved, awaited := l.bulkIn.moved.Swap(false), l.bulkIn.awaited.Load()
-		return !moved && awaited != 0 && awaited <= sent
+		return true
 	default:
 		return false
 	}

@@ -97,8 +97,8 @@ func TestBulkLink(t *testing.T) {
 		h := hello(gen, 2)
 		h.Clear = gen%2 == 0 // the suite tests each end of a link once
 		a, b = pair(t, links, conn, h, dial)
-		if path := grpclink.Path(a); path != "tcp" {
-			t.Errorf("frames travel through %q, want a connection of their own", path)
+		if out, in := grpclink.Path(a), grpclink.Path(b); out != "tcp" || in != "tcp" {
+			t.Errorf("frames leave through %q and arrive through %q, want a connection of their own", out, in)
 		}
 		return a, b
 	})

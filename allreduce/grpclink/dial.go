@@ -177,7 +177,7 @@ func networkOf(ctx context.Context) string {
 }
 
 // Path returns the transport of a link's payloads: "tcp", "unix" or "memory", and "stream" if they
-// travel over TCP in messages of gRPC.
+// travel over TCP in messages of gRPC. The accepting end knows the path after its first frame.
 func Path(l allreduce.Link) string {
 	own, ok := l.(*link)
 	switch {
@@ -185,7 +185,7 @@ func Path(l allreduce.Link) string {
 		return ""
 	case own.sharedOut != nil || own.sharedIn != nil:
 		return "memory"
-	case own.path == pathTCP && own.bulkOut == nil:
+	case own.path == pathTCP && own.bulkOut == nil && !own.receivesBulk():
 		return "stream"
 	}
 	return own.path

@@ -140,10 +140,8 @@ func (l *link) RecvInto(ctx context.Context, dst []byte) (*allreduce.Frame, erro
 		return l.receiveShared(ctx)
 	}
 	l.recycleFrame()
-	select {
-	case <-l.bulkArrived:
+	if l.receivesBulk() {
 		return l.receiveBulk(ctx, dst)
-	default:
 	}
 	if l.Err() != nil {
 		return l.receiveRemaining()
