@@ -53,6 +53,7 @@ type link struct {
 	owed         atomic.Uint64 // credit that has not yet been granted to the peer
 	heartbeatOut atomic.Uint64
 	heartbeatIn  atomic.Uint64
+	framesOut    atomic.Uint64 // frames that Send has begun to send
 
 	done    chan struct{} // closed when the link has ended
 	written chan struct{} // closed when writeMessages has returned
@@ -97,6 +98,7 @@ func (l *link) Send(ctx context.Context, f *allreduce.Frame) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
+	l.framesOut.Add(1)
 	if l.sharedOut != nil {
 		return l.sendShared(ctx, f)
 	}
@@ -138,10 +140,8 @@ func (l *link) RecvInto(ctx context.Context, dst []byte) (*allreduce.Frame, erro
 		return l.receiveShared(ctx)
 	}
 	l.recycleFrame()
-	select {
-	case <-l.bulkArrived:
+	if l.receivesBulk() {
 		return l.receiveBulk(ctx, dst)
-	default:
 	}
 	if l.Err() != nil {
 		return l.receiveRemaining()
