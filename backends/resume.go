@@ -27,7 +27,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	if runURL == "" {
 		return Resume{}, nil
 	}
-	c, err := o.LoadCheckpoint(ctx, runURL, warn)
+	c, err := o.VerifyCheckpoint(ctx, runURL, warn)
 	if err != nil {
 		return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 	}
@@ -39,8 +39,8 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	last := spec.LastStep()
 	if c.Manifest.Job != digest && !fork {
 		needs := "--fork, and a how.store or --dir without checkpoints"
-		if last > 0 && c.State.Step >= last {
-			needs += fmt.Sprintf(", and more steps: the checkpoint is at step %d, and the job ends at %d", c.State.Step, last)
+		if last > 0 && c.Manifest.Step >= last {
+			needs += fmt.Sprintf(", and more steps: the checkpoint is at step %d, and the job ends at %d", c.Manifest.Step, last)
 		}
 		return Resume{}, exitcode.With(exitcode.Input,
 			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s: another \"what\" needs %s", runURL, c.Manifest.Job, digest, needs))
@@ -51,17 +51,17 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		}
 	}
 	switch {
-	case last > 0 && c.State.Step > last:
-		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.State.Step, last))
-	case last > 0 && c.State.Step == last:
+	case last > 0 && c.Manifest.Step > last:
+		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last))
+	case last > 0 && c.Manifest.Step == last:
 		fmt.Fprintf(warn, "note: --resume %s: it is at step %d, where the job ends: nothing is left to train\n", runURL, last)
 	}
-	return Resume{URL: c.URL, Step: c.State.Step, Forked: c.Manifest.Job != digest}, nil
+	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest}, nil
 }
 
 // checkMoments refuses a fork whose optimizer would misread the moments of the checkpoint.
 func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkpoint) error {
-	if c.State.Step == 0 {
+	if c.Manifest.Step == 0 {
 		return nil // the moments are 0
 	}
 	earlier := &job.Optimizer{Name: job.AdamW} // the only one of the first versions

@@ -2,6 +2,7 @@ package backends
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func storeOfRun(runURL string) (string, error) {
 
 // Checkpoint is a loaded checkpoint.
 type Checkpoint struct {
-	State    *checkpoints.State
+	State    *checkpoints.State // nil from VerifyCheckpoint
 	Manifest *checkpoints.Manifest
 	URL      string
 	RunURL   string   // of the call that loaded the checkpoint
@@ -82,27 +83,45 @@ type Checkpoint struct {
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
 // checkpoints of the run are named on warn.
 func (o Opener) LoadCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return o.readCheckpoint(ctx, runURL, warn, true)
+}
+
+// VerifyCheckpoint is like LoadCheckpoint, but needs no memory for the state, and leaves it out.
+func (o Opener) VerifyCheckpoint(ctx context.Context, runURL string, warn io.Writer) (*Checkpoint, error) {
+	return o.readCheckpoint(ctx, runURL, warn, false)
+}
+
+func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Writer, keep bool) (*Checkpoint, error) {
 	store, dir, err := o.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	if dir != "" {
-		state, m, err := checkpoints.Load(ctx, store, dir)
-		if err != nil {
-			return nil, WithStoreCode(err)
+	c := &Checkpoint{RunURL: runURL}
+	var skipped []error
+	switch {
+	case dir != "" && keep:
+		c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
+	case dir != "":
+		if err = errors.Join(checkpoints.Verify(ctx, store, dir)...); err == nil {
+			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, dir)
 		}
-		return &Checkpoint{State: state, Manifest: m, URL: JoinURL(store.URL(), dir), RunURL: runURL}, nil
+	case keep:
+		c.State, c.Manifest, skipped, err = checkpoints.LoadNewest(ctx, store, "")
+	default:
+		c.Manifest, skipped, err = checkpoints.VerifyNewest(ctx, store, "")
 	}
-	state, m, skipped, err := checkpoints.LoadNewest(ctx, store, "")
 	for _, s := range skipped {
 		fmt.Fprintf(warn, "ringleader: skipped checkpoint: %v\n", s)
 	}
-	if err != nil {
-		return nil, WithStoreCode(fmt.Errorf("run %s: %w", runURL, err))
+	if err != nil && dir == "" {
+		err = fmt.Errorf("run %s: %w", runURL, err)
 	}
-	dir = checkpoints.Dir(state.Step, state.Digest())
-	return &Checkpoint{State: state, Manifest: m, URL: JoinURL(store.URL(), dir), RunURL: runURL}, nil
+	if err != nil {
+		return nil, WithStoreCode(err)
+	}
+	c.URL = JoinURL(store.URL(), cmp.Or(dir, c.Manifest.Dir()))
+	return c, nil
 }
 
 // LoadCheckpointWithJob also reads the job that the checkpoint stores.

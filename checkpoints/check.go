@@ -20,6 +20,12 @@ func (s *State) Digest() ringleader.Digest {
 			at += uint64(len(t.Data))
 		}
 	}
+	return s.finishDigest(sum, at)
+}
+
+// finishDigest returns the digest from the number of the tensors' words and the sum of their
+// hashes.
+func (s *State) finishDigest(sum, at uint64) ringleader.Digest {
 	rest := append(exact.ExponentWords(s.Exponents), s.Scalars.Words()...)
 	return exact.FinishDigest(sum+exact.HashWords(rest, at), s.Step, s.Job)
 }
@@ -65,7 +71,10 @@ func matchTensors(what string, have, want []Tensor) error {
 
 // Check checks that the state can be saved: the moments have the names and shapes of the
 // parameters, the data fits the shapes, and no name occurs twice.
-func (s *State) Check() error {
+func (s *State) Check() error { return s.check(true) }
+
+// check is Check, also for a state whose tensors have only names and shapes.
+func (s *State) check(hasData bool) error {
 	if s.Step < 0 {
 		return fmt.Errorf("check state: step %d is negative", s.Step)
 	}
@@ -84,7 +93,7 @@ func (s *State) Check() error {
 			n *= d
 		}
 		for _, have := range []int{len(p.Data), len(s.Moment1[i].Data), len(s.Moment2[i].Data)} {
-			if have != n {
+			if hasData && have != n {
 				return fmt.Errorf("check state: parameter %q: shape %v has %d elements, the data %d", p.Name, p.Shape, n, have)
 			}
 		}

@@ -70,13 +70,23 @@ func List(ctx context.Context, store Store, under string) ([]Found, error) {
 // error, and no reason to load an older checkpoint. The caller checks that the checkpoint belongs
 // to the right job.
 func LoadNewest(ctx context.Context, store Store, dir string) (*State, *Manifest, []error, error) {
+	return loadNewest(ctx, store, dir, true)
+}
+
+// VerifyNewest is like LoadNewest, but needs no memory for the tensors, and returns no state.
+func VerifyNewest(ctx context.Context, store Store, dir string) (*Manifest, []error, error) {
+	_, m, skipped, err := loadNewest(ctx, store, dir, false)
+	return m, skipped, err
+}
+
+func loadNewest(ctx context.Context, store Store, dir string, keep bool) (*State, *Manifest, []error, error) {
 	candidates, err := listCandidates(ctx, store, strings.Trim(dir, "/"))
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	var skipped []error
 	for _, f := range candidates {
-		st, m, err := Load(ctx, store, f.Dir)
+		st, m, err := load(ctx, store, f.Dir, keep)
 		if err == nil {
 			return st, m, skipped, nil
 		}

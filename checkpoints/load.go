@@ -12,17 +12,23 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/exact"
 )
 
 // Load reads the checkpoint in dir. It verifies the manifest, the size and hash of every file, and
 // the digest of the state, so that the returned state equals the saved one bit by bit. Damage is
 // ErrCorrupt or ErrNotExist; other errors come from the store.
 func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, error) {
+	return load(ctx, store, dir, true)
+}
+
+// load is Load. Without keep, the tensors of the state have no data.
+func load(ctx context.Context, store Store, dir string, keep bool) (*State, *Manifest, error) {
 	m, _, err := ReadManifest(ctx, store, dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("load checkpoint: %w", err)
 	}
-	l := newLoader(ctx, store, dir, m)
+	l := newLoader(ctx, store, dir, m, keep)
 	for _, name := range append(partNames(m.Files), IndexName, JobName) {
 		if err := l.readFile(name); err != nil {
 			return nil, nil, fmt.Errorf("load checkpoint: %w", err)
@@ -36,14 +42,14 @@ func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, erro
 }
 
 // Verify reads the checkpoint in dir like Load, but goes on after a problem and returns all
-// problems. A good checkpoint has none.
+// problems. A good checkpoint has none. Verify needs no memory for the tensors.
 func Verify(ctx context.Context, store Store, dir string) []error {
 	m, _, err := ReadManifest(ctx, store, dir)
 	if err != nil {
 		return []error{err}
 	}
 	var problems []error
-	l := newLoader(ctx, store, dir, m)
+	l := newLoader(ctx, store, dir, m, false)
 	for _, name := range append(partNames(m.Files), IndexName, JobName) {
 		if err := l.readFile(name); err != nil {
 			problems = append(problems, err)
@@ -57,20 +63,39 @@ func Verify(ctx context.Context, store Store, dir string) []error {
 	return problems
 }
 
-// loader builds a state from the files of a checkpoint.
+// loader builds a state from the files of a checkpoint. It hashes the tensors while it reads them.
+// The model's files come first, so that the place of each moment in the state is known.
 type loader struct {
 	ctx     context.Context
 	store   Store
 	dir     string
 	m       *Manifest
 	st      *State
-	moments map[string]Tensor // by name with suffix
+	moments map[string]hashedTensor // by name with suffix
 	scalars map[string]safetensors.Data
+
+	keep   bool              // tensors get their data
+	buffer []float32         // for a chunk of a tensor
+	places map[string]uint64 // by name: index of a parameter's first word
+	size   uint64            // number of the parameters' words
+	sum    uint64            // of the hashes of the tensors in st
 }
 
-func newLoader(ctx context.Context, store Store, dir string, m *Manifest) *loader {
-	return &loader{ctx: ctx, store: store, dir: dir, m: m, st: &State{Job: m.Job, Step: m.Step},
-		moments: map[string]Tensor{}, scalars: map[string]safetensors.Data{}}
+// hashedTensor is a tensor with the sum of its words' hashes.
+type hashedTensor struct {
+	Tensor
+	sum uint64
+}
+
+// chunkElements is the size of loader.buffer: a chunk stays in the cache while it is hashed twice.
+const chunkElements = 1 << 16
+
+func newLoader(ctx context.Context, store Store, dir string, m *Manifest, keep bool) *loader {
+	return &loader{
+		ctx: ctx, store: store, dir: dir, m: m, st: &State{Job: m.Job, Step: m.Step},
+		moments: map[string]hashedTensor{}, scalars: map[string]safetensors.Data{},
+		keep: keep, buffer: make([]float32, chunkElements), places: map[string]uint64{},
+	}
 }
 
 // readFile reads and verifies one file and keeps its tensors. If the hash of the file is wrong, the
@@ -129,19 +154,43 @@ func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 			err = tensors.Read(safetensors.Int8s(l.st.Exponents))
 		case e.Type != safetensors.F32:
 			err = l.readScalar(tensors, e, model)
+		case model:
+			var t hashedTensor
+			t, err = l.readFloats(tensors, e, l.size)
+			l.st.Params, l.places[e.Name] = append(l.st.Params, t.Tensor), l.size
+			l.size, l.sum = l.size+uint64(e.Len()), l.sum+t.sum
 		default:
-			t := Tensor{Name: e.Name, Shape: e.Shape, Data: make([]float32, e.Len())}
-			if err = tensors.Read(safetensors.Float32s(t.Data)); model {
-				l.st.Params = append(l.st.Params, t)
-			} else {
-				l.moments[t.Name] = t
-			}
+			l.moments[e.Name], err = l.readFloats(tensors, e, l.placeOfMoment(e.Name))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// readFloats reads a tensor whose first word has the index at in the state.
+func (l *loader) readFloats(tensors *safetensors.Reader, e safetensors.Entry, at uint64) (hashedTensor, error) {
+	t := hashedTensor{Tensor: Tensor{Name: e.Name, Shape: e.Shape}}
+	if l.keep {
+		t.Data = make([]float32, 0, e.Len())
+	}
+	err := tensors.ReadChunks(l.buffer, func(chunk safetensors.Float32s) {
+		t.sum += exact.HashFloats(chunk, at)
+		if at += uint64(len(chunk)); l.keep {
+			t.Data = append(t.Data, chunk...)
+		}
+	})
+	return t, err
+}
+
+// placeOfMoment returns the index of a moment's first word in the state. buildState refuses a
+// moment that belongs to no parameter.
+func (l *loader) placeOfMoment(name string) uint64 {
+	if param, ok := strings.CutSuffix(name, moment2Suffix); ok {
+		return 2*l.size + l.places[param]
+	}
+	return l.size + l.places[strings.TrimSuffix(name, moment1Suffix)]
 }
 
 // readScalar reads one scalar of the optimizer.
@@ -170,7 +219,7 @@ func (l *loader) buildState() (*State, error) {
 		st.Moment1 = append(st.Moment1, l.takeMoment(p.Name, moment1Suffix))
 		st.Moment2 = append(st.Moment2, l.takeMoment(p.Name, moment2Suffix))
 	}
-	if err := st.Check(); err != nil {
+	if err := st.check(l.keep); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if len(l.moments) > 0 {
@@ -190,7 +239,7 @@ func (l *loader) buildState() (*State, error) {
 	if ringleader.Step(step) != st.Step {
 		return nil, fmt.Errorf("%w: the optimizer is at step %d, the manifest at %d", ErrCorrupt, step, st.Step)
 	}
-	if d := st.Digest(); d != l.m.State {
+	if d := st.finishDigest(l.sum, 3*l.size); d != l.m.State {
 		return nil, fmt.Errorf("%w: the files hold state %s, the manifest says %s", ErrCorrupt, d, l.m.State)
 	}
 	return st, nil
@@ -204,7 +253,8 @@ func (l *loader) takeMoment(param, suffix string) Tensor {
 	if t.Name != "" {
 		t.Name = param
 	}
-	return t
+	l.sum += t.sum
+	return t.Tensor
 }
 
 func setScalar[T safetensors.Data](l *loader, name string, set func(T)) error {

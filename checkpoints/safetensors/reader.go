@@ -64,10 +64,10 @@ func (r *Reader) DataOffset() int64 { return r.start }
 // Read reads the next tensor, in the order of Entries, into x, which must have the same type and
 // length.
 func (r *Reader) Read(x Data) error {
-	if r.next == len(r.entries) {
-		return fmt.Errorf("read tensor %d: the file has %d", r.next+1, len(r.entries))
+	e, err := r.nextEntry()
+	if err != nil {
+		return err
 	}
-	e := r.entries[r.next]
 	if x.Type() != e.Type || x.Len() != e.Len() {
 		return fmt.Errorf("read tensor %q: %d of %s into %d of %s", e.Name, e.Len(), e.Type, x.Len(), x.Type())
 	}
@@ -76,4 +76,32 @@ func (r *Reader) Read(x Data) error {
 	}
 	r.next++
 	return nil
+}
+
+// ReadChunks reads the next tensor, which must be F32, chunk by chunk into buffer, and calls use
+// with each chunk. buffer may be empty only if the tensor is.
+func (r *Reader) ReadChunks(buffer Float32s, use func(chunk Float32s)) error {
+	e, err := r.nextEntry()
+	if err != nil {
+		return err
+	}
+	if e.Type != F32 || len(buffer) == 0 && e.Len() > 0 {
+		return fmt.Errorf("read tensor %q: %d of %s in chunks of %d of %s", e.Name, e.Len(), e.Type, len(buffer), F32)
+	}
+	for rest := e.Len(); rest > 0; rest -= len(buffer) {
+		chunk := buffer[:min(rest, len(buffer))]
+		if err := readFull(r.r, chunk.bytes()); err != nil {
+			return fmt.Errorf("read tensor %q: %w", e.Name, err)
+		}
+		use(chunk)
+	}
+	r.next++
+	return nil
+}
+
+func (r *Reader) nextEntry() (Entry, error) {
+	if r.next == len(r.entries) {
+		return Entry{}, fmt.Errorf("read tensor %d: the file has %d", r.next+1, len(r.entries))
+	}
+	return r.entries[r.next], nil
 }

@@ -107,10 +107,13 @@ func checkpointDigest() *cobra.Command {
 		Use: "digest URL", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
-		RunE: withCheckpoint(func(w io.Writer, c *backends.Checkpoint) error {
-			_, err := fmt.Fprintln(w, c.State.Digest())
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := opener.VerifyCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
+			if err == nil {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), c.Manifest.State)
+			}
 			return err
-		}),
+		},
 	}
 }
 
