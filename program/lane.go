@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -134,16 +135,13 @@ type Number struct {
 	Value float64 `json:"value"`
 }
 
-// Evaluate calls the program's evaluate with parameters, which are float32 in the order of Tensors.
-func (p *Program) Evaluate(ctx context.Context, params []byte) ([]Number, error) {
-	file, err := memoryFile("parameters")
+// Evaluate calls the program's evaluate with parameters, in the order of Tensors.
+func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]Number, error) {
+	file, err := p.shareParameters(params)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	if _, err := file.Write(params); err != nil {
-		return nil, fmt.Errorf("copy parameters for the program: %w", err)
-	}
 	l := Lane{program: p, memory: []*os.File{file}}
 	defer l.Close()
 	var answer struct{ Numbers []Number }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -104,7 +105,12 @@ func (s *Source) Init(params []float32) error {
 	if len(first) != 4*len(params) {
 		return fmt.Errorf("initialise %d parameters: the program has %d bytes", len(params), len(first))
 	}
-	copy(littleendian.Bytes(params), first)
+	// Go cannot interrupt a copy. One of gigabytes would hold up the garbage collector, and with it
+	// all goroutines, for longer than the worker's lease.
+	to := littleendian.Bytes(params)
+	for chunk := range slices.Chunk(first, 1<<20) {
+		to = to[copy(to, chunk):]
+	}
 	return nil
 }
 
@@ -128,11 +134,7 @@ func (s *Source) Evaluate(ctx context.Context, params []checkpoints.Tensor) (e t
 	if !s.program.Evaluates {
 		return e, errors.New("the program has no function evaluate")
 	}
-	var flat []byte
-	for _, t := range params {
-		flat = append(flat, littleendian.Bytes(t.Data)...)
-	}
-	numbers, err := s.program.Evaluate(ctx, flat)
+	numbers, err := s.program.Evaluate(ctx, params)
 	if err != nil || len(numbers) == 0 {
 		return e, err
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
 )
 
@@ -69,7 +70,11 @@ def evaluate(model, config):
 	if a.Fingerprint != b.Fingerprint {
 		t.Errorf("two processes have the fingerprints %s and %s", a.Fingerprint, b.Fingerprint)
 	}
-	if same, err := a.Evaluate(t.Context(), a.FirstParameters()); err != nil || same[0].Value != 1 {
+	var zeros []checkpoints.Tensor
+	for _, p := range a.ModelTensors() {
+		zeros = append(zeros, checkpoints.Tensor{Name: p.Name, Shape: p.Shape, Data: make([]float32, p.Len())})
+	}
+	if same, err := a.Evaluate(t.Context(), zeros); err != nil || same[0].Value != 1 {
 		t.Errorf("evaluate gets other examples than dataset: %v, %v", same, err)
 	}
 }

@@ -5,9 +5,30 @@ from __future__ import annotations
 import hashlib
 import random
 import sys
+import zlib
 from collections.abc import Mapping
 from types import ModuleType
-from typing import Any
+from typing import Any, Protocol
+
+
+class Digest(Protocol):
+    def update(self, data: Any, /) -> None: ...
+
+
+class Checksum:
+    """CRC32 as a Digest."""
+
+    value = 0
+
+    def update(self, data: Any, /) -> None:
+        self.value = zlib.crc32(data, self.value)
+
+
+def checksum(value: Any) -> int:
+    """Tells whether a value has changed in this process, much faster than fingerprint."""
+    digest = Checksum()
+    add_value(digest, value)
+    return digest.value
 
 
 def fingerprint(value: Any) -> str:
@@ -16,7 +37,7 @@ def fingerprint(value: Any) -> str:
     return digest.hexdigest()
 
 
-def add_value(digest: hashlib._Hash, value: Any) -> None:
+def add_value(digest: Digest, value: Any) -> None:
     """Adds a tensor, an array, a plain value, or a structure of them."""
     torch = sys.modules.get("torch")
     if isinstance(value, (bytes, bytearray, memoryview)):
@@ -45,7 +66,7 @@ def add_value(digest: hashlib._Hash, value: Any) -> None:
         digest.update(type(value).__qualname__.encode())  # its text may have an address
 
 
-def add_tensor(digest: hashlib._Hash, tensor: Any) -> None:
+def add_tensor(digest: Digest, tensor: Any) -> None:
     torch = sys.modules["torch"]
     tensor = tensor.detach().cpu().contiguous()
     digest.update(f"{tensor.dtype} {list(tensor.shape)} ".encode())
@@ -64,11 +85,11 @@ def generator_state(value: Any) -> str:
     return ""
 
 
-def fingerprint_globals(module: ModuleType) -> dict[str, str]:
-    """Returns a hash of each global variable of a program that holds data."""
+def checksum_globals(module: ModuleType) -> dict[str, int]:
+    """Returns a checksum of each global variable of a program that holds data."""
     skipped = (ModuleType, type)
     return {
-        name: fingerprint(value)
+        name: checksum(value)
         for name, value in vars(module).items()
         if not name.startswith("__") and not isinstance(value, skipped) and not callable(value)
     }

@@ -9,7 +9,7 @@ import sys
 
 from .channel import Message, map_memory
 from .errors import Refused, refuse_global
-from .fingerprint import fingerprint, fingerprint_globals
+from .fingerprint import checksum, checksum_globals, fingerprint
 from .program import Program
 from .seeds import seed_libraries
 
@@ -29,14 +29,15 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
     os.ftruncate(first_values, size)
     parameters = map_memory(first_values, writable=True)
     at = 0
-    for value in first.values():
-        parameters[at : at + value.nbytes] = value.tobytes()
+    for name in shapes:
+        value = first.pop(name)  # a large network has no room for more copies
+        parameters[at : at + value.nbytes] = value.ravel().view("uint8")
         at += value.nbytes
     sampled = []
     for i in range(0, len(program.data), max(1, len(program.data) // SAMPLED)):
         seed_libraries(i)
         sampled.append(fingerprint(program.data[i]))
-    constants = hash_constants(program)
+    constants = {name: fingerprint(value) for name, value in program.network.constants().items()}
     parts = [
         program.data_digest,
         len(program.data),
@@ -44,7 +45,7 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
         constants,
         fingerprint(memoryview(parameters)),
     ]
-    gradient = check_gradients(program, shards, shapes, parameters, constants)
+    gradient = check_gradients(program, shards, shapes, parameters)
     return {
         "tensors": [
             {"name": name, "shape": shape, "statistic": name in statistics}
@@ -59,22 +60,20 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
 
 
 def check_gradients(
-    program: Program,
-    shards: list[Message],
-    shapes: dict[str, list[int]],
-    parameters: mmap.mmap,
-    constants: dict[str, str],
+    program: Program, shards: list[Message], shapes: dict[str, list[int]], parameters: mmap.mmap
 ) -> str:
     """Computes first gradients, the first one twice, and returns its hash."""
     network, function = program.network, program.network.function
-    variables = fingerprint_globals(program.module)
-    found = []
+    variables, constants = checksum_globals(program.module), checksum_constants(program)
+    gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
+    network.bind(shapes, parameters, gradient)
+    before = checksum(network.trained_values())
+    found, first = [], ""
     for shard in [*shards, shards[0]]:
-        gradient = mmap.mmap(-1, len(parameters))
-        network.bind(shapes, parameters, gradient)
-        before = fingerprint(network.trained_values())
-        found.append(fingerprint([program.add_gradient(shard), memoryview(gradient)]))
-        for name, value in hash_constants(program).items():
+        result = [program.add_gradient({**shard, "clear": True}), memoryview(gradient)]
+        found.append(checksum(result))
+        first = first or fingerprint(result)
+        for name, value in checksum_constants(program).items():
             if value != constants.get(name):
                 raise Refused(
                     f"model has {name}, which changes while a gradient is computed, so the result "
@@ -82,9 +81,9 @@ def check_gradients(
                     "except for the running statistics of BatchNorm and InstanceNorm",
                     "model",
                 )
-        if fingerprint(network.trained_values()) != before:
+        if checksum(network.trained_values()) != before:
             raise Refused(f"{function} changes parameters; only the optimizer may do so", function)
-    for name, value in fingerprint_globals(program.module).items():
+    for name, value in checksum_globals(program.module).items():
         if value != variables.get(name):
             raise refuse_global(function, name)
     if found[0] != found[-1]:
@@ -94,8 +93,8 @@ def check_gradients(
             "numpy and random",
             function,
         )
-    return found[0]
+    return first
 
 
-def hash_constants(program: Program) -> dict[str, str]:
-    return {name: fingerprint(value) for name, value in program.network.constants().items()}
+def checksum_constants(program: Program) -> dict[str, int]:
+    return {name: checksum(value) for name, value in program.network.constants().items()}
