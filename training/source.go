@@ -25,7 +25,8 @@ import (
 type Source interface {
 	// Model describes what is trained. The result never changes.
 	Model() Model
-	// Init writes the parameters before the first step to params, a vector of the model's size.
+	// Init writes the parameters before the first step to params, a vector of zeros of the
+	// model's size.
 	Init(params []float32) error
 	// OpenShards loads the examples of shards. The trainer asks only for gradients of open shards.
 	OpenShards(ctx context.Context, shards ...ringleader.Shard) error

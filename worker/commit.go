@@ -11,25 +11,31 @@ import (
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
-// saveCheckpoint has the state stored while training goes on.
+// saveCheckpoint has the state stored while training goes on. The members compare their states
+// first: a difference costs a generation here, and would cost the job if it were found in the
+// store.
 func (g *generation) saveCheckpoint(ctx context.Context) error {
-	st, digest, err := g.snapshotState(ctx)
+	digest, err := g.compareStates(ctx, checkpointBucket)
 	if err != nil {
 		return err
 	}
-	g.saver.Save(st, digest)
-	return nil
+	st, err := g.snapshotState(g.saver.TakeSpare())
+	if err == nil {
+		g.saver.Save(st, digest)
+	}
+	return err
 }
 
 // commitCheckpoint stores the state and waits until the checkpoint is committed. It never skips the
 // checkpoint.
 func (g *generation) commitCheckpoint(ctx context.Context, kind saver.Kind) error {
-	st, digest, err := g.snapshotState(ctx)
+	digest, err := g.compareStates(ctx, checkpointBucket)
 	if err != nil {
 		return err
 	}
+	step := g.replica.StateStep()
 	if kind != saver.Final || g.evaluating.Load() == 0 {
-		return g.awaitCommit(ctx, g.saver.Commit(kind, st, digest))
+		return g.awaitCommit(ctx, step, g.saver.Commit(kind, step, digest, g.snapshotState))
 	}
 	// The job ends with this checkpoint, and retention then chooses by all scores.
 	committed := make(chan struct{})
@@ -39,25 +45,19 @@ func (g *generation) commitCheckpoint(ctx context.Context, kind saver.Kind) erro
 			return
 		}
 		select {
-		case <-g.saver.Commit(kind, st, digest):
+		case <-g.saver.Commit(kind, step, digest, g.snapshotState):
 			close(committed)
 		case <-g.ctx.Done():
 		}
 	})
-	return g.awaitCommit(ctx, committed)
+	return g.awaitCommit(ctx, step, committed)
 }
 
-// snapshotState copies the state after a comparison with the other members: a difference costs a
-// generation here, and would cost the job if it were found in the store.
-func (g *generation) snapshotState(ctx context.Context) (*checkpoints.State, ringleader.Digest, error) {
-	digest, err := g.compareStates(ctx, checkpointBucket)
-	if err != nil {
-		return nil, 0, err
-	}
+// snapshotState implements saver.Snapshot.
+func (g *generation) snapshotState(spare *checkpoints.State) (*checkpoints.State, error) {
 	began := time.Now()
-	st, err := g.replica.Snapshot(g.saver.TakeSpare())
-	g.agent.cfg.Metrics.observeCheckpoint(phaseSnapshot, time.Since(began))
-	return st, digest, err
+	defer func() { g.agent.cfg.Metrics.observeCheckpoint(phaseSnapshot, time.Since(began)) }()
+	return g.replica.Snapshot(spare)
 }
 
 // roundInterval is the time between two rounds of awaitCommit.
@@ -81,7 +81,7 @@ var (
 // awaitCommit waits until the checkpoint is committed, the job is cancelled or the gang regroups.
 // There are no steps meanwhile, and so no trailers. Instead the members make small sums, so that
 // all leave at the same time, and a dead or hung member is noticed as in a step.
-func (g *generation) awaitCommit(ctx context.Context, committed <-chan struct{}) error {
+func (g *generation) awaitCommit(ctx context.Context, step ringleader.Step, committed <-chan struct{}) error {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
 	var lanes [roundLanes]int64
@@ -99,7 +99,7 @@ func (g *generation) awaitCommit(ctx context.Context, committed <-chan struct{})
 			lanes[laneCancel+i] = int64(flags >> f & 1)
 		}
 		g.agent.heartbeat.Add(1)
-		if err := g.group.SumInt64(ctx, g.replica.StateStep(), roundBucket+round, lanes[:]); err != nil {
+		if err := g.group.SumInt64(ctx, step, roundBucket+round, lanes[:]); err != nil {
 			return err
 		}
 		switch {

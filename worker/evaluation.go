@@ -19,7 +19,7 @@ func (g *generation) startEvaluation() error {
 		g.reportEvaluation(step, "skipped: the one before it is still running", nil)
 		return nil
 	}
-	st, err := r.Snapshot(nil)
+	params, err := r.CopyParams()
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (g *generation) startEvaluation() error {
 		defer g.evaluating.Add(-1)
 		g.evaluator.Lock()
 		defer g.evaluator.Unlock()
-		switch e, err := r.source.Evaluate(g.ctx, st.Params); {
+		switch e, err := r.source.Evaluate(g.ctx, params); {
 		case g.ctx.Err() != nil:
 		case err != nil:
 			g.reportEvaluation(step, "failed: "+err.Error(), nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -95,6 +96,10 @@ func (g *generation) run() outcome {
 	return out
 }
 
+// largeModel is the number of parameters from which on a copy of the state is worth a collection of
+// garbage: 200 MB.
+const largeModel = 1 << 24
+
 // train joins the gang and makes steps. It returns nil after a planned end.
 func (g *generation) train(ctx context.Context) (err error) {
 	if g.specErr != nil {
@@ -105,6 +110,9 @@ func (g *generation) train(ctx context.Context) (err error) {
 	}
 	if err := g.obtainState(ctx); err != nil {
 		return err
+	}
+	if g.replica.Size() >= largeModel {
+		debug.FreeOSMemory() // of a loaded state, and of the snapshots of the generation before
 	}
 	if err := g.joinRing(ctx); err != nil {
 		return err
@@ -155,7 +163,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec)
 	if needed := g.neededShards(); err == nil && len(needed) > 0 {
 		if err = g.replica.source.CloseOthers(needed...); err == nil {
-			err = g.replica.source.OpenShards(ctx, needed...)
+			err = g.replica.openShards(ctx, needed)
 		}
 	}
 	if err != nil {

@@ -39,12 +39,20 @@ func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.J
 	if source.Model().SharedMemory && cfg.HostDevice != nil {
 		dev = cfg.HostDevice
 	}
-	e, err := engine.Open(engine.Config{What: spec.What, Source: source, Device: dev, Heartbeat: h})
+	e, err := engine.Open(engine.Config{What: spec.What, Source: source, Device: dev, Heartbeat: h, Shards: 1})
 	if err != nil {
 		source.Close()
 		return nil, err
 	}
 	return &replica{id: id, what: spec.What, source: source, Engine: e}, nil
+}
+
+// openShards loads the examples of shards, and reserves lanes for them.
+func (r *replica) openShards(ctx context.Context, shards []ringleader.Shard) error {
+	if err := r.source.OpenShards(ctx, shards...); err != nil {
+		return err
+	}
+	return r.ReserveLanes(len(shards))
 }
 
 // checkISA refuses a CPU that uses a larger instruction set than the job allows, since its results

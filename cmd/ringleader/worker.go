@@ -11,6 +11,8 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -213,6 +215,7 @@ func (w *workerFlags) openListener(cfg *worker.Config) (err error) {
 // runWorker runs a worker until ctx ends, and closes its device.
 func (w *workerFlags) runWorker(ctx context.Context, cfg worker.Config) error {
 	defer w.sources.StartPruning()()
+	defer limitGarbage()()
 	err := worker.Run(ctx, cfg)
 	switch {
 	case errors.As(err, new(*worker.DeviceError)):
@@ -221,6 +224,18 @@ func (w *workerFlags) runWorker(ctx context.Context, cfg worker.Config) error {
 		err = exitcode.WithStatus(err) // the coordinators refuse the worker: its key is wrong
 	}
 	return errors.Join(err, cfg.Device.Close())
+}
+
+// limitGarbage makes the garbage collector run when the heap has grown by a tenth, unless GOGC is
+// set. A worker's heap is mostly a copy of the state, and by default garbage may take as much
+// again. The ballast is never touched, so it takes no memory. It keeps collections rare while the
+// heap is small. The caller calls release at its end.
+func limitGarbage() (release func()) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(10)
+	}
+	ballast := make([]byte, 256<<20)
+	return func() { runtime.KeepAlive(ballast) }
 }
 
 // loadWorkerID reads the name of the worker from its directory. A new directory gets a random name.

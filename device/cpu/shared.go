@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -50,10 +51,14 @@ func mapNewFile(bytes int) (m sharedMemory, err error) {
 	}
 	m.file = os.NewFile(uintptr(fd), "ringleader")
 	if err = unix.Ftruncate(fd, int64(bytes)); err == nil {
-		m.mapped, err = unix.Mmap(fd, 0, bytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE)
+		m.mapped, err = unix.Mmap(fd, 0, bytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	}
 	if err != nil {
 		return m, errors.Join(fmt.Errorf("map %d bytes: %w", bytes, err), m.file.Close())
+	}
+	// MAP_POPULATE would lock the address space for seconds, and stop all threads that allocate.
+	for part := range slices.Chunk(m.mapped, 8<<20) {
+		_ = unix.Madvise(part, unix.MADV_POPULATE_WRITE) // before Linux 5.14, the first step waits
 	}
 	return m, nil
 }

@@ -7,6 +7,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -28,7 +29,8 @@ type Engine struct {
 	model     training.Model
 	size      int // number of parameters
 	optimizer *training.Optimizer
-	lanes     []*lane
+	lanes     []*lane     // all of them work on the state
+	reserved  int         // number of the first lanes that have memory for shards
 	spare     *lane       // sums buckets while the lanes compute
 	copier    device.Lane // copies the state out while the lanes compute; guarded by mu
 
@@ -58,6 +60,8 @@ type Config struct {
 	Source    training.Source // open for as long as the engine
 	Device    device.Device
 	Heartbeat *atomic.Uint64 // advanced by every operator; may be nil
+	// Shards is the argument of a first ReserveLanes; 0: all shards of the job.
+	Shards int
 }
 
 // NoState is the step of an engine that holds no state.
@@ -92,7 +96,10 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	if e.sum, err = e.openSum(); err != nil {
 		return nil, fmt.Errorf("reserve sum of %d parameters: %w", e.size, err)
 	}
-	return e, e.openLanes(&cfg)
+	if err := e.openLanes(&cfg); err != nil {
+		return nil, err
+	}
+	return e, e.reserveLanes(cmp.Or(cfg.Shards, cfg.What.Shards))
 }
 
 func (e *Engine) reserveState() (err error) {
@@ -127,17 +134,32 @@ func (e *Engine) openLanes(cfg *Config) (err error) {
 	if e.copier, err = e.dev.NewLane(cfg.Heartbeat); err != nil {
 		return fmt.Errorf("open lane of %s: %w", e.dev.Name(), err)
 	}
-	ops, err := e.dev.NewLane(cfg.Heartbeat)
-	if err != nil {
-		return fmt.Errorf("open lane of %s: %w", e.dev.Name(), err)
-	}
-	e.spare = &lane{index: e.dev.Lanes(), ops: ops}
-	for i := range e.dev.Lanes() {
-		l, err := e.openLane(cfg, i)
+	for i := range e.dev.Lanes() + 1 {
+		ops, err := e.dev.NewLane(cfg.Heartbeat)
 		if err != nil {
 			return fmt.Errorf("open lane %d of %s: %w", i, e.dev.Name(), err)
 		}
-		e.lanes = append(e.lanes, l)
+		if l := (&lane{index: i, ops: ops}); i < e.dev.Lanes() {
+			e.lanes = append(e.lanes, l)
+		} else {
+			e.spare = l
+		}
+	}
+	return nil
+}
+
+// ReserveLanes reserves memory for as many lanes as this number of shards can keep busy. A lane
+// needs a gradient and a sum of the model's size, so a member with few shards must not pay for all
+// lanes of its device. Steps use only reserved lanes. No step runs meanwhile.
+func (e *Engine) ReserveLanes(shards int) error {
+	return adviseOnMemory(e.reserveLanes(shards), e.model.StateSettings)
+}
+
+func (e *Engine) reserveLanes(shards int) error {
+	for ; e.reserved < min(shards, len(e.lanes)); e.reserved++ {
+		if err := e.lanes[e.reserved].reserve(e); err != nil {
+			return fmt.Errorf("open lane %d of %s: %w", e.reserved, e.dev.Name(), err)
+		}
 	}
 	return nil
 }

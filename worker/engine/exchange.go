@@ -48,7 +48,7 @@ func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group) erro
 func (s *gradientSum) gatherAside(b bucket) (total int64) {
 	for lo, size := b.lo, s.engine.chunkSize(); lo < b.hi; lo += size {
 		hi := min(lo+size, b.hi)
-		s.gatherWords(s.engine.spare, lo, hi)
+		s.gatherWords(s.engine.spare, s.working, lo, hi)
 		total += s.totalOnHost(lo, hi)
 	}
 	return total
@@ -89,7 +89,7 @@ func (s *gradientSum) takeTotal(total int64) error {
 
 // sumRest sums the other buckets, and writes the totals of all buckets to the trailer.
 func (s *gradientSum) sumRest(ctx context.Context, group *allreduce.Group, tr *exact.Trailer) error {
-	if s.alone = group.Size() == 1 && len(s.engine.lanes) == 1; s.alone {
+	if s.alone = group.Size() == 1 && s.working == 1; s.alone {
 		return nil
 	}
 	if err := s.sumBuckets(ctx, group); err != nil {
@@ -160,12 +160,12 @@ func (s *gradientSum) sumBuckets(ctx context.Context, group *allreduce.Group) er
 // gatherBucket sums a bucket over lanes and returns its total.
 func (s *gradientSum) gatherBucket(b bucket) int64 {
 	if !s.engine.sharesMemory() {
-		s.gatherWords(s.engine.lanes[0], b.lo, b.hi)
+		s.gatherWords(s.engine.lanes[0], s.working, b.lo, b.hi)
 		return s.totalOnThreads(b)
 	}
 	var sum atomic.Int64
 	s.engine.spreadChunks(b.hi-b.lo, func(l *lane, lo, hi int) {
-		s.gatherWords(l, b.lo+lo, b.lo+hi)
+		s.gatherWords(l, s.working, b.lo+lo, b.lo+hi)
 		sum.Add(s.totalOnHost(b.lo+lo, b.lo+hi)) // while the words are in the cache
 	})
 	return sum.Load()

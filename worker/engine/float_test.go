@@ -20,6 +20,9 @@ func TestFloatSumsDependOnMembers(t *testing.T) {
 			w := &words[float32]{total: func([]float32) int64 { return 0 }}
 			m.sum, err = openGradientSum(m.Engine, w, floatCodec{w})
 			noError(t, err)
+			for _, l := range m.lanes {
+				noError(t, w.reserveLane(l))
+			}
 		}
 		return trainGang(t, gang, 6)
 	}

@@ -32,27 +32,29 @@ type lane struct {
 	counted   int        // those of them whose counts have been read
 	cleared   int        // buckets of the lane's sum that this pass has begun
 	wiped     []bool     // by place in buckets: grad is 0 there since its shard was added
-	refused   int64      // elements of the shard that could not be added, among the counted buckets
+	refused   refusals   // of the present shard, among the counted buckets
 }
 
-func (e *Engine) openLane(cfg *Config, index int) (*lane, error) {
-	l := &lane{index: index, wiped: make([]bool, len(e.sum.buckets))}
-	var err error
-	if l.ops, err = e.dev.NewLane(cfg.Heartbeat); err != nil {
-		return nil, err
+// refusals counts the elements of a gradient that could not be added.
+type refusals struct{ nan, large int64 }
+
+// reserve gives the lane what it needs to compute shards. After an error the lane may try again.
+func (l *lane) reserve(e *Engine) (err error) {
+	l.wiped = make([]bool, len(e.sum.buckets))
+	if err = e.sum.reserveLane(l); err == nil {
+		l.grad, err = e.allocVector()
 	}
-	n := e.size
-	if l.grad, err = e.allocVector(); err == nil {
-		l.counts, err = device.Alloc[int64](e.dev, 3*((n+e.bucketSize-1)/e.bucketSize))
+	if err == nil {
+		l.counts, err = device.Alloc[int64](e.dev, 3*((e.size+e.bucketSize-1)/e.bucketSize))
 	}
 	if err == nil {
 		l.gradients, err = e.source.OpenLane(training.Lane{Device: e.dev, Lane: l.ops, Params: e.params, Grad: l.grad})
 	}
 	if err != nil {
-		l.close(e.dev)
-		return nil, err
+		freeBuffer(e.dev, &l.grad)
+		freeBuffer(e.dev, &l.counts)
 	}
-	return l, nil
+	return err
 }
 
 func (l *lane) close(dev device.Device) {
@@ -113,12 +115,4 @@ func (l *lane) hashShard(res training.Result) uint64 {
 		uint32(res.Examples), uint32(res.Tokens),
 	}
 	return l.ops.Hash(l.grad, 0) + exact.HashWords(rest, uint64(l.grad.N))
-}
-
-// findNonFinite looks for the tensors whose elements cannot be summed. It works on the host, since
-// it is seldom called.
-func (l *lane) findNonFinite(e *Engine, res *shardResult) {
-	grad := make([]float32, l.grad.N)
-	device.Download(l.ops, grad, l.grad)
-	res.nan, res.overflow = findNonFinite(e.model.Tensors, grad, e.sum.limits())
 }

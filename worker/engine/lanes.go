@@ -82,10 +82,15 @@ func (e *Engine) hashVector(x device.F32, first uint64) uint64 {
 	return sum.Load()
 }
 
-// spreadShards shares the shards among the lanes. compute runs once on each lane: it takes shards
-// until there are none left, or another lane has failed. isLast tells it that the lane will get no
-// other shard. spreadShards returns the first error, or ctx's when ctx ended before all shards were
-// computed.
+// lanesFor returns the lanes that compute these shards: at least one.
+func (e *Engine) lanesFor(shards []ringleader.Shard) []*lane {
+	return e.lanes[:max(1, min(e.reserved, len(shards)))]
+}
+
+// spreadShards shares the shards among lanesFor them. compute runs once on each of these lanes: it
+// takes shards until there are none left, or another lane has failed. isLast tells it that the lane
+// will get no other shard. spreadShards returns the first error, or ctx's when ctx ended before all
+// shards were computed.
 func (e *Engine) spreadShards(ctx context.Context, shards []ringleader.Shard, compute func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error) error {
 	lanes, going := errgroup.WithContext(ctx)
 	var next atomic.Int64
@@ -97,7 +102,7 @@ func (e *Engine) spreadShards(ctx context.Context, shards []ringleader.Shard, co
 		}
 	}
 	isLast := func() bool { return int(next.Load()) >= len(shards) }
-	for _, l := range e.lanes {
+	for _, l := range e.lanesFor(shards) {
 		if r, ok := l.gradients.(training.Reloader); ok {
 			r.Reload()
 		}

@@ -4,27 +4,40 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// findNonFinite returns the index of the first tensor of a gradient that has a NaN, and of the
-// first tensor that has an element i whose magnitude is limit(i) or more; -1 if there is none.
-func findNonFinite(tensors []training.Tensor, grad []float32, limit func(i int) float32) (nan, overflow int) {
-	nan, overflow = -1, -1
-	for i, t := range tensors {
-		for at := t.Offset; at < t.Offset+t.Len() && (nan < 0 || overflow < 0); at++ {
-			switch v := grad[at]; {
-			case v != v:
-				if nan < 0 {
-					nan = i
+// findNonFinite looks for the first tensors with an element that the lane could not add. The first
+// step of a job always has some, so the search ends as early as it can.
+func (l *lane) findNonFinite(e *Engine, res *shardResult) {
+	if l.refused.nan > 0 {
+		res.nan = l.findTensor(e.model.Tensors, func(_ int, v float32) bool { return v != v })
+	}
+	if limit := e.sum.limits(); l.refused.large > 0 {
+		res.overflow = l.findTensor(e.model.Tensors, func(i int, v float32) bool {
+			return v != 0 && max(v, -v) >= limit(i)
+		})
+	}
+}
+
+// findTensor returns the index of the first tensor whose gradient has an element i with a value
+// that is wanted, or -1. It copies the gradient to the host chunk by chunk.
+func (l *lane) findTensor(tensors []training.Tensor, wanted func(i int, v float32) bool) int {
+	buffer := make([]float32, min(l.grad.N, device.ChunkElements))
+	for index, t := range tensors {
+		for lo, end := t.Offset, t.Offset+t.Len(); lo < end; lo += len(buffer) {
+			chunk := buffer[:min(len(buffer), end-lo)]
+			device.Download(l.ops, chunk, l.grad.Slice(lo, lo+len(chunk)))
+			for i, v := range chunk {
+				if wanted(lo+i, v) {
+					return index
 				}
-			case overflow < 0 && max(v, -v) >= limit(at):
-				overflow = i
 			}
 		}
 	}
-	return nan, overflow
+	return -1
 }
 
 // describeNonFinite says in which shards a value was found, and in which tensor first. All members

@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -12,6 +13,10 @@ var threeTensors = []training.Tensor{{Name: "a", Shape: []int{2}}, {Name: "b", S
 
 func TestFindNonFinite(t *testing.T) {
 	nan, inf := float32(math.NaN()), float32(math.Inf(-1))
+	e := openTestEngine(t, "exact64", 1, 0, nil)
+	e.model.Tensors, e.sum.codec = threeTensors, fixedPoint{e.sum.codec.(fixedPoint).words, 10}
+	l := e.lanes[0]
+	l.refused = refusals{nan: 1, large: 1}
 	for _, c := range []struct {
 		grad          []float32
 		nan, overflow int
@@ -22,7 +27,10 @@ func TestFindNonFinite(t *testing.T) {
 		{[]float32{1, inf, -10, 0, 0, 0, nan}, 2, 0},
 		{[]float32{nan, inf, nan, inf, nan, inf, nan}, 0, 0},
 	} {
-		if nan, overflow := findNonFinite(threeTensors, c.grad, func(int) float32 { return 10 }); nan != c.nan || overflow != c.overflow {
+		device.Upload(l.ops, l.grad.Slice(0, len(c.grad)), c.grad)
+		res := shardResult{nan: -1, overflow: -1}
+		l.findNonFinite(e, &res)
+		if nan, overflow := res.nan, res.overflow; nan != c.nan || overflow != c.overflow {
 			t.Errorf("%v: NaN in tensor %d, out of range in %d; want %d, %d", c.grad, nan, overflow, c.nan, c.overflow)
 		}
 	}

@@ -19,7 +19,6 @@ func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []
 	e.failures = map[ringleader.Shard]error{}
 	return e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error {
 		defer e.sum.finishLane(l)
-		e.sum.resetLane(l)
 		for s := range mine {
 			res, err := l.addShard(ctx, e, s, isLast)
 			failed := training.IsJobError(err)

@@ -34,42 +34,67 @@ func (e *Engine) DropState() {
 
 // InitialiseState makes the state at step 0, which is a pure function of the job.
 func (e *Engine) InitialiseState() error {
-	params := make([]float32, e.size)
-	if err := e.source.Init(params); err != nil {
-		return &training.JobError{Err: fmt.Errorf("initialise parameters: %w", err)}
-	}
-	zero := make([]float32, len(params))
-	return e.installState(params, zero, zero, nil, checkpoints.Scalars{Beta1Power: 1, Beta2Power: 1}, 0)
+	return e.installState(&checkpoints.State{Scalars: checkpoints.Scalars{Beta1Power: 1, Beta2Power: 1}},
+		func(ops device.Lane) error {
+			for _, vector := range []device.F32{e.params, e.m1, e.m2} {
+				device.Zero(ops, vector)
+			}
+			params := device.View(e.dev, e.params)
+			if params == nil {
+				params = make([]float32, e.size)
+			}
+			if err := e.source.Init(params); err != nil {
+				return &training.JobError{Err: fmt.Errorf("initialise parameters: %w", err)}
+			}
+			device.Upload(ops, e.params, params)
+			return nil
+		})
 }
 
 // LoadState replaces the state by the state of a checkpoint. A checkpoint of another job (a fork)
 // may lack exponents, or have exponents that this job does not need.
 func (e *Engine) LoadState(st *checkpoints.State) error {
-	if err := st.Match(e.namedTensors(make([]float32, e.size))); err != nil {
+	if err := st.Match(e.namedTensors(nil)); err != nil {
 		return &training.JobError{Err: err}
 	}
-	return e.installState(flattenTensors(st.Params), flattenTensors(st.Moment1),
-		flattenTensors(st.Moment2), st.Exponents, st.Scalars, st.Step)
+	return e.installState(st, func(ops device.Lane) error {
+		for i, t := range e.model.Tensors {
+			lo, hi := t.Offset, t.Offset+t.Len()
+			device.Upload(ops, e.params.Slice(lo, hi), st.Params[i].Data)
+			device.Upload(ops, e.m1.Slice(lo, hi), st.Moment1[i].Data)
+			device.Upload(ops, e.m2.Slice(lo, hi), st.Moment2[i].Data)
+		}
+		return nil
+	})
 }
 
-func (e *Engine) installState(
-	params, m1, m2 []float32, exponents []int8, s checkpoints.Scalars, step ringleader.Step,
-) error {
+// installState takes step, scalars and exponents from st, and lets writeVectors write the rest.
+func (e *Engine) installState(st *checkpoints.State, writeVectors func(device.Lane) error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	ops := e.lanes[0].ops
-	device.Upload(ops, e.params, params)
-	device.Upload(ops, e.m1, m1)
-	device.Upload(ops, e.m2, m2)
-	e.exponents.installState(exponents)
-	e.scalars, e.step = s, NoState
+	e.scalars, e.step = st.Scalars, NoState
+	e.exponents.installState(st.Exponents)
+	if err := writeVectors(ops); err != nil {
+		return err
+	}
 	err := ops.Sync()
 	e.written = e.hashState()
 	if err = errors.Join(err, e.syncLanes()); err != nil {
-		return fmt.Errorf("install state at step %d: %w", step, err)
+		return fmt.Errorf("install state at step %d: %w", st.Step, err)
 	}
-	e.step = step
+	e.step = st.Step
 	return nil
+}
+
+// CopyParams copies the parameters to the host. Any goroutine may call it.
+func (e *Engine) CopyParams() ([]checkpoints.Tensor, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.step == NoState {
+		return nil, errors.New("copy parameters: this worker holds none")
+	}
+	return e.copyVector(e.params, nil), e.copier.Sync()
 }
 
 // Snapshot copies the state to the host. Training waits only for this part of a checkpoint. The
@@ -84,42 +109,41 @@ func (e *Engine) Snapshot(old *checkpoints.State) (*checkpoints.State, error) {
 	if old == nil {
 		old = &checkpoints.State{}
 	}
-	copyVector := func(from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
-		flat := wholeVector(old, from.N)
-		device.Download(e.copier, flat, from)
-		return e.namedTensors(flat)
-	}
 	return &checkpoints.State{
 		Job: e.digest, Step: e.step, Exponents: e.exponents.cloneState(), Scalars: e.scalars,
-		Params: copyVector(e.params, old.Params), Moment1: copyVector(e.m1, old.Moment1),
-		Moment2: copyVector(e.m2, old.Moment2),
+		Params: e.copyVector(e.params, old.Params), Moment1: e.copyVector(e.m1, old.Moment1),
+		Moment2: e.copyVector(e.m2, old.Moment2),
 	}, e.copier.Sync()
 }
 
-// wholeVector returns the vector of n elements that namedTensors has cut into the tensors, or a new
-// vector if they are no such tensors.
-func wholeVector(ts []checkpoints.Tensor, n int) []float32 {
-	if len(ts) > 0 && cap(ts[0].Data) >= n {
-		return ts[0].Data[:n]
+// copyElements is the size of one copy to the host, which advances the heartbeat. A whole vector of
+// a large model takes longer than the hang deadline.
+const copyElements = 1 << 24
+
+// copyVector copies a vector of the state to the host. It reuses the memory of old, if namedTensors
+// has cut old from a vector of this size. The caller holds mu.
+func (e *Engine) copyVector(from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
+	var flat []float32
+	if len(old) > 0 && cap(old[0].Data) >= from.N {
+		flat = old[0].Data[:from.N]
+	} else {
+		flat = make([]float32, from.N)
 	}
-	return make([]float32, n)
+	for lo := 0; lo < from.N; lo += copyElements {
+		hi := min(lo+copyElements, from.N)
+		device.Download(e.copier, flat[lo:hi], from.Slice(lo, hi))
+	}
+	return e.namedTensors(flat)
 }
 
-// namedTensors cuts a flat vector into the model's tensors, which share its memory.
+// namedTensors cuts a flat vector into the model's tensors, which share its memory. The tensors of
+// nil have no data.
 func (e *Engine) namedTensors(flat []float32) []checkpoints.Tensor {
-	var ts []checkpoints.Tensor
-	for _, t := range e.model.Tensors {
-		ts = append(ts, checkpoints.Tensor{
-			Name: t.Name, Shape: slices.Clone(t.Shape), Data: flat[t.Offset : t.Offset+t.Len()],
-		})
+	ts := make([]checkpoints.Tensor, len(e.model.Tensors))
+	for i, t := range e.model.Tensors {
+		if ts[i].Name, ts[i].Shape = t.Name, slices.Clone(t.Shape); flat != nil {
+			ts[i].Data = flat[t.Offset : t.Offset+t.Len()]
+		}
 	}
 	return ts
-}
-
-func flattenTensors(ts []checkpoints.Tensor) []float32 {
-	var flat []float32
-	for _, t := range ts {
-		flat = append(flat, t.Data...)
-	}
-	return flat
 }

@@ -71,7 +71,7 @@ func (e *Engine) sumGradients(
 	tr := exact.NewTrailer(group.Size(), e.what.Shards, (e.size+e.bucketSize-1)/e.bucketSize)
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
-	e.sum.beginPass()
+	e.sum.beginPass(len(e.lanesFor(work.Shards)))
 	e.statistics.beginPass()
 	if err := e.computeWhileSumming(ctx, group, tr, work.Shards); err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ type gradientSum struct {
 	codec
 	engine    *Engine
 	wordBytes int
+	working   int // number of the first lanes that compute the shards of this pass
 	// the first lane's sum is the whole sum of this pass: no other lane or member adds to it
 	alone bool
 
@@ -27,7 +28,7 @@ type gradientSum struct {
 	counted [][]int64
 
 	mu       sync.Mutex
-	finished []int         // by lane: buckets to which it adds nothing more
+	finished []int         // by working lane: buckets to which it adds nothing more
 	changed  chan struct{} // signals a change of finished; capacity 1
 }
 
@@ -39,7 +40,7 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 	}
 	s := &gradientSum{
 		codec: c, engine: e, wordBytes: device.Buf[T]{N: 1}.Bytes(),
-		finished: make([]int, e.dev.Lanes()), changed: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1),
 	}
 	s.buckets, s.completeAfter = cutBuckets(e.size, e.bucketSize, e.model.Spans)
 	s.totals = make([]int64, len(s.buckets))
@@ -49,16 +50,15 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 	return s, nil
 }
 
-func (s *gradientSum) beginPass() {
-	s.next = 0
-	clear(s.finished)
-}
-
-func (s *gradientSum) resetLane(l *lane) {
-	clear(s.counted[l.index])
-	s.engine.exponents.dropOutliers(l)
-	l.added, l.counted, l.cleared = 0, 0, 0
-	clear(l.wiped)
+// beginPass begins a pass in which the first lanes work.
+func (s *gradientSum) beginPass(working int) {
+	s.next, s.working, s.finished = 0, working, make([]int, working)
+	for _, l := range s.engine.lanes {
+		clear(s.counted[l.index])
+		s.engine.exponents.dropOutliers(l)
+		l.added, l.counted, l.cleared = 0, 0, 0
+		clear(l.wiped)
+	}
 }
 
 // beginShard sets the lane's gradient and counts to 0.
@@ -73,7 +73,7 @@ func (s *gradientSum) beginShard(l *lane) {
 		device.Zero(l.ops, l.grad)
 	}
 	device.Zero(l.ops, l.counts)
-	l.added, l.counted, l.refused = 0, 0, 0
+	l.added, l.counted, l.refused = 0, 0, refusals{}
 	clear(l.wiped)
 }
 
@@ -156,7 +156,7 @@ func (s *gradientSum) releaseBuckets(l *lane, n int) {
 // isFinite tells whether all elements of the lane's shard could be added (waits).
 func (s *gradientSum) isFinite(l *lane) bool {
 	s.readCounts(l)
-	return l.refused == 0
+	return l.refused == refusals{}
 }
 
 // readCounts reads the counts of the buckets that the lane has added since the last call (waits).
@@ -168,7 +168,8 @@ func (s *gradientSum) readCounts(l *lane) {
 			added, total := s.addOutliers(l, s.buckets[l.counted])
 			counts[1], counts[2] = counts[1]-added, counts[2]+total
 		}
-		l.refused += counts[0] + counts[1]
+		l.refused.nan += counts[0]
+		l.refused.large += counts[1]
 		s.counted[l.index][l.counted] += counts[2]
 		counts = counts[3:]
 	}

@@ -12,10 +12,12 @@ import (
 // the device. The host has the sum over lanes, and then over members. lo and hi name the elements
 // lo..hi-1.
 type wordMemory interface {
+	// reserveLane allocates the lane's sum, unless the lane has one.
+	reserveLane(l *lane) error
 	// clearWords sets words of the lane's sum to 0.
 	clearWords(l *lane, lo, hi int)
-	// gatherWords adds up a chunk of all lanes' sums on the host. l makes the copies.
-	gatherWords(l *lane, lo, hi int)
+	// gatherWords adds up a chunk of the first lanes' sums on the host. l makes the copies.
+	gatherWords(l *lane, lanes, lo, hi int)
 	// sumOverMembers replaces a bucket on the host by its sum over the group. The bucket must stay
 	// as it is until the trailer has been summed: see allreduce.SumLent.
 	sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error
@@ -39,24 +41,29 @@ type words[T allreduce.Number] struct {
 	chunks   [][]T // by lane, the spare one included: room on the host for a chunk
 }
 
-// reserve allocates the words, and chooses the engine's bucket size for their width. The caller
-// calls free after an error too.
+// reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
+// for their width. The caller calls free after an error too.
 func (w *words[T]) reserve(e *Engine) (err error) {
 	w.dev = e.dev
 	if e.bucketSize == 0 {
 		e.bucketSize = BucketElements(e.size, device.Buf[T]{N: 1}.Bytes())
 	}
 	w.lanes = make([]device.Buf[T], e.dev.Lanes())
-	for i := range w.lanes {
-		if w.lanes[i], err = device.Alloc[T](e.dev, e.size); err != nil {
-			return err
-		}
+	if w.lanes[0], err = device.Alloc[T](e.dev, e.size); err != nil {
+		return err
 	}
 	for range len(w.lanes) + 1 {
 		w.chunks = append(w.chunks, make([]T, min(e.size, e.chunkSize())))
 	}
 	if w.host = device.View(e.dev, w.lanes[0]); w.host == nil {
 		w.host, w.freeHost, err = device.AllocHost[T](e.dev, e.size)
+	}
+	return err
+}
+
+func (w *words[T]) reserveLane(l *lane) (err error) {
+	if w.lanes[l.index].Addr == 0 {
+		w.lanes[l.index], err = device.Alloc[T](w.dev, w.lanes[0].N)
 	}
 	return err
 }
@@ -75,10 +82,10 @@ func (w *words[T]) clearWords(l *lane, lo, hi int) {
 	device.Zero(l.ops, w.lanes[l.index].Slice(lo, hi))
 }
 
-func (w *words[T]) gatherWords(l *lane, lo, hi int) {
+func (w *words[T]) gatherWords(l *lane, lanes, lo, hi int) {
 	dst, chunk := w.host[lo:hi], w.chunks[l.index][:hi-lo]
 	device.Download(l.ops, dst, w.lanes[0].Slice(lo, hi))
-	for _, sum := range w.lanes[1:] {
+	for _, sum := range w.lanes[1:lanes] {
 		device.Download(l.ops, chunk, sum.Slice(lo, hi))
 		for i, x := range chunk {
 			dst[i] += x

@@ -25,12 +25,14 @@ const (
 
 // checkpoint is one checkpoint from its snapshot to its commit.
 type checkpoint struct {
-	kind   Kind
-	state  *checkpoints.State
-	digest ringleader.Digest
-	dir    string
-	ctx    context.Context // ends when the checkpoint is given up
-	giveUp context.CancelCauseFunc
+	kind     Kind
+	step     ringleader.Step
+	state    *checkpoints.State // nil until snapshot has been called
+	snapshot Snapshot
+	digest   ringleader.Digest
+	dir      string
+	ctx      context.Context // ends when the checkpoint is given up
+	giveUp   context.CancelCauseFunc
 
 	files     []checkpoints.FileInfo    // written by this member
 	names     []string                  // of files that this member may have written
@@ -49,6 +51,12 @@ const attempts = 3
 // committed the checkpoint.
 func (s *Saver) storeCheckpoint(cp *checkpoint) error {
 	began := time.Now()
+	if cp.state == nil {
+		var err error
+		if cp.state, err = cp.snapshot(s.TakeSpare()); err != nil {
+			return err
+		}
+	}
 	if err := s.writeFiles(cp); err != nil {
 		return err
 	}
@@ -150,7 +158,7 @@ func (s *Saver) findStored(
 // reportParts tells the leader that this member's files are in the store.
 func (s *Saver) reportParts(cp *checkpoint) {
 	m := &rpcpb.PartsWritten{
-		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(cp.state.Step), StateDigest: cp.digest.String(),
+		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(cp.step), StateDigest: cp.digest.String(),
 		Files: filesToProto(cp.files), Final: cp.kind == Final, Pause: cp.kind == Pause,
 	}
 	s.mu.Lock()
@@ -164,7 +172,7 @@ func (s *Saver) reportParts(cp *checkpoint) {
 // committed checkpoint has been verified, and retention never deletes the last verified one.
 func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 	manifest := s.cfg.Manifest
-	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.state.Step, cp.digest, filesFromProto(m.Files)
+	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, filesFromProto(m.Files)
 	manifest.Volatile.Time = time.Now().UTC()
 	var sum string
 	if err := s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) (err error) {
@@ -222,7 +230,7 @@ func (s *Saver) retryOperation(cp *checkpoint, try func(ctx context.Context, sto
 		case cp.ctx.Err() != nil:
 			return context.Cause(cp.ctx)
 		case cp.kind != Periodic:
-			s.reportFailure(cp.state.Step, cp.kind, err)
+			s.reportFailure(cp.step, cp.kind, err)
 		case n == attempts:
 			return err
 		}

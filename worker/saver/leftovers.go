@@ -42,7 +42,7 @@ func (s *Saver) discardFiles(cp *checkpoint) {
 	if len(cp.names) == 0 {
 		return
 	}
-	l := leftover{cp.state.Step, cp.dir, cp.names}
+	l := leftover{cp.step, cp.dir, cp.names}
 	cause := context.Cause(cp.ctx)
 	if cp.partsWritten == nil || cause == nil || errors.Is(cause, errAbandoned) {
 		err := s.cfg.Store.withStore(s.ctx, l.removeFiles)

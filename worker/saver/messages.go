@@ -79,7 +79,7 @@ func (s *Saver) HandleAbandoned(m *rpcpb.CheckpointAbandoned) {
 // findUnderWay returns the checkpoint of a step, or nil. The caller holds mu.
 func (s *Saver) findUnderWay(step int64) *checkpoint {
 	for _, cp := range s.underWay {
-		if int64(cp.state.Step) == step {
+		if int64(cp.step) == step {
 			return cp
 		}
 	}

@@ -146,7 +146,7 @@ func (s *Saver) Save(st *checkpoints.State, digest ringleader.Digest) {
 	s.mu.Lock()
 	full := len(s.underWay) >= maxUnderWay-1
 	if !full {
-		s.enqueue(Periodic, st, digest)
+		s.enqueue(&checkpoint{kind: Periodic, step: st.Step, digest: digest, state: st})
 	}
 	s.mu.Unlock()
 	if full {
@@ -154,23 +154,29 @@ func (s *Saver) Save(st *checkpoints.State, digest ringleader.Digest) {
 	}
 }
 
+// Snapshot copies a state. It may reuse the memory of spare, which may be nil.
+type Snapshot func(spare *checkpoints.State) (*checkpoints.State, error)
+
 // Commit queues a checkpoint that must be stored, and returns a channel that is closed when the
 // checkpoint is committed. The saver tries until it succeeds or is closed. A generation has at most
-// one such checkpoint.
-func (s *Saver) Commit(kind Kind, st *checkpoints.State, digest ringleader.Digest) (committed <-chan struct{}) {
+// one such checkpoint, and makes no step after it. So the saver takes the snapshot when the
+// checkpoints before it have ended, in their memory.
+func (s *Saver) Commit(
+	kind Kind, step ringleader.Step, digest ringleader.Digest, snapshot Snapshot,
+) (committed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.enqueue(kind, st, digest).committed
+	return s.enqueue(&checkpoint{kind: kind, step: step, digest: digest, snapshot: snapshot}).committed
 }
 
 // enqueue adds a checkpoint to the queue. The checkpoints before it get the time of one more store
 // operation to be committed. The caller holds mu.
-func (s *Saver) enqueue(kind Kind, st *checkpoints.State, digest ringleader.Digest) *checkpoint {
+func (s *Saver) enqueue(cp *checkpoint) *checkpoint {
 	for _, older := range s.underWay {
 		time.AfterFunc(s.cfg.Store.Limit, func() { older.giveUp(errOvertaken) })
 	}
-	cp := &checkpoint{kind: kind, state: st, digest: digest, dir: checkpoints.Dir(st.Step, digest),
-		manifest: make(chan *rpcpb.WriteManifest, 1), committed: make(chan struct{})}
+	cp.dir = checkpoints.Dir(cp.step, cp.digest)
+	cp.manifest, cp.committed = make(chan *rpcpb.WriteManifest, 1), make(chan struct{})
 	cp.ctx, cp.giveUp = context.WithCancelCause(s.ctx)
 	s.underWay = append(s.underWay, cp)
 	s.queue <- cp
@@ -216,9 +222,9 @@ func (s *Saver) finishCheckpoint(cp *checkpoint, err error) {
 		s.cfg.Gang.Abort(err)
 	case cp.kind != Periodic:
 	case cause == nil:
-		s.reportFailure(cp.state.Step, Periodic, err) // no other member knows
+		s.reportFailure(cp.step, Periodic, err) // no other member knows
 	default:
-		s.ReportSkipped(cp.state.Step, cause)
+		s.ReportSkipped(cp.step, cause)
 	}
 	if err != nil && cp.kind == Periodic {
 		s.discardFiles(cp)

@@ -125,7 +125,7 @@ func TestFalseFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSaver(t, func(f *fixture) {
 				st := stateAt(5)
-				f.Commit(Final, st, st.Digest())
+				f.Commit(Final, st.Step, st.Digest(), snapshotOf(st))
 				parts := f.only().GetPartsWritten()
 				f.HandleWriteManifest(&rpcpb.WriteManifest{JobId: "job", Generation: 3, Step: 5, Files: falsify(parts.Files)})
 				<-time.After(time.Minute)
@@ -173,7 +173,7 @@ func TestStoreFails(t *testing.T) {
 		}
 
 		st := stateAt(6)
-		committed := f.Commit(Final, st, st.Digest())
+		committed := f.Commit(Final, st.Step, st.Digest(), snapshotOf(st))
 		<-time.After(time.Minute)
 		for _, m := range f.messages() {
 			if m := m.GetCheckpointFailed(); m.GetStep() != 6 || !m.Final {
@@ -200,7 +200,7 @@ func TestOvertaken(t *testing.T) {
 		f.save(5)
 		first := f.only().GetPartsWritten()
 		st := stateAt(6)
-		f.Commit(Final, st, st.Digest())
+		f.Commit(Final, st.Step, st.Digest(), snapshotOf(st))
 		if m := f.messages(); len(m) > 0 {
 			t.Errorf("told %v before the first checkpoint had its time", m)
 		}
@@ -227,7 +227,7 @@ func TestCorruptCopy(t *testing.T) {
 		if m := f.only().GetCheckpointFailed(); m.GetStep() != 5 || !strings.Contains(m.Error, "the copy of the state has digest") {
 			t.Errorf("told %v", m)
 		}
-		f.Commit(Final, stateAt(6), 1)
+		f.Commit(Final, 6, 1, snapshotOf(stateAt(6)))
 		if m := f.messages(); len(m) > 0 || f.aborted == nil {
 			t.Errorf("told %v, generation aborted with %v: want no message and an error", m, f.aborted)
 		}
@@ -369,4 +369,26 @@ func TestBlockedStore(t *testing.T) {
 		close(answer)
 		<-f.stopped
 	})
+}
+
+// TestLastCheckpointNeedsNoMemory: it waits for the checkpoint before it, and takes its memory.
+func TestLastCheckpointNeedsNoMemory(t *testing.T) {
+	withSaver(t, func(f *fixture) {
+		before, last := stateAt(5), stateAt(6)
+		f.Save(before, before.Digest())
+		var spares []*checkpoints.State
+		f.Commit(Final, 6, last.Digest(), func(spare *checkpoints.State) (*checkpoints.State, error) {
+			spares = append(spares, spare)
+			return last, nil
+		})
+		f.complete(f.only().GetPartsWritten())
+		f.HandleCommitted(&rpcpb.Committed{Step: 5})
+		if parts := f.only().GetPartsWritten(); parts.GetStep() != 6 || len(spares) != 1 || spares[0] != before {
+			t.Errorf("parts %v, from snapshots in %v; want step 6, in the state of step 5", parts, spares)
+		}
+	})
+}
+
+func snapshotOf(st *checkpoints.State) Snapshot {
+	return func(*checkpoints.State) (*checkpoints.State, error) { return st, nil }
 }
