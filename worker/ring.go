@@ -87,6 +87,10 @@ func (g *generation) openLinks(ctx context.Context, deadline time.Duration) (nex
 		}
 		return nil, nil, err
 	}
+	if grpclink.Path(next) == "stream" {
+		g.agent.cfg.Log.Warn("no bulk connection opens to the next member, so gradients take the slower gRPC stream",
+			"job", g.assign.JobId, "address", g.assign.Members[to].Address)
+	}
 	return g.agent.cfg.Metrics.countLink(next), g.agent.cfg.Metrics.countLink(prev), nil
 }
 

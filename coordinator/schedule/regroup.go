@@ -368,7 +368,7 @@ func (g *gang) describeLoss(lost member, policy Policy) string {
 func (g *gang) describeFault() string {
 	for _, m := range g.members {
 		if m.left && !m.holding.Requested {
-			if m.holding.Culprit == "" {
+			if c := m.holding.Culprit; c == "" || c == m.WorkerId {
 				return fmt.Sprintf("worker %s reports: %s", m.WorkerId, m.holding.How)
 			}
 			return fmt.Sprintf("worker %s reports worker %s: %s", m.WorkerId, m.holding.Culprit, m.holding.How)
