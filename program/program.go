@@ -167,8 +167,13 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	what := o.What
 	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
 	sampler := NewSampler(what, d.Examples)
+	sampler.heartbeat = o.Heartbeat
 	for s := range ringleader.Shard(min(2, o.What.Shards)) {
-		if indices := sampler.Indices(0, s); len(indices) > 0 {
+		indices, err := sampler.drawIndices(ctx, 0, s)
+		if err != nil {
+			return d, nil, err
+		}
+		if len(indices) > 0 {
 			shards = append(shards, newShardRequest(&o.What, 0, s, indices))
 		}
 	}

@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -20,13 +21,15 @@ type Sampler struct {
 	what     job.What
 	examples int
 	shards   []shardOrder
+
+	heartbeat *atomic.Uint64 // advanced while an order is drawn; may be nil
 }
 
 // shardOrder is the order of a shard's examples in one epoch.
 type shardOrder struct {
 	mu    sync.Mutex
 	epoch int64
-	perm  []int32 // nil before the first step
+	perm  []int32 // the first places of the order; nil before the first step
 }
 
 // NewSampler returns a sampler for a data set with a number of examples. It needs no Python.
@@ -49,33 +52,76 @@ func (s *Sampler) stepsOfEpoch() int64 {
 
 // Indices returns the examples of a shard at a step. Several goroutines may call it.
 func (s *Sampler) Indices(step ringleader.Step, shard ringleader.Shard) []int {
+	indices, _ := s.drawIndices(context.Background(), step, shard) // only a context can fail it
+	return indices
+}
+
+// drawIndices is Indices with a context: the order of a large data set takes seconds.
+func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
 	epoch, k := int64(step)/s.stepsOfEpoch(), int(int64(step)%s.stepsOfEpoch())
 	if s.what.Program.Shuffle == job.ShuffleAll {
 		b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
-		return s.readOrder(epoch, 0, 1, b*s.examples/batches, (b+1)*s.examples/batches)
+		return s.readOrder(ctx, epoch, 0, 1, b*s.examples/batches, (b+1)*s.examples/batches)
 	}
-	return s.readOrder(epoch, int(shard), s.what.Shards, k*s.what.UsersPerShard, (k+1)*s.what.UsersPerShard)
+	return s.readOrder(ctx, epoch, int(shard), s.what.Shards, k*s.what.UsersPerShard, (k+1)*s.what.UsersPerShard)
 }
 
 // readOrder returns the examples at the places first..end-1 of a shard's order, if the data set is
 // cut into the given number of shards.
-func (s *Sampler) readOrder(epoch int64, shard, shards, first, end int) []int {
+func (s *Sampler) readOrder(ctx context.Context, epoch int64, shard, shards, first, end int) ([]int, error) {
 	from, to := shard*s.examples/shards, (shard+1)*s.examples/shards
 	end = min(end, to-from)
 	if first >= end {
-		return nil
+		return nil, nil
 	}
 	o := &s.shards[shard]
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.perm == nil || o.epoch != epoch {
-		o.epoch, o.perm = epoch, counter.Perm(counter.Key(s.what.Seed, counter.Order, uint64(epoch), uint64(shard)), to-from)
+	if o.epoch != epoch || end > len(o.perm) {
+		o.perm = nil // may be collected meanwhile
+		key := counter.Key(s.what.Seed, counter.Order, uint64(epoch), uint64(shard))
+		places := min(to-from, max(placesAhead*end, minPlaces/shards))
+		perm, err := s.drawPlaces(ctx, key, to-from, places)
+		if err != nil {
+			return nil, err
+		}
+		o.epoch, o.perm = epoch, perm
 	}
 	indices := make([]int, 0, end-first)
 	for _, i := range o.perm[first:end] {
 		indices = append(indices, from+int(i))
 	}
-	return indices
+	return indices, nil
+}
+
+// A sampler keeps only the first places of an order: placesAhead times those that the epoch has
+// reached, and at least minPlaces for all shards together. Neither changes the order.
+const (
+	placesAhead = 8
+	minPlaces   = 1 << 22
+)
+
+// drawPlaces returns counter.Perm(key, n)[:places] without memory for the other places. Perm moves
+// numbers only towards the end, so the first places do not depend on what the later ones hold.
+func (s *Sampler) drawPlaces(ctx context.Context, key uint64, n, places int) ([]int32, error) {
+	perm := make([]int32, places)
+	for i := range n {
+		if i%(1<<14) == 0 {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			if s.heartbeat != nil {
+				s.heartbeat.Add(1)
+			}
+		}
+		if j := counter.Below(key, uint64(i), i+1); j < places {
+			if i < places {
+				perm[i] = perm[j]
+			}
+			perm[j] = int32(i)
+		}
+	}
+	return perm, nil
 }
 
 // Audit computes what the ledger must be after a number of steps.
@@ -85,7 +131,11 @@ func (s *Sampler) Audit(ctx context.Context, steps ringleader.Step) (ledger uint
 			return 0, err
 		}
 		for shard := range s.shards {
-			ledger += Ledger(s.Indices(step, ringleader.Shard(shard)), step)
+			indices, err := s.drawIndices(ctx, step, ringleader.Shard(shard))
+			if err != nil {
+				return 0, err
+			}
+			ledger += Ledger(indices, step)
 		}
 	}
 	return ledger, nil

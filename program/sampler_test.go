@@ -1,10 +1,14 @@
 package program
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -25,6 +29,33 @@ func TestShuffleAll(t *testing.T) {
 			if got := s.Indices(step, shard); len(got) < 16 || slices.Min(got) > 100 || slices.Max(got) < 100 {
 				t.Errorf("step %d, shard %d has the examples %v", step, shard, got)
 			}
+		}
+	}
+}
+
+// TestOrderIsDrawnInParts: the first step holds a part of the order, and all steps have the
+// examples of the whole permutation.
+func TestOrderIsDrawnInParts(t *testing.T) {
+	const shards, perShard, length = 4096, 10, 20_000
+	s := NewSampler(job.What{Seed: 3, Shards: shards, UsersPerShard: perShard, Epochs: 2}, shards*length)
+	s.heartbeat = new(atomic.Uint64)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.drawIndices(ended, 0, 0); !errors.Is(err, context.Canceled) {
+		t.Errorf("error %v after the end of the context", err)
+	}
+	s.Indices(0, 0)
+	if held, beats := len(s.shards[0].perm), s.heartbeat.Load(); held > length/10 || beats < 2 {
+		t.Errorf("the first step holds %d of %d places, after %d heartbeats", held, length, beats)
+	}
+	var want []int32
+	for epoch := range uint64(2) {
+		want = append(want, counter.Perm(counter.Key(3, counter.Order, epoch, 0), length)...)
+	}
+	for step := range s.Steps() {
+		got, want := s.Indices(step, 0), want[step*perShard:][:perShard]
+		if !slices.EqualFunc(got, want, func(a int, b int32) bool { return a == int(b) }) {
+			t.Fatalf("step %d has the examples %v, want %v", step, got, want)
 		}
 	}
 }

@@ -45,6 +45,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		return nil, err
 	}
 	s := &Source{program: p, sampler: NewSampler(o.What, p.Examples)}
+	s.sampler.heartbeat = o.Heartbeat
 	tensors := p.ModelTensors()
 	spans, _ := cutSpans(tensors)
 	s.model = training.Model{
@@ -172,7 +173,10 @@ type gradients struct {
 func (g *gradients) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
 ) (training.Result, error) {
-	indices := g.source.sampler.Indices(step, s)
+	indices, err := g.source.sampler.drawIndices(ctx, step, s)
+	if err != nil {
+		return training.Result{}, err
+	}
 	res := training.Result{Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step)}
 	if len(indices) == 0 {
 		return res, nil
