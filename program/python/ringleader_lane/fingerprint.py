@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+import marshal
 import random
 import sys
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import Any, Protocol
+
+LARGE = 1000  # parts of a list or a dict
 
 
 class Digest(Protocol):
@@ -46,7 +49,9 @@ def add_value(digest: Digest, value: Any) -> None:
         add_tensor(digest, value)
     elif hasattr(value, "tobytes") and str(getattr(value, "dtype", "")) != "object":
         digest.update(f"{getattr(value, 'dtype', '')} {getattr(value, 'shape', '')} ".encode())
-        digest.update(value.tobytes())
+        add_elements(digest, value)
+    elif isinstance(digest, Checksum) and type(value) in (list, tuple, dict) and len(value) > LARGE:
+        add_parts(digest, value.items() if isinstance(value, dict) else value)
     elif isinstance(value, Mapping):
         digest.update(f"{len(value)} names ".encode())
         for key, part in value.items():
@@ -64,6 +69,28 @@ def add_value(digest: Digest, value: Any) -> None:
         digest.update(repr(value).encode())
     else:
         digest.update(type(value).__qualname__.encode())  # its text may have an address
+
+
+def add_elements(digest: Digest, array: Any) -> None:
+    """Adds array.tobytes(), if possible without a copy: the array may be a whole data set."""
+    numpy = sys.modules.get("numpy")
+    if numpy is None or type(array) not in (numpy.ndarray, numpy.memmap):
+        digest.update(array.tobytes())
+    elif isinstance(digest, Checksum) and getattr(array, "mode", None) == "r":
+        return  # the program cannot change this file, which may be larger than the memory
+    elif array.flags.c_contiguous and array.nbytes and not array.dtype.hasobject:
+        digest.update(array.reshape(-1).view("uint8"))
+    else:
+        digest.update(array.tobytes())
+
+
+def add_parts(digest: Checksum, parts: Iterable[Any]) -> None:
+    """Adds the parts of a large structure. marshal is much faster for plain values."""
+    for part in parts:
+        try:
+            digest.update(marshal.dumps(part, 2))  # later versions depend on reference counts
+        except ValueError:
+            add_value(digest, part)
 
 
 def add_tensor(digest: Digest, tensor: Any) -> None:
