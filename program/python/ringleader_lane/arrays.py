@@ -103,7 +103,8 @@ class ArrayProgram:
         found = dict(flatten(answer[1]))
         if found.keys() != self.gradients.keys():
             raise Refused(
-                f"gradient returned gradients of {', '.join(found)}; want {', '.join(self.gradients)}",
+                f"gradient returned gradients of {list_names(found, self.gradients)}; "
+                f"want {list_names(self.gradients, found)}",
                 "gradient",
             )
         for name, view in self.gradients.items():
@@ -121,6 +122,14 @@ class ArrayProgram:
 
     def embed(self, function: str, argument: Any) -> Any:
         return numpy.asarray(getattr(self.module, function)(self.parameters, argument))
+
+
+def list_names(arrays: Arrays, others: Arrays) -> str:
+    """Names some arrays for an error, first those that others does not have."""
+    shown = 8
+    names = sorted(arrays, key=lambda name: name in others)
+    more = f" and {len(names) - shown} more" if len(names) > shown else ""
+    return ", ".join(names[:shown]) + more
 
 
 def cut(memory: mmap.mmap, shapes: Shapes) -> Arrays:
