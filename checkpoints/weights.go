@@ -55,12 +55,15 @@ const maxTold = 10
 
 func matchWeights(have []safetensors.Entry, model []Tensor) error {
 	var wrong []string
-	wanted := map[string]bool{}
+	wanted, places := map[string]bool{}, map[string]int{}
+	for i, e := range have {
+		places[e.Name] = i
+	}
 	for _, p := range model {
 		wanted[p.Name] = true
-		i := slices.IndexFunc(have, func(e safetensors.Entry) bool { return e.Name == p.Name })
+		i, found := places[p.Name]
 		switch {
-		case i < 0:
+		case !found:
 			wrong = append(wrong, fmt.Sprintf("%q is missing, the model has it with shape %v", p.Name, p.Shape))
 		case have[i].Type != safetensors.F32 || !slices.Equal(have[i].Shape, p.Shape):
 			wrong = append(wrong, fmt.Sprintf("%q is %s %v, the model has F32 %v", p.Name, have[i].Type, have[i].Shape, p.Shape))
