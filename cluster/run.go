@@ -221,7 +221,7 @@ func (r *run) showJob() {
 	s := progress.DescribeJob(r.job)
 	s.Steps, s.ExampleNoun = cmp.Or(r.plan.Job.LastStep(), s.Steps), r.plan.Job.What.ExampleNoun()
 	// The job may have ended before this run.
-	s.Step, s.Loss = max(r.shown.Step, s.Checkpoint), r.shown.Loss
+	s.Step, s.Loss = max(r.shown.Step, s.Checkpoint, r.plan.Resumed.Step), r.shown.Loss
 	if r.job.Progress == nil { // a new leader has no report yet
 		s.UsersPerSecond, s.TokensPerSecond = r.shown.UsersPerSecond, r.shown.TokensPerSecond
 	}

@@ -1,10 +1,23 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
+
+func TestResumedRunShowsItsFirstStep(t *testing.T) {
+	var out strings.Builder
+	r := &run{plan: &Plan{Resumed: backends.Resume{Step: 4}}, show: progress.New(&out, false, time.Now), job: &rpcpb.JobInfo{Steps: 8}}
+	r.showJob()
+	if !strings.HasPrefix(out.String(), "step 4/8") {
+		t.Errorf("shown %q, want step 4/8", out.String())
+	}
+}
 
 // TestLocalRunDoesNotWaitForOtherMachines checks when a run ends. A full disk must not stop a
 // script for ever.
