@@ -40,6 +40,19 @@ func TestPlainLinesEveryFewSeconds(t *testing.T) {
 	}
 }
 
+func TestOpeningIsNoPartOfTheSpeed(t *testing.T) {
+	var s speed
+	c := newClock()
+	s.addPoint(c.now(), 4)
+	c.add(time.Minute)
+	s.addPoint(c.now(), 5)
+	c.add(time.Second)
+	s.addPoint(c.now(), 6)
+	if got := s.remainingTime(6, 8); got != 2*time.Second {
+		t.Errorf("%v remain, want 2s", got)
+	}
+}
+
 func TestTerminalDrawsInPlace(t *testing.T) {
 	var out bytes.Buffer
 	c := newClock()

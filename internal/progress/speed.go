@@ -16,6 +16,7 @@ const (
 // speed estimates the recent speed of a job from the steps at up to speedPoints times.
 type speed struct {
 	points []point // in order of time; steps never decrease
+	moved  bool    // the step has grown once
 }
 
 type point struct {
@@ -28,6 +29,10 @@ func (s *speed) addPoint(now time.Time, step ringleader.Step) {
 	if n > 0 && step < s.points[n-1].step {
 		// the job went back to a checkpoint, so older points are useless
 		s.points, n = s.points[:0], 0
+	}
+	if n > 0 && !s.moved && step > s.points[n-1].step {
+		// Before its first step a job starts workers and opens data, which it will not do again.
+		s.points, n, s.moved = s.points[:0], 0, true
 	}
 	if n >= 2 && s.points[n-1].at.Sub(s.points[n-2].at) < speedSpacing {
 		// The newest point is replaced until its distance to the previous one is large enough.
