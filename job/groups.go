@@ -26,17 +26,18 @@ type ParameterGroup struct {
 
 // Matches tells whether the parameter with this name belongs to the group.
 func (g ParameterGroup) Matches(name string) bool {
-	parts := strings.Split(g.Params, "*")
-	rest, found := strings.CutPrefix(name, parts[0])
-	if len(parts) == 1 {
-		return found && rest == ""
+	part, pattern, more := strings.Cut(g.Params, "*")
+	if !more {
+		return name == part
 	}
-	for _, part := range parts[1 : len(parts)-1] {
-		if found {
-			_, rest, found = strings.Cut(rest, part)
+	rest, found := strings.CutPrefix(name, part)
+	for found {
+		if part, pattern, more = strings.Cut(pattern, "*"); !more {
+			return strings.HasSuffix(rest, part)
 		}
+		_, rest, found = strings.Cut(rest, part)
 	}
-	return found && strings.HasSuffix(rest, parts[len(parts)-1])
+	return false
 }
 
 // ParameterGroups is a list of groups as JSON, so that jobs can be compared with ==. No groups are
