@@ -1,7 +1,9 @@
 package backends
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"path"
@@ -47,7 +49,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	}
 	if c.Manifest.Job != digest {
 		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
-			return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
+			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}
 	}
 	switch {
@@ -64,15 +66,21 @@ func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkp
 	if c.Manifest.Step == 0 {
 		return nil // the moments are 0
 	}
-	earlier := &job.Optimizer{Name: job.AdamW} // the only one of the first versions
-	if o.readJob(ctx, c) == nil {
-		earlier = &c.Job.What.Optimizer
+	text, err := o.readJobText(ctx, c)
+	if err != nil {
+		return err
 	}
+	var stored struct {
+		What struct{ Optimizer struct{ Name string } }
+	}
+	_ = json.Unmarshal(text, &stored) // Go programs may store any JSON, with AdamW's moments
+	earlier := &job.Optimizer{Name: cmp.Or(stored.What.Optimizer.Name, job.AdamW)}
 	if next.CanContinue(earlier) {
 		return nil
 	}
-	return fmt.Errorf("it has the moments of %s, and what.optimizer.name is %s; want the same optimizer, "+
-		"or take the weights alone with `ringleader checkpoint export` and `import`", earlier.Name, next.Name)
+	return exitcode.With(exitcode.Input, fmt.Errorf("it has the moments of %q, and what.optimizer.name is %s; "+
+		"want the same optimizer, or take the weights alone with `ringleader checkpoint export` and `import`",
+		earlier.Name, next.Name))
 }
 
 // isFormerJob tells whether a checkpoint of an earlier version belongs to a job: it stores the same

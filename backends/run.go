@@ -103,9 +103,7 @@ func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Write
 	case dir != "" && keep:
 		c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
 	case dir != "":
-		if err = errors.Join(checkpoints.Verify(ctx, store, dir)...); err == nil {
-			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, dir)
-		}
+		c.Manifest, err = checkpoints.VerifyOne(ctx, store, dir)
 	case keep:
 		c.State, c.Manifest, skipped, err = checkpoints.LoadNewest(ctx, store, "")
 	default:
@@ -135,19 +133,27 @@ func (o Opener) LoadCheckpointWithJob(ctx context.Context, runURL string, warn i
 
 // readJob reads the job that a checkpoint stores.
 func (o Opener) readJob(ctx context.Context, c *Checkpoint) error {
-	store, dir, err := o.OpenRun(ctx, c.URL)
+	text, err := o.readJobText(ctx, c)
 	if err != nil {
 		return err
-	}
-	defer store.Close()
-	text, err := checkpoints.ReadJob(ctx, store, dir, c.Manifest)
-	if err != nil {
-		return WithStoreCode(err)
 	}
 	if c.Job, err = job.FromCanonical(text); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("job of %s: %w", c.URL, err))
 	}
 	return nil
+}
+
+func (o Opener) readJobText(ctx context.Context, c *Checkpoint) ([]byte, error) {
+	store, dir, err := o.OpenRun(ctx, c.URL)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	text, err := checkpoints.ReadJob(ctx, store, dir, c.Manifest)
+	if err != nil {
+		return nil, WithStoreCode(err)
+	}
+	return text, nil
 }
 
 // CheckModel refuses the checkpoint of a program which may not run, or which makes no embeddings,

@@ -22,6 +22,13 @@ func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, erro
 	return load(ctx, store, dir, true)
 }
 
+// VerifyOne is like Load, but needs no memory for the tensors, and returns no state. Unlike Verify,
+// it ends at the first problem.
+func VerifyOne(ctx context.Context, store Store, dir string) (*Manifest, error) {
+	_, m, err := load(ctx, store, dir, false)
+	return m, err
+}
+
 // load is Load. Without keep, the tensors of the state have no data.
 func load(ctx context.Context, store Store, dir string, keep bool) (*State, *Manifest, error) {
 	m, _, err := ReadManifest(ctx, store, dir)

@@ -67,8 +67,8 @@ func TestLion(t *testing.T) {
 	python := pythontest.NumPy(t)
 	dir := trainTwice(t, "regression.yaml", python, "what.epochs=1", "what.optimizer.name=lion")
 	for want, args := range map[string][]string{
-		"it has the moments of lion, and what.optimizer.name is adamw": {"--resume", dir, "--fork"},
-		`"head", which matches no trained parameter`:                   {"--set", "what.optimizer.groups=[{params: head, lr: 0}]"},
+		`it has the moments of "lion", and what.optimizer.name is adamw`: {"--resume", dir, "--fork"},
+		`"head", which matches no trained parameter`:                     {"--set", "what.optimizer.groups=[{params: head, lr: 0}]"},
 	} {
 		_, stderr, err := runProgram(t, append([]string{
 			"local", "--job", "../examples/programs/regression.yaml", "--set", "how.python=" + python,

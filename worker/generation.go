@@ -163,7 +163,10 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec)
 	if needed := g.neededShards(); err == nil && len(needed) > 0 {
 		if err = g.replica.source.CloseOthers(needed...); err == nil {
-			err = g.replica.openShards(ctx, needed)
+			err = g.replica.source.OpenShards(ctx, needed...)
+		}
+		if err == nil {
+			err = g.replica.reserveLanes(len(g.shards), g.agent.cfg.Log)
 		}
 	}
 	if err != nil {

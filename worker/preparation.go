@@ -90,7 +90,10 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	if err != nil {
 		return err
 	}
-	if err := r.openShards(ctx, shards); err != nil || r.StateStep() != engine.NoState {
+	if err := r.source.OpenShards(ctx, shards...); err != nil {
+		return err
+	}
+	if err := r.reserveLanes(len(shards), a.cfg.Log); err != nil || r.StateStep() != engine.NoState {
 		return err
 	}
 	group, err := allreduce.NewGroup(allreduce.DefaultConfig(), nil, nil)

@@ -2,7 +2,9 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -10,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
@@ -47,12 +50,15 @@ func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.J
 	return &replica{id: id, what: spec.What, source: source, Engine: e}, nil
 }
 
-// openShards loads the examples of shards, and reserves lanes for them.
-func (r *replica) openShards(ctx context.Context, shards []ringleader.Shard) error {
-	if err := r.source.OpenShards(ctx, shards...); err != nil {
-		return err
+// reserveLanes reserves lanes for some shards. Without memory for them, the lanes that the replica
+// has compute the same bits: a member that takes over the shards of a lost one must not fail too.
+func (r *replica) reserveLanes(shards int, log *slog.Logger) error {
+	err := r.ReserveLanes(shards)
+	if errors.As(err, new(*device.OutOfMemory)) {
+		log.Warn("training with fewer lanes", "job", r.id, "error", err)
+		return nil
 	}
-	return r.ReserveLanes(len(shards))
+	return err
 }
 
 // checkISA refuses a CPU that uses a larger instruction set than the job allows, since its results

@@ -150,7 +150,7 @@ func (e *Engine) openLanes(cfg *Config) (err error) {
 
 // ReserveLanes reserves memory for as many lanes as this number of shards can keep busy. A lane
 // needs a gradient and a sum of the model's size, so a member with few shards must not pay for all
-// lanes of its device. Steps use only reserved lanes. No step runs meanwhile.
+// lanes of its device. Steps use only reserved lanes, also after an error. No step runs meanwhile.
 func (e *Engine) ReserveLanes(shards int) error {
 	return adviseOnMemory(e.reserveLanes(shards), e.model.StateSettings)
 }

@@ -51,6 +51,7 @@ func (l *lane) reserve(e *Engine) (err error) {
 		l.gradients, err = e.source.OpenLane(training.Lane{Device: e.dev, Lane: l.ops, Params: e.params, Grad: l.grad})
 	}
 	if err != nil {
+		e.sum.releaseLane(l)
 		freeBuffer(e.dev, &l.grad)
 		freeBuffer(e.dev, &l.counts)
 	}

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cpu"
 )
 
@@ -44,5 +46,38 @@ func TestLanesFollowShards(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: state %s, want %s", reduction, got, want)
 		}
+	}
+}
+
+// scarce is a device that makes only some more allocations.
+type scarce struct {
+	device.Device
+	left int
+}
+
+func (s *scarce) Malloc(bytes int) (uintptr, error) {
+	if s.left--; s.left < 0 {
+		return 0, &device.OutOfMemory{Asked: bytes}
+	}
+	return s.Device.Malloc(bytes)
+}
+
+// TestLaneWithoutMemory: a lane that gets only a part of its memory gives it back, and the other
+// lanes train on.
+func TestLaneWithoutMemory(t *testing.T) {
+	alone := openGang(t, rand.New(rand.NewPCG(1, 2)), "exact64", 1, 1024)[0]
+	want, host := trainGang(t, []*member{alone}, 2), openCPU(t, 2).(*cpu.Device)
+	dev := &scarce{host, 100}
+	e, err := Open(Config{What: alone.what, Source: alone.source, Device: dev, Shards: 1})
+	noError(t, err)
+	defer e.Close()
+	noError(t, e.InitialiseState())
+	used := host.Used()
+	dev.left = 2 // sum and gradient, but no counts
+	if err := e.ReserveLanes(2); !errors.As(err, new(*device.OutOfMemory)) || host.Used() != used {
+		t.Fatalf("%v, with %d more bytes; want too little memory, and none", err, host.Used()-used)
+	}
+	if got := trainGang(t, []*member{{Engine: e, group: alone.group, shards: alone.shards}}, 2); got != want {
+		t.Errorf("state %s, want %s", got, want)
 	}
 }

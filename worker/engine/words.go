@@ -12,8 +12,9 @@ import (
 // the device. The host has the sum over lanes, and then over members. lo and hi name the elements
 // lo..hi-1.
 type wordMemory interface {
-	// reserveLane allocates the lane's sum, unless the lane has one.
+	// reserveLane allocates the lane's sum, and releaseLane frees it. Lane 0 always has one.
 	reserveLane(l *lane) error
+	releaseLane(l *lane)
 	// clearWords sets words of the lane's sum to 0.
 	clearWords(l *lane, lo, hi int)
 	// gatherWords adds up a chunk of the first lanes' sums on the host. l makes the copies.
@@ -62,10 +63,16 @@ func (w *words[T]) reserve(e *Engine) (err error) {
 }
 
 func (w *words[T]) reserveLane(l *lane) (err error) {
-	if w.lanes[l.index].Addr == 0 {
+	if l.index > 0 {
 		w.lanes[l.index], err = device.Alloc[T](w.dev, w.lanes[0].N)
 	}
 	return err
+}
+
+func (w *words[T]) releaseLane(l *lane) {
+	if l.index > 0 {
+		freeBuffer(w.dev, &w.lanes[l.index])
+	}
 }
 
 func (w *words[T]) free() {

@@ -51,6 +51,9 @@ const attempts = 3
 // committed the checkpoint.
 func (s *Saver) storeCheckpoint(cp *checkpoint) error {
 	began := time.Now()
+	if cp.ctx.Err() != nil {
+		return context.Cause(cp.ctx) // a snapshot would delay the end of the generation
+	}
 	if cp.state == nil {
 		var err error
 		if cp.state, err = cp.snapshot(s.TakeSpare()); err != nil {
