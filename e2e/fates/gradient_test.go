@@ -65,7 +65,7 @@ func TestConvertedFlips(t *testing.T) {
 				if g := j.Generations; got != want || len(g) != 2 || len(g[1].Members) != workers || g[1].FirstStep != 2 {
 					t.Errorf("state digest %s, undisturbed %s; generations %v: want a second one of all from step 2", got, want, g)
 				}
-				c.checkHistory(j, "worker w0: elements 0 to ", "of the gradient changed in memory after they were converted")
+				c.checkHistory(j, "worker w0 reports: elements 0 to ", "of the gradient changed in memory after they were converted")
 			})
 		})
 	}
