@@ -50,13 +50,8 @@ func (s *Sampler) stepsOfEpoch() int64 {
 	return int64((s.examples + perStep - 1) / perStep)
 }
 
-// Indices returns the examples of a shard at a step. Several goroutines may call it.
-func (s *Sampler) Indices(step ringleader.Step, shard ringleader.Shard) []int {
-	indices, _ := s.drawIndices(context.Background(), step, shard) // only a context can fail it
-	return indices
-}
-
-// drawIndices is Indices with a context: the order of a large data set takes seconds.
+// drawIndices returns the examples of a shard at a step. Several goroutines may call it. It fails
+// only if ctx ends: the order of a large data set takes seconds.
 func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
 	epoch, k := int64(step)/s.stepsOfEpoch(), int(int64(step)%s.stepsOfEpoch())
 	if s.what.Program.Shuffle == job.ShuffleAll {

@@ -26,7 +26,7 @@ func TestShuffleAll(t *testing.T) {
 	s := NewSampler(job.What{Shards: 2, UsersPerShard: 20, Epochs: 1, Program: job.Program{Shuffle: job.ShuffleAll}}, 201)
 	for step := range s.Steps() {
 		for shard := range ringleader.Shard(2) {
-			if got := s.Indices(step, shard); len(got) < 16 || slices.Min(got) > 100 || slices.Max(got) < 100 {
+			if got := indicesOf(t, s, step, shard); len(got) < 16 || slices.Min(got) > 100 || slices.Max(got) < 100 {
 				t.Errorf("step %d, shard %d has the examples %v", step, shard, got)
 			}
 		}
@@ -44,7 +44,7 @@ func TestOrderIsDrawnInParts(t *testing.T) {
 	if _, err := s.drawIndices(ended, 0, 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v after the end of the context", err)
 	}
-	s.Indices(0, 0)
+	indicesOf(t, s, 0, 0)
 	if held, beats := len(s.shards[0].perm), s.heartbeat.Load(); held > length/10 || beats < 2 {
 		t.Errorf("the first step holds %d of %d places, after %d heartbeats", held, length, beats)
 	}
@@ -53,7 +53,7 @@ func TestOrderIsDrawnInParts(t *testing.T) {
 		want = append(want, counter.Perm(counter.Key(3, counter.Order, epoch, 0), length)...)
 	}
 	for step := range s.Steps() {
-		got, want := s.Indices(step, 0), want[step*perShard:][:perShard]
+		got, want := indicesOf(t, s, step, 0), want[step*perShard:][:perShard]
 		if !slices.EqualFunc(got, want, func(a int, b int32) bool { return a == int(b) }) {
 			t.Fatalf("step %d has the examples %v, want %v", step, got, want)
 		}
@@ -73,7 +73,7 @@ func checkEpochs(t *testing.T, p job.Program) {
 			for k := range c.perEpoch {
 				for shard := range c.shards {
 					step := ringleader.Step(epoch*c.perEpoch + k)
-					indices := s.Indices(step, ringleader.Shard(shard))
+					indices := indicesOf(t, s, step, ringleader.Shard(shard))
 					if len(indices) > c.perShard {
 						t.Fatalf("%+v: %d examples in a shard", c, len(indices))
 					}
@@ -95,4 +95,13 @@ func checkEpochs(t *testing.T, p job.Program) {
 			t.Errorf("%+v: audit %x, %v; want %x", c, got, err, ledger)
 		}
 	}
+}
+
+func indicesOf(t *testing.T, s *Sampler, step ringleader.Step, shard ringleader.Shard) []int {
+	t.Helper()
+	indices, err := s.drawIndices(t.Context(), step, shard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return indices
 }

@@ -231,9 +231,10 @@ func (w *workerFlags) runWorker(ctx context.Context, cfg worker.Config) error {
 // again. The ballast is never touched, so it takes no memory. It keeps collections rare while the
 // heap is small. The caller calls release at its end.
 func limitGarbage() (release func()) {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(10)
+	if os.Getenv("GOGC") != "" {
+		return func() {}
 	}
+	debug.SetGCPercent(10)
 	ballast := make([]byte, 256<<20)
 	return func() { runtime.KeepAlive(ballast) }
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// findNonFinite looks for the first tensors with an element that the lane could not add. The first
-// step of a job always has some, so the search ends as early as it can.
+// findNonFinite looks for the first tensors with an element that the lane could not add. With
+// exponents, the first step of a job has such elements, so the search ends as early as it can.
 func (l *lane) findNonFinite(e *Engine, res *shardResult) {
 	if l.refused.nan > 0 {
 		res.nan = l.findTensor(e.model.Tensors, func(_ int, v float32) bool { return v != v })
