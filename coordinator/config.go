@@ -40,6 +40,9 @@ type Config struct {
 	// are refused. All coordinators should have the same value.
 	Stores string
 
+	// Version is that of the program. A worker of another version may not know all fields of a job.
+	Version string
+
 	Policy    schedule.Policy
 	Heartbeat time.Duration // how often workers report
 	Tick      time.Duration // longest time between two decisions of the leader

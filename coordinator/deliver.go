@@ -66,7 +66,7 @@ func (l *leadership) sendReleases(id string, w *schedule.Worker, live map[string
 // sendPrepare tells an idle worker to prepare for some shards of a job.
 func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 	s, w := l.sessions[id], l.workers[id]
-	if s == nil || j == nil || !state.Live(j) && !state.WaitsForPin(j) || w.Asked == j.Id {
+	if s == nil || j == nil || state.Ended(j) || w.Asked == j.Id {
 		return
 	}
 	w.Asked, w.PreparedShards = j.Id, shards
@@ -96,6 +96,9 @@ func (l *leadership) sendToGang(j *logpb.Job) {
 			}
 			l.sessions[m.WorkerId].queueMessage(assign)
 			w.Holding, w.Prepared, w.PreparedShards = schedule.Holding{Job: j.Id, Generation: g.Number, Step: -1}, j.Id, nil
+			if w.Asked != j.Id {
+				w.Asked = "" // the worker drops that preparation without an answer
+			}
 			l.workers[m.WorkerId] = w
 		}
 		if ask.Generation == g.Number && !w.Holding.Left {

@@ -252,6 +252,7 @@ func (c *cluster) waitForState(id string, want rpcpb.JobState) *rpcpb.JobInfo {
 type fakeWorker struct {
 	c       *cluster
 	id      string
+	older   bool // of an earlier version and numerics class; the test answers its Prepare
 	client  *client.Client
 	a       *client.Attachment
 	mu      sync.Mutex
@@ -265,11 +266,20 @@ type fakeWorker struct {
 func (c *cluster) startWorker(id string) *fakeWorker { return c.startWorkerProcess(id, id+"-1") }
 
 func (c *cluster) startWorkerProcess(id, incarnation string) *fakeWorker {
-	f := &fakeWorker{c: c, id: id, client: c.newClient(id, identitytest.Worker(c.t, testKeys)), done: make(chan struct{})}
+	return c.attachFake(&fakeWorker{id: id}, incarnation)
+}
+
+func (c *cluster) attachFake(f *fakeWorker, incarnation string) *fakeWorker {
+	id := f.id
+	f.c, f.client, f.done = c, c.newClient(id, identitytest.Worker(c.t, testKeys)), make(chan struct{})
 	f.a = f.client.Attach(context.Background(), func() *rpcpb.Register {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return &rpcpb.Register{WorkerId: id, Incarnation: incarnation, Address: id + ":1", Host: id, Device: "cpu", NumericsClass: "k", Holding: f.holding}
+		r := &rpcpb.Register{WorkerId: id, Incarnation: incarnation, Address: id + ":1", Host: id, Device: "cpu", NumericsClass: "k", Holding: f.holding}
+		if f.older {
+			r.Version, r.NumericsClass = "older", "j"
+		}
+		return r
 	}, func() uint64 { return 1 })
 	c.fakes = append(c.fakes, f)
 	go f.handleEvents()
@@ -285,7 +295,7 @@ func (f *fakeWorker) handleEvents() {
 		}
 		if e.Message != nil {
 			f.got = append(f.got, e.Message)
-			if p := e.Message.GetPrepare(); p != nil && !p.Pin {
+			if p := e.Message.GetPrepare(); p != nil && !p.Pin && !f.older {
 				// if the answer is lost, the leader asks again on the next stream
 				_ = f.a.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Prepared{Prepared: &rpcpb.Prepared{JobId: p.JobId}}})
 			}

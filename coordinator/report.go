@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
@@ -93,13 +94,29 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 	if m.Error != "" || m.DataDigest != "" {
 		w.Prepared = ""
 	}
+	if m.Error == "" {
+		w.Accepted = m.JobId
+	}
 	l.workers[sess.id] = w
 	if m.DataDigest != "" && m.Error == "" {
 		return l.onPinned(sess, m)
 	}
-	if j := l.c.fsm.View().Job(m.JobId); m.Error != "" && j != nil && (state.Live(j) || state.WaitsForPin(j)) {
+	if j := l.c.fsm.View().Job(m.JobId); m.Error != "" && j != nil && !state.Ended(j) {
 		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
 		return l.noteOnce(m.JobId, fmt.Sprintf("worker %s cannot get ready to join: %s", sess.id, m.Error))
+	}
+	return nil
+}
+
+// onJobFailed fails a job at the request of a member. Earlier versions also send it if they cannot
+// read the job. That is an inability of the worker, since the coordinators have read the job.
+func (l *leadership) onJobFailed(sess *session, m *rpcpb.JobFailed) error {
+	switch {
+	case l.jobOfMember(m.JobId, m.Generation, sess.id) == nil:
+	case strings.HasPrefix(m.Error, "read canonical job: "):
+		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
+	default:
+		return l.failJob(m.JobId, m.Generation, fmt.Sprintf("worker %s: %s", sess.id, m.Error))
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 
@@ -169,9 +168,7 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 			return l.onEvaluated(j, m.Evaluated)
 		}
 	case *rpcpb.AttachRequest_JobFailed:
-		if l.jobOfMember(m.JobFailed.JobId, m.JobFailed.Generation, sess.id) != nil {
-			return l.failJob(m.JobFailed.JobId, m.JobFailed.Generation, fmt.Sprintf("worker %s: %s", sess.id, m.JobFailed.Error))
-		}
+		return l.onJobFailed(sess, m.JobFailed)
 	}
 	return nil
 }

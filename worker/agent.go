@@ -319,6 +319,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Device:         a.cfg.Device.Name(),
 		NumericsClass:  a.cfg.Device.Class(),
 		SplitsSegments: true,
+		Version:        a.cfg.Program,
 		Label:          a.cfg.Labels.Map(),
 		Holding:        a.currentHolding(),
 	}

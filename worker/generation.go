@@ -103,7 +103,7 @@ const largeModel = 1 << 24
 // train joins the gang and makes steps. It returns nil after a planned end.
 func (g *generation) train(ctx context.Context) (err error) {
 	if g.specErr != nil {
-		return &training.JobError{Err: g.specErr}
+		return g.blameSelf(g.specErr) // a worker of a later version may read the job
 	}
 	if err := g.prepareReplica(ctx); err != nil {
 		return err

@@ -149,6 +149,13 @@ func TestRaiseToLeave(t *testing.T) {
 	}
 }
 
+// TestUnreadableJob: a worker that cannot read a job blames itself, and not the job.
+func TestUnreadableJob(t *testing.T) {
+	if o := testGeneration(t, 2, 1).run(); o.jobErr != nil || o.Culprit != "b" {
+		t.Errorf("%+v, want a fault of worker b", o)
+	}
+}
+
 // TestExplainEnd: a worker blames the culprit of a fault, blames itself for its own errors, and no
 // member when it was told to leave.
 func TestExplainEnd(t *testing.T) {

@@ -98,7 +98,7 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 	if c.encryption != "on" && c.encryption != "off" {
 		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--ring-encryption %q: allowed: on, off", c.encryption))
 	}
-	cfg.Policy.ClearRing = c.encryption == "off"
+	cfg.Version, cfg.Policy.ClearRing = version, c.encryption == "off"
 	if c.join {
 		if len(cfg.Peers) == 0 {
 			return cfg, exitcode.With(exitcode.Usage, errors.New("--join: --peers must name coordinators of the running cluster"))

@@ -182,9 +182,33 @@ func (s *scheduler) startJob(j *logpb.Job) {
 	}
 	members := s.pickFree(j, most, pools...)
 	g := s.newGeneration(j, nil, members, class)
+	if s.askOtherVersions(j, g) {
+		return
+	}
 	s.resumeFromStore(j, g)
 	g.Reason = fmt.Sprintf("started at %s on %s", describeStart(j, g), joinNames(members))
 	s.createGeneration(j, g, members)
+}
+
+// askOtherVersions has the workers of other versions prepare before a gang begins with them, and
+// reports whether the job waits for that. They may not know all fields of the job, and the first
+// gang binds the job to its numerics class.
+func (s *scheduler) askOtherVersions(j *logpb.Job, g *logpb.Generation) bool {
+	var asked []string
+	for _, m := range g.Members {
+		if w := s.v.Workers[m.WorkerId]; w.OtherVersion && w.Accepted != j.Id {
+			s.out.Prepares[m.WorkerId] = Preparation{j.Id, m.Shards}
+			asked = append(asked, m.WorkerId)
+		}
+	}
+	if len(asked) == 0 {
+		return false
+	}
+	for _, m := range g.Members {
+		s.takeWorker(m.WorkerId)
+	}
+	s.noteReason(j, "workers of another version check whether they can train it: %s", joinNames(asked))
+	return true
 }
 
 // chooseFirstGang returns the numerics class for a job's first gang, the pools from which the gang

@@ -92,6 +92,9 @@ type Worker struct {
 	// shards of the job Prepared or Asked whose data the worker was asked to open
 	PreparedShards []int32
 	Dismissed      bool // the leader has told the draining worker that its state is not needed
+
+	OtherVersion bool   // than the leader's
+	Accepted     string // the last job for which the worker has prepared without an error
 }
 
 // Holding describes the gang of a worker and the state that the worker holds, as the worker

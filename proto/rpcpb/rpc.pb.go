@@ -1289,6 +1289,7 @@ type Register struct {
 	Holding        *Holding               `protobuf:"bytes,8,opt,name=holding,proto3" json:"holding,omitempty"`                                                                        // absent: the worker is idle
 	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // the worker knows Assign.split_segments and Assign.ring_clear
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
+	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program; earlier versions send none
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1384,6 +1385,13 @@ func (x *Register) GetLabel() map[string]string {
 		return x.Label
 	}
 	return nil
+}
+
+func (x *Register) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -3476,7 +3484,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedH\x00R\tevaluated\x129\n" +
 	"\bprepared\x18\f \x01(\v2\x1b.ringleader.rpc.v1.PreparedH\x00R\bprepared\x126\n" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholdingB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xab\x03\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xc5\x03\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3487,7 +3495,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aholding\x18\b \x01(\v2\x1a.ringleader.rpc.v1.HoldingR\aholding\x12'\n" +
 	"\x0fsplits_segments\x18\n" +
 	" \x01(\bR\x0esplitsSegments\x12<\n" +
-	"\x05label\x18\v \x03(\v2&.ringleader.rpc.v1.Register.LabelEntryR\x05label\x1a8\n" +
+	"\x05label\x18\v \x03(\v2&.ringleader.rpc.v1.Register.LabelEntryR\x05label\x12\x18\n" +
+	"\aversion\x18\f \x01(\tR\aversion\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
