@@ -106,6 +106,18 @@ func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 	return false, c.foundCluster(answers)
 }
 
+// compareEncryption warns of members with another --ring-encryption. Once is enough: the value
+// changes only with a restart, and of two nodes the one that starts later finds the other.
+func (c *Coordinator) compareEncryption() {
+	for _, n := range c.members() {
+		r, err := c.ask.ClusterAt(c.ctx, string(n.Address))
+		if err == nil && r.RingClear != nil && *r.RingClear != c.cfg.Policy.ClearRing {
+			c.cfg.Log.Warn("another coordinator has another --ring-encryption; the leader's value counts",
+				"coordinator", n.Address)
+		}
+	}
+}
+
 // learnAddresses asks the configured addresses for the ids of their nodes. If all nodes have new
 // addresses, they find one another in this way and elect a leader, which admits them at the new
 // addresses.

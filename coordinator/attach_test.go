@@ -3,7 +3,10 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -139,6 +142,26 @@ func TestEncryptionOfWorkers(t *testing.T) {
 					t.Errorf("gang of %d: worker %s of job %q: clear is %t, want %t",
 						size, w.Id, w.JobId, w.RingClear, want)
 				}
+			}
+		})
+	}
+}
+
+// TestEncryptionDiffers: a coordinator that starts with another value than the others warns.
+func TestEncryptionDiffers(t *testing.T) {
+	for off, want := range map[bool]int{false: 0, true: 2} {
+		testCluster(t, 3, func(t *testing.T, c *cluster) {
+			c.waitForLeader()
+			c.waitForEqualReplicas()
+			c.stopNode(c.peers[2])
+			var log strings.Builder
+			cfg := c.nodeConfig(c.peers[2])
+			cfg.Policy.ClearRing, cfg.Log = off, slog.New(slog.NewTextHandler(&log, nil))
+			c.startNodeWith(cfg)
+			synctest.Wait()
+			c.stopNode(c.peers[2])
+			if got := strings.Count(log.String(), "--ring-encryption"); got != want {
+				t.Errorf("off is %t: %d warnings, want %d:\n%s", off, got, want, &log)
 			}
 		})
 	}

@@ -194,6 +194,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	out := &rpcpb.ClusterResponse{
 		LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
 		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
+		RingClear: new(s.c.cfg.Policy.ClearRing),
 	}
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,

@@ -178,6 +178,7 @@ type ClusterResponse struct {
 	AppliedIndex uint64   `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// Counts the extensions of the log that the coordinator knows; 0: it ignores JobChanged.
 	LogVersion    int32 `protobuf:"varint,9,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	RingClear     *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off; absent in earlier versions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,6 +274,13 @@ func (x *ClusterResponse) GetLogVersion() int32 {
 		return x.LogVersion
 	}
 	return 0
+}
+
+func (x *ClusterResponse) GetRingClear() bool {
+	if x != nil && x.RingClear != nil {
+		return *x.RingClear
+	}
+	return false
 }
 
 type CoordinatorInfo struct {
@@ -3405,7 +3413,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x0frpcpb/job.proto\"\x10\n" +
-	"\x0eClusterRequest\"\xe3\x02\n" +
+	"\x0eClusterRequest\"\x96\x03\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3416,7 +3424,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05peers\x18\a \x03(\tR\x05peers\x12#\n" +
 	"\rapplied_index\x18\b \x01(\x04R\fappliedIndex\x12\x1f\n" +
 	"\vlog_version\x18\t \x01(\x05R\n" +
-	"logVersion\"Q\n" +
+	"logVersion\x12\"\n" +
+	"\n" +
+	"ring_clear\x18\n" +
+	" \x01(\bH\x00R\tringClear\x88\x01\x01B\r\n" +
+	"\v_ring_clear\"Q\n" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -3897,6 +3909,7 @@ func file_rpcpb_rpc_proto_init() {
 		return
 	}
 	file_rpcpb_job_proto_init()
+	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[17].OneofWrappers = []any{
 		(*AttachRequest_Register)(nil),
 		(*AttachRequest_Heartbeat)(nil),
