@@ -112,15 +112,15 @@ func New(ctx context.Context, cfg Config) *Saver {
 const closeLimit = time.Second
 
 // Close gives up all checkpoints that are not committed and waits for the saver's goroutine, but
-// not for a store that does not answer: a call to a network file system does not end with its
-// context, and the next generation may need no store. The saver still handles messages from the
-// leader afterwards.
+// not for a store that is slow or silent: a call to a file system does not end with its context,
+// and the next generation may need no store. The saver still handles messages from the leader
+// afterwards.
 func (s *Saver) Close() {
 	s.cancel(ErrRegroup)
 	select {
 	case <-s.stopped:
 	case <-time.After(closeLimit):
-		s.cfg.Log.Warn("a store does not answer; leaving the generation without waiting for it",
+		s.cfg.Log.Warn("a checkpoint is still being stored; leaving the generation without waiting for it",
 			"job", s.cfg.Job, "store", s.cfg.Store.URL)
 	}
 }

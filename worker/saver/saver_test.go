@@ -352,9 +352,12 @@ func noError(t *testing.T, err error) {
 }
 
 // TestBlockedStore blocks a call to the store. The call ignores its context, as on a network file
-// system whose server is gone. The gang can still regroup.
+// system whose server is gone. The gang can still regroup. The store may only be slow, so the log
+// does not call it silent.
 func TestBlockedStore(t *testing.T) {
 	withSaver(t, func(f *fixture) {
+		var log strings.Builder
+		f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 		answer := make(chan struct{})
 		f.store.Inject(func(mem.Op) mem.Fault { <-answer; return mem.Fault{} })
 		f.save(5)
@@ -368,6 +371,9 @@ func TestBlockedStore(t *testing.T) {
 		}
 		close(answer)
 		<-f.stopped
+		if !strings.Contains(log.String(), "a checkpoint is still being stored") {
+			t.Errorf("log %q", &log)
+		}
 	})
 }
 
