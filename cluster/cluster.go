@@ -34,6 +34,7 @@ type Config struct {
 	Device  string // of all workers: cpu or cuda
 	GPUs    int    // of this machine; 0: all workers use the first one
 	ISA     string // cap on the workers' instruction set; empty: no cap
+	Lanes   int    // --lanes of the workers; 0: the default
 
 	RaftHeartbeat time.Duration // --raft-heartbeat of the coordinators; 0: the default
 	RingClear     bool          // --ring-encryption off of the coordinators
@@ -194,6 +195,9 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 		c.config.ISA, "--id", name,
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
 		c.tokenFile, "--allow-programs",
+	}
+	if c.config.Lanes > 0 {
+		args = append(args, "--lanes", fmt.Sprint(c.config.Lanes))
 	}
 	if self, err := user.Current(); err == nil {
 		args = append(args, "--program-user", self.Username) // the program is the user's own

@@ -47,3 +47,18 @@ func TestProcessFailsToStart(t *testing.T) {
 	}
 	noError(t, c.Stop())
 }
+
+// TestLanes: workers get --lanes, which errors about memory advise.
+func TestLanes(t *testing.T) {
+	dir := t.TempDir()
+	program := filepath.Join(dir, "program")
+	noError(t, os.WriteFile(program, []byte("#!/bin/sh\necho \"$@\" >&2\nexit 1\n"), 0o755))
+	c, err := New(Config{Dir: filepath.Join(dir, "cluster"), Logs: filepath.Join(dir, "logs"), Program: program, Lanes: 3})
+	noError(t, err)
+	_, err = c.StartWorker()
+	noError(t, err)
+	if err := (<-c.Messages()).CheckEnd(); err == nil || !strings.Contains(err.Error(), "--lanes 3") {
+		t.Errorf("got %v, want the arguments with --lanes 3", err)
+	}
+	noError(t, c.Stop())
+}

@@ -21,6 +21,7 @@ type Options struct {
 	Dir          string   // new or empty, or the directory of the run that Resume names
 	Coordinators int
 	Workers      int
+	Lanes        int    // of each worker; 0: the default
 	Joiners      int    // workers that a Hook may start later
 	Resume       string // run or checkpoint to continue from; empty: none
 	Fork         bool   // allow a checkpoint of another job
@@ -45,6 +46,9 @@ type Plan struct {
 func NewPlan(ctx context.Context, opener backends.Opener, o Options, show *progress.Display) (*Plan, error) {
 	if o.Coordinators != 1 && o.Coordinators != 3 && o.Coordinators != 5 {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--coordinators %d: allowed: 1, 3, 5", o.Coordinators))
+	}
+	if o.Lanes < 0 {
+		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--lanes %d: allowed: at least 1", o.Lanes))
 	}
 	shards := o.Job.What.Shards
 	if o.Workers < 1 || o.Workers > shards {

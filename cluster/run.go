@@ -86,7 +86,7 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	p := r.plan
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
-		RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil})
+		Lanes: p.Lanes, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil})
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ func TestBadInput(t *testing.T) {
 	}{
 		{"0 workers", local("--workers", "0"), []string{"--workers 0", "1..12"}},
 		{"25 workers", local("--workers", "25"), []string{"--workers 25", "what.shards 12"}},
+		{"negative lanes", local("--lanes", "-1"), []string{"--lanes -1", "at least 1"}},
 		{"NaN learning rate", local("--set", "what.optimizer.lr=.nan"), []string{"what.optimizer.lr"}},
 		{"zero learning rate", local("--set", "what.optimizer.lr=0"), []string{"what.optimizer.lr", "0"}},
 		{"unknown preset", local("--set", "what.model.preset=huge"), []string{"what.model.preset", "huge", "tiny"}},

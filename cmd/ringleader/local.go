@@ -56,6 +56,7 @@ then has:
 	f.StringVar(&l.Dir, "dir", "", "DIR: directory of the run (required): a new or empty one, or the one that --resume names")
 	f.IntVar(&l.Workers, "workers", 1, "N: workers to start")
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
+	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
 	addSetFlag(cmd, &l.set)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
 	addResumeFlags(cmd, &l.Resume, &l.Fork)
