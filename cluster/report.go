@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -125,6 +127,12 @@ func (r *Report) Print(w io.Writer) error {
 	fmt.Fprintf(w, "steps         %d\n", r.Steps)
 	if len(r.Trace) > 0 { // a job that had already ended has no loss here
 		fmt.Fprintf(w, "final loss    %.6f\n", r.FinalLoss)
+	}
+	for _, e := range slices.Backward(r.job.GetEvents()) {
+		if text, found := strings.CutPrefix(e.Text, fmt.Sprintf("evaluation at step %d: ", r.Steps)); found {
+			fmt.Fprintf(w, "evaluation    %s\n", text)
+			break
+		}
 	}
 	fmt.Fprintf(w, "state digest  %s\ncheckpoint    %s\n", r.StateDigest, r.Checkpoint)
 	for _, g := range r.Generations {

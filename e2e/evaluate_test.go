@@ -17,8 +17,8 @@ import (
 func TestEvaluationWhileTraining(t *testing.T) {
 	t.Parallel()
 	out, stderr, err := runProgram(t, "local", "--job", writeJob(t, 60), "--dir", filepath.Join(t.TempDir(), "run"), "--workers", "2", "--set", "how.evaluate.every=1")
-	if out += stderr; err != nil || !strings.Contains(out, "evaluation at step 60: Recall@10 ") {
-		t.Errorf("%v\n%s\nwant the last evaluation", err, out)
+	if err != nil || !strings.Contains(stderr, "evaluation at step 60: Recall@10 ") || !strings.Contains(out, "\nevaluation    Recall@10 ") {
+		t.Errorf("%v\n%s%s\nwant the last evaluation, also in the summary", err, stderr, out)
 	}
 }
 
