@@ -98,16 +98,21 @@ func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Write
 	}
 	defer store.Close()
 	c := &Checkpoint{RunURL: runURL}
+	read := func(dir string) (err error) {
+		if keep {
+			c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
+		} else if problems := checkpoints.Verify(ctx, store, dir); len(problems) > 0 {
+			err = fmt.Errorf("load checkpoint: %w", problems[0])
+		} else {
+			c.Manifest, _, err = checkpoints.ReadManifest(ctx, store, dir)
+		}
+		return err
+	}
 	var skipped []error
-	switch {
-	case dir != "" && keep:
-		c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
-	case dir != "":
-		c.Manifest, err = checkpoints.VerifyOne(ctx, store, dir)
-	case keep:
-		c.State, c.Manifest, skipped, err = checkpoints.LoadNewest(ctx, store, "")
-	default:
-		c.Manifest, skipped, err = checkpoints.VerifyNewest(ctx, store, "")
+	if dir != "" {
+		err = read(dir)
+	} else {
+		skipped, err = checkpoints.ReadNewest(ctx, store, "", read)
 	}
 	for _, s := range skipped {
 		fmt.Fprintf(warn, "ringleader: skipped checkpoint: %v\n", s)

@@ -70,36 +70,33 @@ func List(ctx context.Context, store Store, under string) ([]Found, error) {
 // error, and no reason to load an older checkpoint. The caller checks that the checkpoint belongs
 // to the right job.
 func LoadNewest(ctx context.Context, store Store, dir string) (*State, *Manifest, []error, error) {
-	return loadNewest(ctx, store, dir, true)
+	var st *State
+	var m *Manifest
+	skipped, err := ReadNewest(ctx, store, dir, func(dir string) (err error) {
+		st, m, err = Load(ctx, store, dir)
+		return err
+	})
+	return st, m, skipped, err
 }
 
-// VerifyNewest is like LoadNewest, but needs no memory for the tensors, and returns no state.
-func VerifyNewest(ctx context.Context, store Store, dir string) (*Manifest, []error, error) {
-	_, m, skipped, err := loadNewest(ctx, store, dir, false)
-	return m, skipped, err
-}
-
-func loadNewest(ctx context.Context, store Store, dir string, keep bool) (*State, *Manifest, []error, error) {
+// ReadNewest is like LoadNewest, but calls read in place of Load. It goes on to an older checkpoint
+// as long as the error of read is damage.
+func ReadNewest(ctx context.Context, store Store, dir string, read func(dir string) error) (skipped []error, err error) {
 	candidates, err := listCandidates(ctx, store, strings.Trim(dir, "/"))
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, err
 	}
-	var skipped []error
 	for _, f := range candidates {
-		st, m, err := load(ctx, store, f.Dir, keep)
-		if err == nil {
-			return st, m, skipped, nil
-		}
+		err := read(f.Dir)
 		if !IsDamage(err) {
-			return nil, nil, skipped, err
+			return skipped, err
 		}
 		if !f.Committed {
 			err = fmt.Errorf("%s: its writing was never completed: %w", f.Dir, ErrNotExist)
 		}
 		skipped = append(skipped, err)
 	}
-	return nil, nil, skipped, fmt.Errorf("find a good checkpoint: %w",
-		errors.Join(append([]error{ErrNotExist}, skipped...)...))
+	return skipped, fmt.Errorf("find a good checkpoint: %w", errors.Join(append([]error{ErrNotExist}, skipped...)...))
 }
 
 // listCandidates lists the checkpoints that dir stands for, in the order in which LoadNewest tries

@@ -19,23 +19,11 @@ import (
 // the digest of the state, so that the returned state equals the saved one bit by bit. Damage is
 // ErrCorrupt or ErrNotExist; other errors come from the store.
 func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, error) {
-	return load(ctx, store, dir, true)
-}
-
-// VerifyOne is like Load, but needs no memory for the tensors, and returns no state. Unlike Verify,
-// it ends at the first problem.
-func VerifyOne(ctx context.Context, store Store, dir string) (*Manifest, error) {
-	_, m, err := load(ctx, store, dir, false)
-	return m, err
-}
-
-// load is Load. Without keep, the tensors of the state have no data.
-func load(ctx context.Context, store Store, dir string, keep bool) (*State, *Manifest, error) {
 	m, _, err := ReadManifest(ctx, store, dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("load checkpoint: %w", err)
 	}
-	l := newLoader(ctx, store, dir, m, keep)
+	l := newLoader(ctx, store, dir, m, true)
 	for _, name := range append(partNames(m.Files), IndexName, JobName) {
 		if err := l.readFile(name); err != nil {
 			return nil, nil, fmt.Errorf("load checkpoint: %w", err)

@@ -28,10 +28,9 @@ func TestVerifyNeedsNoMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	problems := checkpoints.Verify(t.Context(), store, dir)
-	m, _, err := checkpoints.VerifyNewest(t.Context(), store, "")
 	runtime.ReadMemStats(&after)
-	if len(problems) > 0 || err != nil || m.State != st.Digest() {
-		t.Fatalf("problems %v; newest %+v, %v", problems, m, err)
+	if len(problems) > 0 {
+		t.Fatalf("problems %v", problems)
 	}
 	if used := after.TotalAlloc - before.TotalAlloc; used > 4<<20 {
 		t.Errorf("%d bytes were allocated, want at most 4 MiB", used)
