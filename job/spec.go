@@ -171,7 +171,7 @@ type Workers struct {
 type Deadlines struct {
 	// a worker without progress for this time is replaced
 	Hang  Duration `yaml:"hang" json:"hang"`
-	Store Duration `yaml:"store" json:"store"` // one attempt at a store operation
+	Store Duration `yaml:"store" json:"store"` // an attempt at a store operation without progress
 	// how long workers that hold the state may be unreachable before the job continues from a
 	// checkpoint
 	Holder Duration `yaml:"holder" json:"holder"`

@@ -245,7 +245,7 @@ func (g *generation) keepState(ctx context.Context, err error) error {
 		g.group.Close(nil)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Duration(g.spec.How.Deadlines.Store))
+	ctx, cancel := context.WithTimeout(ctx, g.saver.Patience(g.replica.Size()))
 	defer cancel()
 	if failed := g.commitCheckpoint(ctx, saver.Pause); failed != nil {
 		return &training.JobError{Err: fmt.Errorf("%w; the state at step %d could not be stored: %w", err, step, failed)}

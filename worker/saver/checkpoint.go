@@ -41,7 +41,7 @@ type checkpoint struct {
 
 	// guarded by Saver.mu
 	partsWritten, manifestWritten *rpcpb.AttachRequest // nil until they are sent
-	reported                      time.Time            // when partsWritten was sent first
+	expectedBy                    time.Time            // see Patience
 }
 
 // attempts bounds the attempts at each store operation of a checkpoint that may be skipped.
@@ -166,7 +166,11 @@ func (s *Saver) reportParts(cp *checkpoint) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cp.reported = time.Now()
+	parameters := 0
+	for _, t := range cp.state.Params {
+		parameters += len(t.Data)
+	}
+	cp.expectedBy = time.Now().Add(s.Patience(parameters))
 	cp.partsWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_PartsWritten{PartsWritten: m}}
 	s.cfg.Gang.Tell(cp.partsWritten)
 }

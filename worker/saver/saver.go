@@ -189,8 +189,18 @@ func (s *Saver) Busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.underWay, func(cp *checkpoint) bool {
-		return cp.partsWritten == nil || time.Since(cp.reported) < attempts*s.cfg.Store.Limit
+		return cp.partsWritten == nil || time.Now().Before(cp.expectedBy)
 	})
+}
+
+// slowParameters is how many parameters a slow store writes and reads back within its limit. With
+// their moments they are 96 MiB, so the default limit expects 7 MB/s.
+const slowParameters = 8 << 20
+
+// Patience returns how long a member waits for the commit of a checkpoint with this number of
+// parameters. A member cannot see whether the files of the others make progress.
+func (s *Saver) Patience(parameters int) time.Duration {
+	return s.cfg.Store.Limit * time.Duration(attempts+parameters/slowParameters)
 }
 
 // GiveUp gives up the checkpoints that may be skipped, and removes their files.

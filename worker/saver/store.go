@@ -2,6 +2,7 @@ package saver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -13,7 +14,7 @@ import (
 type Store struct {
 	URL   string
 	Open  func(ctx context.Context, url string) (checkpoints.Store, error)
-	Limit time.Duration // for each operation
+	Limit time.Duration // for which an operation may move no byte
 }
 
 // withStore opens the store for one call of do.
@@ -31,7 +32,8 @@ func (s *Store) withStore(ctx context.Context, do func(ctx context.Context, stor
 	return nil
 }
 
-// limitedStore ends every operation of a store after a limit. To read an object is one operation.
+// limitedStore ends every operation of a store that moves no byte for a limit. So a large file may
+// take any time.
 type limitedStore struct {
 	checkpoints.Store
 	limit time.Duration
@@ -41,30 +43,80 @@ type limitedStore struct {
 func (s limitedStore) Put(
 	ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool,
 ) error {
-	ctx, cancel := context.WithTimeout(ctx, s.limit)
-	defer cancel()
-	return s.Store.Put(ctx, name, body, size, sum, ifAbsent)
+	c := s.watchCopy(ctx, name)
+	defer c.stopWatching()
+	c.from = body
+	watched := struct {
+		io.Reader
+		io.Seeker
+	}{c, body}
+	return c.explainError(s.Store.Put(c.ctx, name, watched, size, sum, ifAbsent))
 }
 
 // Open implements checkpoints.Store.
 func (s limitedStore) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.limit)
-	r, err := s.Store.Open(ctx, name)
+	c := s.watchCopy(ctx, name)
+	r, err := s.Store.Open(c.ctx, name)
 	if err != nil {
-		cancel()
-		return nil, err
+		c.stopWatching()
+		return nil, c.explainError(err)
 	}
-	return limitedReader{r, cancel}, nil
+	c.from = r
+	return watchedObject{c, r}, nil
 }
 
-type limitedReader struct {
-	io.ReadCloser
-	cancel context.CancelFunc
+// watchedCopy reads a file on its way to or from a store, and ends ctx if the copy stalls.
+type watchedCopy struct {
+	from    io.Reader
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	limit   time.Duration
+	silence *time.Timer
 }
 
-func (r limitedReader) Close() error {
-	defer r.cancel()
-	return r.ReadCloser.Close()
+var errStalled = errors.New("no progress")
+
+func (s limitedStore) watchCopy(ctx context.Context, name string) *watchedCopy {
+	c := &watchedCopy{limit: s.limit}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	c.silence = time.AfterFunc(s.limit, func() {
+		c.cancel(fmt.Errorf("%s: %w: %w within how.deadlines.store (%v)",
+			name, checkpoints.ErrUnavailable, errStalled, s.limit))
+	})
+	return c
+}
+
+// Read implements io.Reader.
+func (c *watchedCopy) Read(p []byte) (int, error) {
+	n, err := c.from.Read(p)
+	if n > 0 {
+		c.silence.Reset(c.limit)
+	}
+	return n, c.explainError(err)
+}
+
+// explainError replaces an error that only follows from a stall.
+func (c *watchedCopy) explainError(err error) error {
+	if cause := context.Cause(c.ctx); err != nil && err != io.EOF && errors.Is(cause, errStalled) {
+		return cause
+	}
+	return err
+}
+
+func (c *watchedCopy) stopWatching() {
+	c.silence.Stop()
+	c.cancel(nil)
+}
+
+type watchedObject struct {
+	*watchedCopy
+	object io.Closer
+}
+
+// Close implements io.Closer.
+func (o watchedObject) Close() error {
+	defer o.stopWatching()
+	return o.object.Close()
 }
 
 // Stat implements checkpoints.Store.
