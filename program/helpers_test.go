@@ -20,7 +20,7 @@ const openUntilKilled = "PROGRAM_TEST_PYTHON"
 
 func TestMain(m *testing.M) {
 	if python := os.Getenv(openUntilKilled); python != "" {
-		_, err := Open(context.Background(), optionsFor(python, "import time; print('opening'); time.sleep(1000)"))
+		_, err := Open(context.Background(), optionsFor(python, "import os, time; print(os.getpid()); time.sleep(1000)"))
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)

@@ -1,9 +1,9 @@
 package program
 
 import (
-	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -85,25 +85,32 @@ func TestKilledWhileOpening(t *testing.T) {
 	defer cancel()
 	worker := exec.CommandContext(ctx, os.Args[0])
 	worker.Env = append(os.Environ(), openUntilKilled+"="+pythontest.NumPy(t))
-	output, err := worker.StderrPipe() // Python has it too
+	output, err := worker.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := worker.Start(); err != nil {
 		t.Fatal(err)
 	}
-	lines := bufio.NewReader(output)
-	if line, err := lines.ReadString('\n'); line != "opening\n" {
-		t.Fatalf("read %q, %v", line, err)
+	var pid int
+	if _, err := fmt.Fscanln(output, &pid); err != nil {
+		t.Fatal(err)
 	}
+	python, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(python)
 	if err := worker.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	stuck := time.AfterFunc(30*time.Second, func() { output.Close() })
-	if rest, err := io.ReadAll(lines); err != nil || len(rest) > 0 {
-		t.Errorf("after the end of the worker, its Python: %q, %v; want its end", rest, err)
+	ended := 0
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		ended, err = unix.Poll([]unix.PollFd{{Fd: int32(python), Events: unix.POLLIN}}, 30_000)
 	}
-	stuck.Stop()
+	if ended != 1 {
+		t.Errorf("Python outlives its worker: %v", err)
+	}
 	_ = worker.Wait() // it was killed
 }
 

@@ -15,6 +15,9 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 )
 
 //go:embed python/*.py python/ringleader_lane/*.py
@@ -58,7 +61,6 @@ func startPython(o *Options) (*process, error) {
 	// The process has these files as 3, 4 and 5.
 	cmd := exec.Command(python, "/proc/self/fd/3", "4", "5")
 	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's signals do not reach it
 	if o.User != "" {
@@ -67,7 +69,12 @@ func startPython(o *Options) (*process, error) {
 			return nil, err
 		}
 	}
+	log := daemonlog.NewWriter(os.Stderr) // a log that nobody reads holds up no program
+	printed := &output{to: log, now: time.Now}
+	cmd.Stdout, cmd.Stderr = printed, printed
+	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	if err := cmd.Start(); err != nil {
+		log.Close(time.Second)
 		p.close()
 		advice := "install Python there, or name the interpreter of a virtual environment"
 		if o.User != "" && errors.Is(err, os.ErrPermission) {
@@ -77,6 +84,8 @@ func startPython(o *Options) (*process, error) {
 	}
 	p.pid, p.wait = cmd.Process.Pid, func() string {
 		_ = cmd.Wait() // the state says more
+		printed.endLine()
+		log.Close(time.Second)
 		if findCrash(p.crashes, p.program) != "" && cmd.ProcessState.ExitCode() >= 0 {
 			return cmd.ProcessState.String() + "; the program must not end its process"
 		}

@@ -1,0 +1,56 @@
+package program
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
+)
+
+const printsTooMuch = "the program prints too much"
+
+func TestOutputIsBounded(t *testing.T) {
+	var log strings.Builder
+	now := time.Unix(0, 0)
+	o := &output{to: &log, now: func() time.Time { return now }}
+	for _, c := range []struct {
+		after time.Duration
+		lines int
+	}{{0, maxLines + 1}, {0, 0}, {3 * lineInterval, 3}, {24 * time.Hour, maxLines}} {
+		log.Reset()
+		now = now.Add(c.after)
+		fmt.Fprint(o, strings.Repeat("loss 0.5\r\n", 2*maxLines))
+		if got := strings.Count(log.String(), "\n"); got != c.lines {
+			t.Errorf("%d lines after %v, want %d", got, c.after, c.lines)
+		}
+	}
+}
+
+// TestPrintingProgram: the worker's log gets text, a part of a huge line, and the last words.
+func TestPrintingProgram(t *testing.T) {
+	const prints = `    if len(batch) == 1: import os; print("x" * 10**7); os.write(2, b"\x1b[2J\x9b\tend")`
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", prints+"\n    error ="))
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	defer func(old *os.File) { os.Stderr = old }(os.Stderr)
+	os.Stderr = log
+	t.Run("prints", func(t *testing.T) { // its end closes the program
+		l, _, _ := openLane(t, open(t, o))
+		if _, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil); err != nil {
+			t.Fatal(err)
+		}
+	})
+	text, err := os.ReadFile(log.Name())
+	notice, rest, _ := strings.Cut(string(text), "\n")
+	want := strings.Repeat("x", maxLineBytes) + "\n\\x1b[2J\uFFFD    end\n"
+	if err != nil || !strings.HasPrefix(notice, printsTooMuch) || rest != want {
+		t.Errorf("the log has %d bytes: %.80q, then %.3000q; %v", len(text), notice, rest, err)
+	}
+}
