@@ -44,6 +44,7 @@ type Gradient struct {
 // shardRequest asks for the gradient of a shard.
 type shardRequest struct {
 	Op      string `json:"op"`
+	Step    uint64 `json:"step"`
 	Seed    uint64 `json:"seed"`
 	Indices []int  `json:"indices"`
 	Load    bool   `json:"load"`  // the parameters have changed since the last request
@@ -52,7 +53,8 @@ type shardRequest struct {
 }
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
-	return shardRequest{Op: "gradient", Seed: seedOf(w, uint64(step), uint64(s)), Indices: indices}
+	seed := seedOf(w, uint64(step), uint64(s))
+	return shardRequest{Op: "gradient", Step: uint64(step), Seed: seed, Indices: indices}
 }
 
 // maxAttempts is how many processes may die in one shard.

@@ -187,8 +187,18 @@ func TestLateCounter(t *testing.T) {
 	}
 	_, err := l.Gradient(t.Context(), 1, 0, []int{1}, nil)
 	const want = "train.py line 10: gradient or the data set changes the global variable calls"
-	if !training.IsJobError(asTrainingError(err)) || !strings.HasPrefix(err.Error(), want) {
-		t.Errorf("\n got  %v\n want %s", err, want)
+	if !training.IsJobError(asTrainingError(err)) || !strings.HasPrefix(err.Error(), want) ||
+		!strings.HasSuffix(err.Error(), "give gradient a parameter named step") {
+		t.Errorf("\n got  %v\n want %s, and the advice", err, want)
+	}
+}
+
+func TestStepParameter(t *testing.T) {
+	source := replaced(t, "batch):", "batch, step=0):\n    batch = batch * step")
+	l, _, _ := openLane(t, open(t, optionsFor(pythontest.NumPy(t), source)))
+	got, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)
+	if loss := math.Float64frombits(got.Loss); err != nil || loss != 18 {
+		t.Errorf("loss %g, %v; want (4/2 - 2*4)^2 / 2", loss, err)
 	}
 }
 

@@ -32,6 +32,7 @@ func TestTorchPrograms(t *testing.T) {
 	for name, c := range map[string]struct{ line, by, want string }{
 		"unchanged":        {"", "", "no error"},
 		"counts":           {`reduction="sum")`, `reduction="sum"), 7`, "no error"},
+		"takes the step":   {"batch):", "batch, *, step):\n    assert step == 0", "no error"},
 		"batch norm":       {"nn.Dropout(0.5)", "nn.BatchNorm1d(8)", "no error"},
 		"changes a buffer": {"nn.Dropout(0.5)", "nn.utils.spectral_norm(nn.Linear(8, 8))", "train.py line 10: model has 1.weight_u, which changes while a gradient is computed"},
 		"frozen norm":      {"nn.Dropout(0.5)", "nn.BatchNorm1d(8, track_running_stats=False)", "no error"},
@@ -127,8 +128,8 @@ def init(config):
 
 @jax.jit
 @jax.value_and_grad
-def gradient(params, batch):
-    return ((jnp.tanh(params["line"]["weight"]) * batch[:, None] - batch[:, None]) ** 2).sum()
+def gradient(params, batch, step):
+    return (step + (jnp.tanh(params["line"]["weight"]) * batch[:, None] - batch[:, None]) ** 2).sum()
 `
 
 func TestJAXProgram(t *testing.T) {

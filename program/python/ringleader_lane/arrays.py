@@ -87,8 +87,8 @@ class ArrayProgram:
             return tuple(numpy.stack(part) for part in zip(*examples, strict=True))
         return numpy.stack(examples)
 
-    def call(self, batch: Any) -> Any:
-        return self.module.gradient(self.parameters, batch)
+    def call(self, batch: Any, **keywords: int) -> Any:
+        return self.module.gradient(self.parameters, batch, **keywords)
 
     def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
         """Does nothing: the whole gradient comes at once."""

@@ -22,10 +22,15 @@ class Refused(Exception):
         self.function, self.local = function, local
 
 
+def advise_step(function: str) -> str:
+    return f"for the number of the step, give {function} a parameter named step"
+
+
 def refuse_global(function: str, name: str) -> Refused:
     return Refused(
         f"{function} or the data set changes the global variable {name}, so the result "
-        "would depend on the order of the shards; want functions that change no globals",
+        "would depend on the order of the shards; want functions that change no globals; "
+        f"{advise_step(function)}",
         function,
     )
 

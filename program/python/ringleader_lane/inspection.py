@@ -8,7 +8,7 @@ import os
 import sys
 
 from .channel import Message, map_memory
-from .errors import Refused, refuse_global
+from .errors import Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
 from .program import Program
 from .seeds import seed_libraries
@@ -78,7 +78,8 @@ def check_gradients(
                 raise Refused(
                     f"model has {name}, which changes while a gradient is computed, so the result "
                     "would depend on the order of the shards; want buffers that stay as they are, "
-                    "except for the running statistics of BatchNorm and InstanceNorm",
+                    "except for the running statistics of BatchNorm and InstanceNorm; "
+                    f"{advise_step(function)}",
                     "model",
                 )
         if checksum(network.trained_values()) != before:
@@ -90,7 +91,7 @@ def check_gradients(
         raise Refused(
             f"{function} gives another gradient when it is called again with the same examples; "
             "want a result that depends only on the arguments, and on the random numbers of torch, "
-            "numpy and random",
+            f"numpy and random; {advise_step(function)}",
             function,
         )
     return first

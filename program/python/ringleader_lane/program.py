@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import linecache
 import math
 import os
@@ -45,6 +46,7 @@ class Program:
             seed_libraries(request["seed"])
             self.network = self.open_network()
         self.collate = getattr(self.module, "collate", self.network.collate)
+        self.takes_step = takes_step(getattr(self.module, self.network.function))
 
     def check_functions(self) -> None:
         computes = ["init", "gradient"] if hasattr(self.module, "gradient") else ["model", "loss"]
@@ -97,7 +99,8 @@ class Program:
         seed_libraries(request["seed"] ^ 1)
         batch = self.collate(self.read_examples(request["indices"]))
         seed_libraries(request["seed"])
-        answer = self.network.call(batch)
+        keywords = {"step": request["step"]} if self.takes_step else {}
+        answer = self.network.call(batch, **keywords)
         if os.getpid() != self.process:
             os._exit(0)  # a copy that the program has made of itself
         return answer
@@ -164,6 +167,14 @@ class Program:
         with open(file, "wb") as out:
             out.write(unit.tobytes())
         return {}
+
+
+def takes_step(function: Callable[..., Any]) -> bool:
+    """Tells whether loss or gradient has a parameter named step after its first two."""
+    try:
+        return "step" in list(inspect.signature(function).parameters)[2:]
+    except ValueError:  # a compiled function may have no signature
+        return False
 
 
 def read_sequences(file: int) -> Sequences:

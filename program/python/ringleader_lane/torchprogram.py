@@ -150,11 +150,11 @@ class TorchProgram:
     def collate(self, examples: list[Any]) -> Any:
         return torch.utils.data.default_collate(examples)
 
-    def call(self, batch: Any) -> Any:
+    def call(self, batch: Any, **keywords: int) -> Any:
         if self.device != CPU:
             batch = move_batch(batch, self.device)
         with self.make_tensors():
-            return self.module.loss(self.network, batch)
+            return self.module.loss(self.network, batch, **keywords)
 
     def make_tensors(self) -> AbstractContextManager[Any]:
         """Lets the program make new tensors where the network is."""
