@@ -18,7 +18,8 @@ import (
 type Lane struct {
 	program  *Program
 	memory   []*os.File
-	process  *process // nil: none
+	steps    ringleader.Step // of the job
+	process  *process        // nil: none
 	early    func(span int)
 	patience patience // of the present request
 	reload   bool     // the parameters may have changed since the last gradient
@@ -32,7 +33,8 @@ type Lane struct {
 // the memory of another. Both have the parameters as float32, in the order of Tensors. The caller
 // keeps the files open until it closes the lane.
 func (p *Program) NewLane(params, grad *os.File) *Lane {
-	return &Lane{program: p, memory: []*os.File{params, grad}}
+	steps := NewSampler(p.options.What, p.Examples).Steps()
+	return &Lane{program: p, memory: []*os.File{params, grad}, steps: steps}
 }
 
 // Gradient is the answer to a shard.
@@ -50,6 +52,9 @@ type shardRequest struct {
 	Load    bool   `json:"load"`  // the parameters have changed since the last request
 	Clear   bool   `json:"clear"` // the gradient has what a dead process has added
 	Early   bool   `json:"early"` // the process tells which spans are complete
+
+	Repeated bool    `json:"repeated"` // the answer must have a checksum
+	Want     *uint32 `json:"want"`     // the checksum of another process; nil: none
 }
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
@@ -67,29 +72,38 @@ const maxAttempts = 3
 // early, which may be nil, is called during the computation when a span of the gradient is
 // complete. After the death of a process it may be called for the same spans again. Spans that were
 // not named are complete at the end.
+//
+// The memory must be 0 before, since some gradients are compared with those of a new process.
 func (l *Lane) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int),
 ) (Gradient, error) {
 	request := newShardRequest(&l.program.options.What, step, s, indices)
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
+	request.Repeated = l.isRepeated(step, s)
 	for attempt := 1; ; attempt++ {
-		var answer Gradient
+		var answer struct {
+			Gradient
+			Checksum *uint32 // of the result, if the shard is to be repeated
+		}
 		began := time.Now()
 		err := l.ask(ctx, request, &answer)
 		if err == nil {
 			l.program.recordShard(time.Since(began))
+			if answer.Checksum != nil {
+				err = l.repeatShard(ctx, request, answer.Checksum)
+			}
 		}
 		// Another process of this machine would not end an endless loop either.
 		if err == nil || ctx.Err() != nil || l.process != nil || l.patience.endsWithin(time.Since(began)) {
-			return answer, err
+			return answer.Gradient, err
 		}
 		if log := l.program.options.Log; log != nil {
 			log.Warn("a process of the program ended; another one computes the shard again",
 				"step", step, "shard", s, "attempt", attempt, "error", err)
 		}
 		if attempt == maxAttempts {
-			return answer, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), true}
+			return answer.Gradient, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), true}
 		}
 		request.Clear = true
 	}

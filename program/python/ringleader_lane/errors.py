@@ -35,6 +35,15 @@ def refuse_global(function: str, name: str) -> Refused:
     )
 
 
+def refuse_state(function: str) -> Refused:
+    return Refused(
+        f"{function} gives another gradient in a new process, so the result would depend on the "
+        "number of workers; want no counter, queue or own generator of random numbers that the "
+        f"model, the data set or a global keeps from call to call; {advise_step(function)}",
+        function,
+    )
+
+
 USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
 DO_NOT_EXIT = "the program must not end its process"
 

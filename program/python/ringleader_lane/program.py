@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import inspect
 import linecache
 import math
@@ -13,14 +14,19 @@ from collections.abc import Callable
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
+from .changes import Changes
 from .channel import Message, map_memory
-from .errors import MODULE, Refused, refuse_global
+from .errors import MODULE, Refused, refuse_global, refuse_state
+from .fingerprint import checksum
 from .seeds import save_generators, seed_imports, seed_libraries
 
 if TYPE_CHECKING:
     from .arrays import ArrayProgram
     from .sequences import Sequences
     from .torchprogram import TorchProgram
+
+# The test of an abstract class is slow, and each shard repeats it for each global.
+is_number: Callable[[type], bool] = functools.cache(lambda kind: issubclass(kind, Number))
 
 
 class Program:
@@ -31,6 +37,7 @@ class Program:
         self.process = 0  # the lane's; set after the fork, like tell
         self.tell: Callable[[Message], None]  # sends a message before the answer
         self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
+        self.changes: Changes | None = None  # set in a lane
         self.file: str = request["file"]
         self.device: str = request["device"]
         self.config = request["config"]
@@ -84,6 +91,8 @@ class Program:
         self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
         if writable:
             self.network.watch_spans(request["spans"], lambda span: self.tell({"span": span}))
+            model = getattr(self.network, "network", None)
+            self.changes = Changes(vars(self.module), model, self.data, self.config)
         if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
             watch(lambda *_: self.tell({"compiling": True}))
 
@@ -108,17 +117,25 @@ class Program:
     def add_gradient(self, request: Message) -> Message:
         """Adds the gradient of some examples to the worker's memory."""
         self.network.begin_shard(request["load"], request["clear"])
-        loss, count = self.network.add_gradient(self.call_network(request), request["early"])
+        answer = self.call_network(request)
+        repeated = bool(self.changes and self.changes.picks_shard()) or request["repeated"]
+        # The worker may overwrite spans that it knows, before they are in the checksum.
+        loss, count = self.network.add_gradient(answer, request["early"] and not repeated)
         self.check_numbers()
         (bits,) = struct.unpack("<Q", struct.pack("<d", loss))
-        return {"loss": bits, "count": len(request["indices"]) if count is None else count}
+        result = {"loss": bits, "count": len(request["indices"]) if count is None else count}
+        if repeated:
+            result["checksum"] = checksum([result, self.network.gradients])
+            if request["want"] not in (None, result["checksum"]):
+                raise refuse_state(self.network.function)
+        return result
 
     def check_numbers(self) -> None:
         """Refuses a global number that has changed since the shard before, such as a counter.
 
         The inspection compares all globals, but sees only the first step.
         """
-        now = {name: v for name, v in vars(self.module).items() if isinstance(v, Number)}
+        now = {name: v for name, v in vars(self.module).items() if is_number(type(v))}
         before = now if self.global_numbers is None else self.global_numbers
         self.global_numbers = now
         for name, value in now.items():
