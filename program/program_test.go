@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"syscall"
@@ -173,6 +174,25 @@ func TestShardsAfterAFailure(t *testing.T) {
 	g.Reload()
 	if _, err := g.Gradient(t.Context(), 0, 1, nil); err != nil {
 		t.Errorf("the step again: %v", err)
+	}
+}
+
+// TestLikeAScript: a program parses its arguments, and imports the modules in its folder.
+func TestLikeAScript(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), `
+import argparse
+argparse.ArgumentParser().parse_args()
+from line import *
+`)
+	folder := t.TempDir()
+	o.What.Program.File = filepath.Join(folder, "train.py")
+	for name, text := range map[string]string{"line.py": regression, "numpy.py": "raise Exception"} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if p := open(t, o); p.Examples != 10 {
+		t.Errorf("%d examples, want 10", p.Examples)
 	}
 }
 

@@ -10,15 +10,14 @@ import (
 )
 
 // A program may keep state from shard to shard that changes its gradients, and the inspection sees
-// only the first ones. So some shards are repeated in a new process, which has no such state: those
-// of isRepeated, and those that a lane picks because they have changed the program's objects. They
+// only the first ones. So some shards are repeated in a new process, which has no such state. They
 // become ever rarer, since a new process may take as long as the inspection.
 
-// isRepeated reports whether a shard is the first one of step 16, 256, 4096 and so on, or of the
+// isRepeated reports whether a shard is the first one of step 8, 64, 512 and so on, or of the
 // last step.
 func (l *Lane) isRepeated(step ringleader.Step, s ringleader.Shard) bool {
 	n := uint64(step)
-	isPower := n > 1 && n&(n-1) == 0 && bits.TrailingZeros64(n)%4 == 0
+	isPower := n > 1 && n&(n-1) == 0 && bits.TrailingZeros64(n)%3 == 0
 	return s == 0 && (isPower || step+1 == l.steps)
 }
 

@@ -34,8 +34,8 @@ func findRefusal(t *testing.T, o Options) int {
 // TestLateState: state that the inspection does not see ends the job if gradients depend on it.
 func TestLateState(t *testing.T) {
 	const state = `
-import functools, random
-kept, bank, rng, own = [], np.zeros(1, "f"), np.random.default_rng(0), random.Random(0)
+import functools
+kept, bank, rng = [], np.zeros(1, "f"), np.random.default_rng(0)
 scale = functools.lru_cache(lambda n: n + 1)
 def make_counter(n=0):
     def count():
@@ -49,12 +49,10 @@ count = make_counter()
 		line string
 		want int
 	}{
-		"list":          {"if step in (3, 5): kept.append(1); batch *= len(kept)", 5},
-		"nonlocal":      {"if step in (3, 5): batch *= count()", 5},
-		"generator":     {"if step in (40, 70): batch *= rng.random()", 70},
-		"random":        {"if step in (3, 5): batch *= own.random()", 5},
-		"array":         {"bank[0] += step == 3; batch += bank", 16},
-		"array, late":   {"bank[0] += step == 20; batch += bank", 79},
+		"list":          {"if step > 3: kept.append(1); batch *= len(kept)", 8},
+		"nonlocal":      {"if step > 20: batch *= count()", 64},
+		"generator":     {"if step > 3: batch *= rng.random()", 8},
+		"array, late":   {"bank[0] += step == 70; batch += bank", 79},
 		"cache and log": {"if step: batch *= scale(step % 7); kept.append(step)", -1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,10 +76,10 @@ def model(config):
 
 def loss(model, batch, step):
     y = model(batch[0])
-    return ((y - y.detach()) * (torch.rand(1, generator=model[0].noise) if step in (3, 5) else 1)).sum()
+    return ((y - y.detach()) * (torch.rand(1, generator=model[0].noise) if step > 3 else 1)).sum()
 `
-	if got := findRefusal(t, optionsFor(pythontest.Torch(t), source)); got != 5 {
-		t.Errorf("refused at step %d, want 5", got)
+	if got := findRefusal(t, optionsFor(pythontest.Torch(t), source)); got != 8 {
+		t.Errorf("refused at step %d, want 8", got)
 	}
 }
 
@@ -93,7 +91,7 @@ func TestRepeatedShards(t *testing.T) {
 			got = append(got, step)
 		}
 	}
-	if want := []ringleader.Step{16, 256, 4096, 4999}; !slices.Equal(got, want) {
+	if want := []ringleader.Step{8, 64, 512, 4096, 4999}; !slices.Equal(got, want) {
 		t.Errorf("steps %v, want %v", got, want)
 	}
 }

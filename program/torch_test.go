@@ -32,6 +32,8 @@ func TestTorchPrograms(t *testing.T) {
 	for name, c := range map[string]struct{ line, by, want string }{
 		"unchanged":        {"", "", "no error"},
 		"counts":           {`reduction="sum")`, `reduction="sum"), 7`, "no error"},
+		"counts weights":   {`reduction="sum")`, `reduction="sum"), torch.tensor(0.45)`, "loss returned the count 0.45; want a whole number"},
+		"counts below 0":   {`reduction="sum")`, `reduction="sum"), -1`, "loss returned the count -1; want a whole number"},
 		"takes the step":   {"batch):", "batch, *, step):\n    assert step == 0", "no error"},
 		"batch norm":       {"nn.Dropout(0.5)", "nn.BatchNorm1d(8)", "no error"},
 		"changes a buffer": {"nn.Dropout(0.5)", "nn.utils.spectral_norm(nn.Linear(8, 8))", "train.py line 10: model has 1.weight_u, which changes while a gradient is computed"},

@@ -93,7 +93,7 @@ class ArrayProgram:
     def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
         """Does nothing: the whole gradient comes at once."""
 
-    def add_gradient(self, answer: Any, early: bool) -> tuple[float, int | None]:
+    def add_gradient(self, answer: Any, early: bool) -> tuple[float, Any]:
         """Returns the loss, and by how much the update divides, if the program says so."""
         if not isinstance(answer, tuple) or len(answer) not in (2, 3):
             raise Refused(
@@ -115,7 +115,7 @@ class ArrayProgram:
                     "gradient",
                 )
             numpy.add(view, value, out=view, casting="same_kind")
-        return float(answer[0]), int(answer[2]) if len(answer) == 3 else None
+        return float(answer[0]), answer[2] if len(answer) == 3 else None
 
     def evaluate(self, config: Any) -> Any:
         return self.module.evaluate(self.parameters, config)

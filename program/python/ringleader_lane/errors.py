@@ -51,7 +51,7 @@ DO_NOT_EXIT = "the program must not end its process"
 def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
-        return "; install the module for how.python on every worker; a program is a single file"
+        return "; install the module for how.python on every worker, or put it beside the program"
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""

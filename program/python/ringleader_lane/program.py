@@ -14,7 +14,6 @@ from collections.abc import Callable
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
-from .changes import Changes
 from .channel import Message, map_memory
 from .errors import MODULE, Refused, refuse_global, refuse_state
 from .fingerprint import checksum
@@ -37,7 +36,6 @@ class Program:
         self.process = 0  # the lane's; set after the fork, like tell
         self.tell: Callable[[Message], None]  # sends a message before the answer
         self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
-        self.changes: Changes | None = None  # set in a lane
         self.file: str = request["file"]
         self.device: str = request["device"]
         self.config = request["config"]
@@ -91,8 +89,6 @@ class Program:
         self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
         if writable:
             self.network.watch_spans(request["spans"], lambda span: self.tell({"span": span}))
-            model = getattr(self.network, "network", None)
-            self.changes = Changes(vars(self.module), model, self.data, self.config)
         if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
             watch(lambda *_: self.tell({"compiling": True}))
 
@@ -117,18 +113,29 @@ class Program:
     def add_gradient(self, request: Message) -> Message:
         """Adds the gradient of some examples to the worker's memory."""
         self.network.begin_shard(request["load"], request["clear"])
-        answer = self.call_network(request)
-        repeated = bool(self.changes and self.changes.picks_shard()) or request["repeated"]
+        answer, repeated = self.call_network(request), request["repeated"]
         # The worker may overwrite spans that it knows, before they are in the checksum.
         loss, count = self.network.add_gradient(answer, request["early"] and not repeated)
         self.check_numbers()
         (bits,) = struct.unpack("<Q", struct.pack("<d", loss))
-        result = {"loss": bits, "count": len(request["indices"]) if count is None else count}
+        count = len(request["indices"]) if count is None else self.check_count(count)
+        result = {"loss": bits, "count": count}
         if repeated:
             result["checksum"] = checksum([result, self.network.gradients])
             if request["want"] not in (None, result["checksum"]):
                 raise refuse_state(self.network.function)
         return result
+
+    def check_count(self, count: Any) -> int:
+        """Returns a count as an int. Counts are summed exactly, and a rounded one would be wrong."""
+        function, value = self.network.function, float(count)
+        if value < 0 or not value.is_integer():
+            raise Refused(
+                f"{function} returned the count {value:g}; want a whole number from 0 on, such as "
+                "the number of tokens; with weights, count the examples",
+                function,
+            )
+        return int(count)
 
     def check_numbers(self) -> None:
         """Refuses a global number that has changed since the shard before, such as a counter.
@@ -201,7 +208,13 @@ def read_sequences(file: int) -> Sequences:
 
 
 def run_file(file: str, source: str) -> types.ModuleType:
-    """Runs the text of a program as a module. Tracebacks show its lines."""
+    """Runs the text of a program as a module. Tracebacks show its lines.
+
+    Like a script, it may parse its arguments and import the modules beside it. They come last in
+    the search, so that a neighbour named numpy.py hides nothing.
+    """
+    sys.argv = [file]
+    sys.path.append(os.path.dirname(file))
     module = types.ModuleType(MODULE)
     module.__file__ = file
     sys.modules[MODULE] = module

@@ -164,7 +164,7 @@ class TorchProgram:
         """Lets add_gradient tell which spans of the gradient are complete."""
         self.spans = Spans(self.parameters, sizes, tell)
 
-    def add_gradient(self, answer: Any, early: bool) -> tuple[float, int | None]:
+    def add_gradient(self, answer: Any, early: bool) -> tuple[float, Any]:
         """Returns the loss, and by how much the update divides, if the program says so."""
         is_pair = isinstance(answer, tuple) and len(answer) == 2
         loss, count = answer if is_pair else (answer, None)
@@ -197,7 +197,7 @@ class TorchProgram:
         for name in self.statistics:
             self.gradients[name].copy_(self.network.get_buffer(name))
         self.gradient.store()
-        return float(loss.detach().double()), None if count is None else int(count)
+        return float(loss.detach().double()), count
 
     def evaluate(self, config: Any) -> Any:
         self.network.eval()
