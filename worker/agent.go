@@ -92,6 +92,10 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 		case <-stopped:
 			a.mustDrain, stopped = true, nil
 		case <-deadline:
+			if g := a.running; g != nil && g.storeTime.Load() > 0 {
+				deadline = time.After(time.Duration(g.storeTime.Swap(0)))
+				continue
+			}
 			a.leaveAtDeadline()
 			return a.deviceErr
 		case err := <-served:

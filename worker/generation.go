@@ -41,6 +41,7 @@ type generation struct {
 	prepared    atomic.Bool    // the replica is open
 	joined      atomic.Bool    // all members are connected and can agree on flags
 	flags       atomic.Uint32  // bits of the flags that this member raises in every trailer
+	storeTime   atomic.Int64   // nanoseconds that a drain may take longer, for a large state
 	trailer     *exact.Trailer // of the newest step
 	speed       speed
 	evaluating  atomic.Int32 // evaluations that have not ended
@@ -172,6 +173,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 	if err != nil {
 		return g.blameSelf(err)
 	}
+	g.storeTime.Store(int64(g.saver.SlowTime(g.replica.Size())))
 	g.prepared.Store(true)
 	if g.flags.Load()>>exact.FlagRegroup&1 == 0 {
 		return nil

@@ -46,7 +46,7 @@ type Config struct {
 	Listener     net.Listener      // for other workers; Run closes it
 	Advertise    string            // address at which other workers reach Listener
 	// DrainLimit bounds how long a draining worker waits until its step has ended, and again until
-	// its state is stored; 0: 30 s.
+	// its state is stored; 0: 30 s. A large state adds the time that a slow store needs for it.
 	DrainLimit time.Duration
 	Device     device.Device
 	// HostDevice has the state of jobs whose gradients other processes compute. nil: Device has it,

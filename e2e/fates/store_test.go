@@ -101,6 +101,32 @@ func (c *cluster) trainWithStoreFault(n int, f storeFault, want string) (finishe
 	return seen < n
 }
 
+// TestDrainWaitsForALargeState: the last worker stays for longer than the usual limit of a drain,
+// if its state is large for the deadline of the store.
+func TestDrainWaitsForALargeState(t *testing.T) {
+	testCluster(t, func(c *cluster) {
+		w0 := c.startWorker("w0", 1)
+		j := c.submitJob(1, "what.model.width=32", "what.model.dim=32", "how.deadlines.store=1h")
+		c.waitAtStep(1, w0)
+		back := time.Now().Add(31 * time.Second)
+		c.store.Inject(func(op mem.Op) mem.Fault {
+			if op.Kind == "put" && time.Now().Before(back) {
+				return mem.Fault{Err: checkpoints.ErrUnavailable}
+			}
+			return mem.Fault{}
+		})
+		w0.stop()
+		synctest.Wait()
+		c.resumeFrom(1, w0)
+		if err := <-w0.ended; err != nil {
+			c.Errorf("the drained worker ended with %v", err)
+		}
+		if j, err := c.tool.Get(c.Context(), j.Id); err != nil || len(j.Checkpoints) != 1 {
+			c.Errorf("no checkpoint (%v); history:\n%s", err, eventsOf(j))
+		}
+	})
+}
+
 // TestDeadWorkersFiles: unfinished checkpoints of dead workers are removed when they are old. Newer
 // ones, and checkpoints of later steps, stay.
 func TestDeadWorkersFiles(t *testing.T) {

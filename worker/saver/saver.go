@@ -197,10 +197,15 @@ func (s *Saver) Busy() bool {
 // their moments they are 96 MiB, so the default limit expects 7 MB/s.
 const slowParameters = 8 << 20
 
+// SlowTime returns how long a slow store needs for a checkpoint with this number of parameters.
+func (s *Saver) SlowTime(parameters int) time.Duration {
+	return time.Duration(float64(s.cfg.Store.Limit) * float64(parameters) / slowParameters)
+}
+
 // Patience returns how long a member waits for the commit of a checkpoint with this number of
 // parameters. A member cannot see whether the files of the others make progress.
 func (s *Saver) Patience(parameters int) time.Duration {
-	return s.cfg.Store.Limit * time.Duration(attempts+parameters/slowParameters)
+	return attempts*s.cfg.Store.Limit + s.SlowTime(parameters)
 }
 
 // GiveUp gives up the checkpoints that may be skipped, and removes their files.
