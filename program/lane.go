@@ -118,8 +118,8 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 		}
 		_, sizes := cutSpans(l.program.ModelTensors())
 		l.process.starting = true
-		err = l.process.call(ctx, map[string]any{"op": "bind", "tensors": l.program.Tensors, "spans": sizes},
-			nil, l.memory...)
+		bind := map[string]any{"op": "bind", "tensors": l.program.Tensors, "keys": l.program.Keys, "spans": sizes}
+		err = l.process.call(ctx, bind, nil, l.memory...)
 	}
 	l.process.starting = false
 	if err == nil {

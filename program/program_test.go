@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -174,6 +175,23 @@ func TestShardsAfterAFailure(t *testing.T) {
 	g.Reload()
 	if _, err := g.Gradient(t.Context(), 0, 1, nil); err != nil {
 		t.Errorf("the step again: %v", err)
+	}
+}
+
+// TestKeysOfParameters: gradient gets the dict that init has returned, whatever its keys are.
+func TestKeysOfParameters(t *testing.T) {
+	source, _, _ := strings.Cut(regression, "def init")
+	source += `
+def init(config):
+    return {"head.bias": np.float32([1]), "layers": {0: np.float32([2])}}
+
+def gradient(params, batch):
+    return params["head.bias"][0] + params["layers"][0][0], params
+`
+	l, _, grad := openLane(t, open(t, optionsFor(pythontest.NumPy(t), source)))
+	got, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil)
+	if loss := math.Float64frombits(got.Loss); err != nil || loss != 3 || !slices.Equal(grad, []float32{1, 2}) {
+		t.Errorf("loss %g, gradient %v, %v; want 3 and [1 2]", loss, grad, err)
 	}
 }
 

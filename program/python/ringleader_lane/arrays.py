@@ -15,6 +15,7 @@ from .errors import Refused
 
 Arrays = dict[str, Any]  # numpy arrays by the names of parameters
 Shapes = dict[str, list[int]]
+Keys = list[str | int]  # lead to an array in a dict of dicts
 
 
 class ArrayProgram:
@@ -35,6 +36,7 @@ class ArrayProgram:
             )
         self.parameters: Arrays = {}
         self.gradients: Arrays = {}
+        self.keys: dict[str, Keys] = {}  # by name; a key may have a dot itself
 
     def describe_versions(self) -> str:
         """Names what decides the bits of a gradient."""
@@ -46,9 +48,11 @@ class ArrayProgram:
 
     def first_values(self) -> Arrays:
         """Returns the parameters with which the training begins."""
-        first = {
-            name: numpy.asarray(value) for name, value in flatten(self.module.init(self.config))
-        }
+        first = {}
+        for name, keys, value in flatten(self.module.init(self.config), []):
+            if name in first:
+                raise Refused(f"init returned two arrays with the name {name}; want one", "init")
+            first[name], self.keys[name] = numpy.asarray(value), keys
         for name, value in first.items():
             if value.dtype != numpy.float32:
                 raise Refused(f"init returned {name} as {value.dtype}; want float32", "init")
@@ -66,7 +70,7 @@ class ArrayProgram:
         self, shapes: Shapes, parameters: mmap.mmap, gradient: mmap.mmap | None = None
     ) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
-        self.parameters = unflatten(cut(parameters, shapes))
+        self.parameters = unflatten(cut(parameters, shapes), self.keys)
         self.gradients = {} if gradient is None else cut(gradient, shapes)
 
     def trained_values(self) -> Arrays:
@@ -100,7 +104,7 @@ class ArrayProgram:
                 "gradient returned no pair; want (loss, gradients), or (loss, gradients, count)",
                 "gradient",
             )
-        found = dict(flatten(answer[1]))
+        found = {name: value for name, _, value in flatten(answer[1], [])}
         if found.keys() != self.gradients.keys():
             raise Refused(
                 f"gradient returned gradients of {list_names(found, self.gradients)}; "
@@ -142,25 +146,26 @@ def cut(memory: mmap.mmap, shapes: Shapes) -> Arrays:
     return parts
 
 
-def flatten(tree: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """Yields the arrays of a dict of dicts, with their names."""
+def flatten(tree: Any, above: Keys) -> Iterator[tuple[str, Keys, Any]]:
+    """Yields the arrays of a dict of dicts, with their names and keys."""
     if not isinstance(tree, Mapping):
         raise Refused(
             f"has a {type(tree).__name__} in the place of parameters or gradients; "
             "want a dict of arrays"
         )
     for key, value in tree.items():
+        keys = [*above, key if type(key) is int else f"{key}"]
         if isinstance(value, Mapping):
-            yield from flatten(value, f"{prefix}{key}.")
+            yield from flatten(value, keys)
         else:
-            yield f"{prefix}{key}", value
+            yield ".".join(map(str, keys)), keys, value
 
 
-def unflatten(arrays: Arrays) -> Arrays:
+def unflatten(arrays: Arrays, keys: dict[str, Keys]) -> dict[Any, Any]:
     """Returns the dict of dicts from which flatten made the names."""
-    tree: Arrays = {}
+    tree: dict[Any, Any] = {}
     for name, value in arrays.items():
-        *path, last = name.split(".")
+        *path, last = keys[name]
         place = tree
         for key in path:
             place = place.setdefault(key, {})

@@ -51,6 +51,7 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
             {"name": name, "shape": shape, "statistic": name in statistics}
             for name, shape in shapes.items()
         ],
+        "keys": program.network.keys,
         "fingerprint": fingerprint(parts),
         "versions": f"python {sys.version.split()[0]} {program.network.describe_versions()}",
         "gradient": gradient[:16],

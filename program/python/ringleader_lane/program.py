@@ -85,6 +85,7 @@ class Program:
     def bind(self, request: Message, files: list[int]) -> None:
         """Maps the worker's parameters, and its gradient if there is a second file."""
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
+        self.network.keys = request["keys"]
         writable = [map_memory(file, writable=True) for file in files[1:]]
         self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
         if writable:
