@@ -48,6 +48,25 @@ func TestNumPyProgram(t *testing.T) {
 	}
 }
 
+// TestProgramIsEvaluatedLast: a function evaluate needs no setting.
+func TestProgramIsEvaluatedLast(t *testing.T) {
+	source, err := os.ReadFile("../examples/programs/regression.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "scored.py")
+	source = append(source, "\ndef evaluate(params, config): return {'answer': 42}\n"...)
+	if err := os.WriteFile(file, source, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	summary := mustRun(t, "local", "--job=../examples/programs/regression.yaml", "--dir", t.TempDir(),
+		"--set=how.python="+pythontest.NumPy(t), "--set=what.program.file="+file,
+		"--set=what.epochs=1", "--set=how.evaluate.every=0")
+	if !strings.Contains(summary, "evaluation    answer 42\n") {
+		t.Errorf("local printed\n%s", summary)
+	}
+}
+
 // TestTorchPrograms trains the examples that need no download. Most of the time is the import of
 // PyTorch in each process.
 func TestTorchPrograms(t *testing.T) {

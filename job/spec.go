@@ -151,7 +151,8 @@ type Checkpoint struct {
 	KeepBest int `yaml:"keep_best" json:"keep_best"`
 }
 
-// Evaluate says how often the model is evaluated during training.
+// Evaluate says how often the model is evaluated during training. A program's function evaluate is
+// called after the last step in any case.
 type Evaluate struct {
 	Every int64 `yaml:"every" json:"every"` // steps; 0 = never
 }

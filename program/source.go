@@ -52,6 +52,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		Tensors: tensors, Spans: spans, Steps: s.sampler.Steps(),
 		SharedMemory:  true,
 		Outliers:      true,
+		EvaluatesLast: p.Evaluates,
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard",
 	}

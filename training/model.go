@@ -23,6 +23,8 @@ type Model struct {
 	// those of embeddings do when a rare token comes. The reductions exact32 and exact16 then send
 	// more bits of such elements, where they would compute the step again.
 	Outliers bool
+	// EvaluatesLast says that the last step is evaluated also without how.evaluate.every.
+	EvaluatesLast bool
 
 	// The settings of the job that decide how much memory the state needs, and how much a lane
 	// needs for a shard. Errors name them when a device has too little memory.

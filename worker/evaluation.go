@@ -12,7 +12,11 @@ func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
 	last := step >= g.lastStep()
-	if g.rank != 0 || every == 0 || !last && step%every != 0 || last && r.evaluated.Load() == int64(step) {
+	due := every > 0 && step%every == 0
+	if last {
+		due = (every > 0 || r.source.Model().EvaluatesLast) && r.evaluated.Load() != int64(step)
+	}
+	if g.rank != 0 || !due {
 		return nil
 	}
 	if g.evaluating.Load() > 0 && !last {
