@@ -176,7 +176,8 @@ type Deadlines struct {
 	// how long workers that hold the state may be unreachable before the job continues from a
 	// checkpoint
 	Holder Duration `yaml:"holder" json:"holder"`
-	// how long the ready workers of a new gang wait for the others
+	// how long the ready workers of a new gang wait for the others; longer if these copy a large
+	// state
 	Assemble Duration `yaml:"assemble" json:"assemble"`
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
@@ -35,7 +36,7 @@ func (g *generation) joinRing(ctx context.Context) error {
 	cfg.Generation = ringleader.Generation(g.assign.Generation)
 	cfg.Rank, cfg.Size = g.rank, g.size
 	cfg.Hang = time.Duration(how.Hang)
-	cfg.Assemble = max(time.Duration(how.Assemble), cfg.Hang)
+	cfg.Assemble = max(linkDeadline(time.Duration(how.Assemble), g.assign, g.replica.Size()), cfg.Hang)
 	cfg.Heartbeat = &g.agent.heartbeat
 	cfg.SplitSegments = g.assign.SplitSegments
 	next, prev, err := g.openLinks(ctx, cfg.Assemble)
@@ -50,6 +51,19 @@ func (g *generation) joinRing(ctx context.Context) error {
 	return err
 }
 
+// slowCopy is how many parameters a slow network copies within how.deadlines.assemble. With their
+// moments they are 384 MiB, so the default deadline expects 20 MB/s.
+const slowCopy = 32 << 20
+
+// linkDeadline returns how long a member waits for its neighbours. A member without the state first
+// copies or loads it, so the deadline then grows with the number of parameters.
+func linkDeadline(assemble time.Duration, as *rpcpb.Assign, parameters int) time.Duration {
+	if len(as.Holders) == len(as.Members) {
+		return assemble
+	}
+	return assemble + time.Duration(float64(assemble)*float64(parameters)/slowCopy)
+}
+
 // openLinks dials the next member and accepts the previous one. If a member is gone, openLinks ends
 // long before the deadline: a refused connection ends the dialling, and the end of one link ends
 // the wait for the other.
@@ -57,7 +71,7 @@ func (g *generation) openLinks(ctx context.Context, deadline time.Duration) (nex
 	if g.size == 1 {
 		return nil, nil, nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("not within %v", deadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("not within %v; if it is only slow, raise how.deadlines.assemble", deadline.Round(time.Second/10)))
 	defer cancel()
 	both, ctx := errgroup.WithContext(ctx)
 	dialled, accepted := make(chan struct{}), make(chan struct{})
