@@ -52,6 +52,8 @@ type Description struct {
 	// of a program with init: by tensor, the keys that lead to it in the dict of parameters
 	Keys     json.RawMessage `json:"keys"`
 	Examples int             `json:"-"` // length of the data set
+	// init sets global variables, so each lane must call it too
+	NeedsInit bool `json:"needs_init"`
 	// hash of the number of examples, some of them, the first parameters, and what stays constant
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes

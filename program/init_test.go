@@ -1,0 +1,62 @@
+package program
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
+)
+
+// TestGlobalsOfInit: gradient has no config, so init may leave values for it in global variables.
+func TestGlobalsOfInit(t *testing.T) {
+	const source = `
+import types
+import numpy as np
+number, table, box, call = 1, {"n": 1}, types.SimpleNamespace(n=1), lambda: 1
+generator = np.random.default_rng(0)
+
+def dataset(config):
+    return [0]
+
+def init(config):
+    global number, call
+    CHANGE
+    return {"w": np.float32([generator.normal()])}
+
+def gradient(params, batch):
+    return number * table["n"] * box.n * call(), params
+
+def evaluate(params, config):
+    return gradient(params, None)[0]
+`
+	for change, want := range map[string]float64{
+		"number = 7": 7, "table['n'] = 7": 7, "box.n = 7": 7, "call = lambda: 7": 7, "pass": 1,
+	} {
+		t.Run(change, func(t *testing.T) {
+			t.Parallel()
+			p := open(t, optionsFor(pythontest.NumPy(t), strings.Replace(source, "CHANGE", change, 1)))
+			if want == 1 && p.NeedsInit {
+				t.Error("each lane calls an init that sets nothing")
+			}
+			l, _, _ := openLane(t, p)
+			got, err := l.Gradient(t.Context(), 0, 0, []int{0}, nil)
+			if loss := math.Float64frombits(got.Loss); err != nil || loss != want {
+				t.Errorf("loss %g, %v; want %g", loss, err, want)
+			}
+			numbers, err := p.Evaluate(t.Context(), []checkpoints.Tensor{{Name: "w", Shape: []int{1}, Data: []float32{0}}})
+			if err != nil || numbers[0].Value != want {
+				t.Errorf("evaluate returned %v, %v; want %g", numbers, err, want)
+			}
+		})
+	}
+}
+
+// TestRandomInInit: the module random gives each worker the same first parameters.
+func TestRandomInInit(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), "import random"+replaced(t, "[0.5]", "[random.random()]"))
+	if a, b := open(t, o), open(t, o); a.Fingerprint != b.Fingerprint {
+		t.Errorf("first parameters %x and %x", a.FirstParameters(), b.FirstParameters())
+	}
+}
