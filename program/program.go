@@ -175,7 +175,8 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
 	sampler := NewSampler(what, d.Examples)
 	sampler.heartbeat = o.Heartbeat
-	for s := range ringleader.Shard(min(2, o.What.Shards)) {
+	// A small data set leaves the first shards empty.
+	for s := ringleader.Shard(0); int(s) < what.Shards && len(shards) < 2; s++ {
 		indices, err := sampler.drawIndices(ctx, 0, s)
 		if err != nil {
 			return d, nil, err

@@ -408,3 +408,11 @@ func TestProgramIsToBlame(t *testing.T) {
 		}
 	}
 }
+
+func TestFewerExamplesThanShards(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), regression)
+	o.What.Shards, o.What.Program.Config = 8, `{"examples":2}`
+	if p := open(t, o); p.Examples != 2 {
+		t.Errorf("%d examples, want 2", p.Examples)
+	}
+}
