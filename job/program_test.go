@@ -55,3 +55,24 @@ func TestProgramJobRefuses(t *testing.T) {
 		t.Errorf("two names of one field: %v", err)
 	}
 }
+
+func TestLargeNumbersInConfig(t *testing.T) {
+	for _, value := range []string{"18446744073709551615", "-123456789012345678901234567890", `"18446744073709551615"`} {
+		s := parse(t, withProgram, "what.program.config.width="+value)
+		if got := string(s.What.Program.Config); !strings.HasSuffix(got, `"width":`+value+"}") {
+			t.Errorf("config %s; want the width %s", got, value)
+		}
+	}
+}
+
+// TestAssignedConfig: --set means what the same words mean in the file.
+func TestAssignedConfig(t *testing.T) {
+	for value, want := range map[string]string{
+		"[1, 2.0]": "[1,2.0]", "{a: '[1]'}": `{"a":"[1]"}`, "'7'": `"7"`, "{name}.csv": `"{name}.csv"`, "a: b": `"a: b"`,
+	} {
+		s := parse(t, withProgram, "what.program.config.width="+value)
+		if got := string(s.What.Program.Config); !strings.HasSuffix(got, `"width":`+want+"}") {
+			t.Errorf("%s: config %s; want the width %s", value, got, want)
+		}
+	}
+}

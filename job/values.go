@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -118,6 +119,12 @@ func valueOfNode(n *yaml.Node) (any, error) {
 		}
 		return list, nil
 	case yaml.ScalarNode:
+		// An assignment, which has no line, gives a list, a mapping or a quoted text as text.
+		if n.Line == 0 && strings.IndexAny(n.Value, `[{"'`) == 0 {
+			if tree, err := readTree([]byte(n.Value)); err == nil {
+				return valueOfNode(tree)
+			}
+		}
 		return valueOfScalar(n)
 	}
 	return nil, fmt.Errorf("has %s", describeNode(n))
@@ -133,6 +140,11 @@ func checkText(s string) error {
 
 func valueOfScalar(n *yaml.Node) (any, error) {
 	digits := strings.ReplaceAll(n.Value, "_", "")
+	// Python's whole numbers have any size. The YAML library takes large ones for floats.
+	isNumber := n.ShortTag() == "!!int" || n.ShortTag() == "!!float"
+	if x, ok := new(big.Int).SetString(digits, 0); ok && !x.IsInt64() && isNumber {
+		return json.Number(x.String()), nil
+	}
 	switch n.ShortTag() {
 	case "!!null":
 		return nil, nil
