@@ -2,12 +2,14 @@ package gateway
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // TestJobOverHTTP submits a job, looks at it in each way, controls it, and follows it to its end.
@@ -187,5 +189,19 @@ func TestOtherSites(t *testing.T) {
 	s.want(http.StatusForbidden, "GET", "/v1/jobs", "", "Host", "evil.example:80")
 	if j := s.want(http.StatusOK, "GET", "/v1/jobs/"+id, ""); j["state"] != "queued" {
 		t.Errorf("state %v, want queued", j["state"])
+	}
+}
+
+// TestTextOfAProgram: each character of a program arrives as it was sent.
+func TestTextOfAProgram(t *testing.T) {
+	for _, text := range []string{"a\u0085b", "\x00\x7f\u009f\u00a0\u2028\ufeff\uffff\U0001F40B"} {
+		source, _ := json.Marshal(text)
+		body := submission{Job: fmt.Appendf(nil, `{"what": {"steps": 1, "program": {"file": "a.py", "source": %s}}}`, source)}
+		req, err := body.makeRequest()
+		if err != nil {
+			t.Errorf("%+q: %v", text, err)
+		} else if spec, err := job.FromCanonical(req.Spec); err != nil || spec.What.Program.Source != text {
+			t.Errorf("%+q arrives as %+q, %v", text, spec.What.Program.Source, err)
+		}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -119,8 +121,8 @@ func (b *submission) makeRequest() (*rpcpb.SubmitJobRequest, error) {
 	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: b.Resume}, nil
 }
 
-// writePlainJSON writes an object without escapes in its texts. Job files are YAML, which has other
-// escapes than JSON.
+// writePlainJSON writes an object with as few escapes as possible. Job files are YAML, which has
+// other escapes than JSON.
 func writePlainJSON(doc json.RawMessage) ([]byte, error) {
 	var fields map[string]any
 	d := json.NewDecoder(bytes.NewReader(doc))
@@ -132,8 +134,14 @@ func writePlainJSON(doc json.RawMessage) ([]byte, error) {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	err := e.Encode(fields)
-	return b.Bytes(), err
+	return notPlain.ReplaceAllFunc(b.Bytes(), func(char []byte) []byte {
+		return fmt.Appendf(nil, `\u%04x`, bytes.Runes(char)[0])
+	}), err
 }
+
+// notPlain matches the characters that JSON writes as they are, and that YAML refuses or takes for
+// the end of a line. The text of a program may have them.
+var notPlain = regexp.MustCompile(`[\x{7f}-\x{9f}\x{fffe}\x{ffff}]`)
 
 // actions are the changes that a job's path may end in, besides retry.
 var actions = map[string]rpcpb.JobAction{
