@@ -76,7 +76,8 @@ func compareLedger(c *backends.Checkpoint, ledger uint64, err error) (audit Audi
 		return audit, err
 	}
 	if got := c.State.Scalars.Ledger; got != ledger {
-		return audit, fmt.Errorf("%s: ledger %016x, the data and the job give %016x", c.URL, got, ledger)
+		return audit, fmt.Errorf("%s: ledger %016x, the data and the job give %016x; "+
+			"that is expected after a --fork that changed the data, its order or the size of a step", c.URL, got, ledger)
 	}
 	return Audit{CheckpointURL: c.URL, Steps: c.State.Step, Users: c.State.Scalars.Users, Ledger: ledger}, nil
 }
