@@ -48,22 +48,27 @@ func TestNumPyProgram(t *testing.T) {
 	}
 }
 
-// TestProgramIsEvaluatedLast: a function evaluate needs no setting.
+// TestProgramIsEvaluatedLast: a function evaluate needs no setting. What it prints is in the job's
+// log.
 func TestProgramIsEvaluatedLast(t *testing.T) {
 	source, err := os.ReadFile("../examples/programs/regression.py")
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "scored.py")
-	source = append(source, "\ndef evaluate(params, config): return {'answer': 42}\n"...)
+	source = append(source, "\ndef evaluate(params, config): print('asked'); return {'answer': 42}\n"...)
 	if err := os.WriteFile(file, source, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	summary := mustRun(t, "local", "--job=../examples/programs/regression.yaml", "--dir", t.TempDir(),
+	dir := t.TempDir()
+	summary := mustRun(t, "local", "--job=../examples/programs/regression.yaml", "--dir", dir,
 		"--set=how.python="+pythontest.NumPy(t), "--set=what.program.file="+file,
 		"--set=what.epochs=1", "--set=how.evaluate.every=0")
 	if !strings.Contains(summary, "evaluation    answer 42\n") {
 		t.Errorf("local printed\n%s", summary)
+	}
+	if log := mustRun(t, "job", "logs", dir); !strings.Contains(log, "asked from=program") {
+		t.Errorf("job logs printed\n%s", log)
 	}
 }
 

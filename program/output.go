@@ -3,6 +3,7 @@ package program
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ const (
 // output passes on what the processes of a program print: as text, and not too much of it.
 type output struct {
 	to  io.Writer
+	log *slog.Logger // gets the lines instead, unless it is nil
 	now func() time.Time
 
 	line []byte    // has not ended yet
@@ -55,13 +57,21 @@ func (o *output) endLine() {
 	}
 	o.paid = o.paid.Add(lineInterval)
 	text := strings.ToValidUTF8(strings.ReplaceAll(string(line), "\t", "    "), "\uFFFD")
-	fmt.Fprintln(o.to, printable.Escape(text))
+	o.passOn(printable.Escape(text))
+}
+
+func (o *output) passOn(line string) {
+	if o.log != nil {
+		o.log.Info(line, "from", "program")
+	} else {
+		fmt.Fprintln(o.to, line)
+	}
 }
 
 func (o *output) tellOfLoss() {
 	if !o.told {
 		o.told = true
-		fmt.Fprintf(o.to, "the program prints too much: lines are cut at %d bytes, and after %d lines "+
-			"all but one each %v are dropped; print less, or write to a file\n", maxLineBytes, maxLines, lineInterval)
+		o.passOn(fmt.Sprintf("the program prints too much: lines are cut at %d bytes, and after %d lines "+
+			"all but one each %v are dropped; print less, or write to a file", maxLineBytes, maxLines, lineInterval))
 	}
 }

@@ -30,10 +30,11 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 }
 
-// TestPrintingProgram: the worker's log gets text, a part of a huge line, and the last words.
+// TestPrintingProgram: standard error gets text, a part of a huge line, and the last words.
 func TestPrintingProgram(t *testing.T) {
 	const prints = `    if len(batch) == 1: import os; print("x" * 10**7); os.write(2, b"\x1b[2J\x9b\tend")`
 	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", prints+"\n    error ="))
+	o.Log = nil
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)

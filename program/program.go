@@ -38,7 +38,7 @@ type Options struct {
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
 	Environment []string
 	Device      string       // on which the program computes: cpu, or cuda:N; empty: cpu
-	Log         *slog.Logger // for lanes that are replaced; nil: no log
+	Log         *slog.Logger // for replaced lanes and printed lines; nil: print to stderr
 	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.
 	// Only Open reads it.
 	Data *dataset.Dataset

@@ -70,7 +70,7 @@ func startPython(o *Options) (*process, error) {
 		}
 	}
 	log := daemonlog.NewWriter(os.Stderr) // a log that nobody reads holds up no program
-	printed := &output{to: log, now: time.Now}
+	printed := &output{to: log, log: o.Log, now: time.Now}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	if err := cmd.Start(); err != nil {

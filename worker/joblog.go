@@ -37,7 +37,7 @@ type place struct {
 func openJobLog(cfg *Config) *jobLog {
 	l := &jobLog{cfg: cfg, own: cfg.Log}
 	both := slog.NewMultiHandler(cfg.Log.Handler(), daemonlog.NewJSON(l).Handler())
-	cfg.Log = slog.New(&placeHandler{Handler: both, log: l})
+	cfg.Log = slog.New(&placeHandler{Handler: both, own: l.own.Handler(), log: l})
 	return l
 }
 
@@ -80,15 +80,17 @@ func (l *jobLog) Write(line []byte) (int, error) {
 // placeHandler adds the attributes job, generation and step, unless a record has them.
 type placeHandler struct {
 	slog.Handler
+	own slog.Handler // without the job's log
 	log *jobLog
 	has []string // keys of WithAttrs
+	job string   // of WithAttrs; empty: none
 }
 
 // Handle implements slog.Handler.
 func (h *placeHandler) Handle(ctx context.Context, r slog.Record) error {
 	p := h.log.place.Load()
-	if p == nil {
-		return h.Handler.Handle(ctx, r)
+	if p == nil || h.job != "" && h.job != p.job { // a program's lines reach no other job's store
+		return h.own.Handle(ctx, r)
 	}
 	has, other := slices.Clone(h.has), false
 	r.Attrs(func(a slog.Attr) bool {
@@ -111,14 +113,17 @@ func (h *placeHandler) Handle(ctx context.Context, r slog.Record) error {
 
 // WithAttrs implements slog.Handler.
 func (h *placeHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	has := slices.Clone(h.has)
+	has, id := slices.Clone(h.has), h.job
 	for _, a := range attrs {
 		has = append(has, a.Key)
+		if a.Key == "job" {
+			id = a.Value.String()
+		}
 	}
-	return &placeHandler{h.Handler.WithAttrs(attrs), h.log, has}
+	return &placeHandler{h.Handler.WithAttrs(attrs), h.own.WithAttrs(attrs), h.log, has, id}
 }
 
 // WithGroup implements slog.Handler.
 func (h *placeHandler) WithGroup(name string) slog.Handler {
-	return &placeHandler{h.Handler.WithGroup(name), h.log, h.has}
+	return &placeHandler{h.Handler.WithGroup(name), h.own.WithGroup(name), h.log, h.has, h.job}
 }

@@ -34,7 +34,8 @@ func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.J
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
 	}
-	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: cfg.Log})
+	log := cfg.Log.With("job", string(id))
+	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log})
 	if err != nil {
 		return nil, err
 	}
