@@ -38,7 +38,7 @@ type Options struct {
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
 	Environment []string
 	Device      string       // on which the program computes: cpu, or cuda:N; empty: cpu
-	Log         *slog.Logger // for lanes that are replaced; nil: no log
+	Log         *slog.Logger // for replaced lanes and printed lines; nil: print to stderr
 	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.
 	// Only Open reads it.
 	Data *dataset.Dataset
@@ -52,6 +52,8 @@ type Description struct {
 	// of a program with init: by tensor, the keys that lead to it in the dict of parameters
 	Keys     json.RawMessage `json:"keys"`
 	Examples int             `json:"-"` // length of the data set
+	// init sets global variables, so each lane must call it too
+	NeedsInit bool `json:"needs_init"`
 	// hash of the number of examples, some of them, the first parameters, and what stays constant
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes
@@ -173,7 +175,8 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
 	sampler := NewSampler(what, d.Examples)
 	sampler.heartbeat = o.Heartbeat
-	for s := range ringleader.Shard(min(2, o.What.Shards)) {
+	// A small data set leaves the first shards empty.
+	for s := ringleader.Shard(0); int(s) < what.Shards && len(shards) < 2; s++ {
 		indices, err := sampler.drawIndices(ctx, 0, s)
 		if err != nil {
 			return d, nil, err
