@@ -20,7 +20,9 @@ const openUntilKilled = "PROGRAM_TEST_PYTHON"
 
 func TestMain(m *testing.M) {
 	if python := os.Getenv(openUntilKilled); python != "" {
-		_, err := Open(context.Background(), optionsFor(python, "import os, time; print(os.getpid()); time.sleep(1000)"))
+		o := optionsFor(python, "import os, time; print(os.getpid()); time.sleep(1000)")
+		o.Log = nil // the test reads what the program prints
+		_, err := Open(context.Background(), o)
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)

@@ -37,9 +37,6 @@ def evaluate(params, config):
 		t.Run(change, func(t *testing.T) {
 			t.Parallel()
 			p := open(t, optionsFor(pythontest.NumPy(t), strings.Replace(source, "CHANGE", change, 1)))
-			if want == 1 && p.NeedsInit {
-				t.Error("each lane calls an init that sets nothing")
-			}
 			l, _, _ := openLane(t, p)
 			got, err := l.Gradient(t.Context(), 0, 0, []int{0}, nil)
 			if loss := math.Float64frombits(got.Loss); err != nil || loss != want {

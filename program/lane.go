@@ -118,10 +118,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 		}
 		_, sizes := cutSpans(l.program.ModelTensors())
 		l.process.starting = true
-		bind := map[string]any{
-			"op": "bind", "tensors": l.program.Tensors, "keys": l.program.Keys, "spans": sizes,
-			"needs_init": l.program.NeedsInit,
-		}
+		bind := map[string]any{"op": "bind", "tensors": l.program.Tensors, "spans": sizes}
 		err = l.process.call(ctx, bind, nil, l.memory...)
 	}
 	l.process.starting = false

@@ -8,7 +8,6 @@ package program
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
@@ -48,12 +47,8 @@ type Options struct {
 
 // Description is what the program is, once it is open.
 type Description struct {
-	Tensors []Tensor `json:"tensors"` // what training changes, in order
-	// of a program with init: by tensor, the keys that lead to it in the dict of parameters
-	Keys     json.RawMessage `json:"keys"`
-	Examples int             `json:"-"` // length of the data set
-	// init sets global variables, so each lane must call it too
-	NeedsInit bool `json:"needs_init"`
+	Tensors  []Tensor `json:"tensors"` // what training changes, in order
+	Examples int      `json:"-"`       // length of the data set
 	// hash of the number of examples, some of them, the first parameters, and what stays constant
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes

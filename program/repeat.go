@@ -11,7 +11,8 @@ import (
 
 // A program may keep state from shard to shard that changes its gradients, and the inspection sees
 // only the first ones. So some shards are repeated in a new process, which has no such state. They
-// become ever rarer, since a new process may take as long as the inspection.
+// become ever rarer, since a new process may take as long as the inspection. The steps are fixed,
+// so that all clusters check the same ones.
 
 // isRepeated reports whether a shard is the first one of step 8, 64, 512 and so on, or of the
 // last step.

@@ -7,7 +7,7 @@ import marshal
 import random
 import sys
 import zlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import Any, Protocol
 
@@ -112,41 +112,11 @@ def generator_state(value: Any) -> str:
     return ""
 
 
-def watch_globals(module: ModuleType, config: Any) -> Callable[[], bool]:
-    """Returns a function that tells whether config or a global variable of a program has changed.
-
-    It also sees new functions and attributes. Drawing from a generator does not count.
-    """
-
-    def look() -> tuple[list[Any], list[int]]:
-        objects, sums = [], [checksum(config)]
-        for name, value in vars(module).items():
-            if name.startswith("__"):
-                continue
-            objects.append(value)
-            if not isinstance(value, (ModuleType, random.Random)):
-                objects.extend(getattr(value, "__dict__", {}).values())
-            if holds_data(value) and not generator_state(value):
-                sums.append(checksum(value))
-        return objects, sums
-
-    objects, sums = look()  # while the objects live, no other one gets their ids
-
-    def have_changed() -> bool:
-        new_objects, new_sums = look()
-        return new_sums != sums or list(map(id, new_objects)) != list(map(id, objects))
-
-    return have_changed
-
-
-def holds_data(value: Any) -> bool:
-    return not isinstance(value, ModuleType) and not callable(value)
-
-
 def checksum_globals(module: ModuleType) -> dict[str, int]:
     """Returns a checksum of each global variable of a program that holds data."""
+    skipped = (ModuleType, type)
     return {
         name: checksum(value)
         for name, value in vars(module).items()
-        if not name.startswith("__") and holds_data(value)
+        if not name.startswith("__") and not isinstance(value, skipped) and not callable(value)
     }

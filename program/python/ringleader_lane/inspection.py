@@ -9,7 +9,7 @@ import sys
 
 from .channel import Message, map_memory
 from .errors import Refused, advise_step, refuse_global
-from .fingerprint import checksum, checksum_globals, fingerprint, watch_globals
+from .fingerprint import checksum, checksum_globals, fingerprint
 from .program import Program
 from .seeds import seed_libraries
 
@@ -23,10 +23,7 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
     workers, and of the first gradient: machines that compute other bits differ in it.
     """
     statistics = program.network.find_statistics(lambda: program.call_network(shards[0]))
-    has_init = program.network.function == "gradient"
-    have_changed = watch_globals(program.module, program.config) if has_init else None
     first = {**statistics, **program.first_values()}
-    needs_init = have_changed is not None and have_changed()
     shapes = {name: list(value.shape) for name, value in first.items()}
     size = 4 * sum(math.prod(shape) for shape in shapes.values())
     os.ftruncate(first_values, size)
@@ -54,8 +51,6 @@ def inspect_program(program: Program, shards: list[Message], first_values: int) 
             {"name": name, "shape": shape, "statistic": name in statistics}
             for name, shape in shapes.items()
         ],
-        "keys": program.network.keys,
-        "needs_init": needs_init,
         "fingerprint": fingerprint(parts),
         "versions": f"python {sys.version.split()[0]} {program.network.describe_versions()}",
         "gradient": gradient[:16],

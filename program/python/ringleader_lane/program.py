@@ -40,7 +40,6 @@ class Program:
         self.device: str = request["device"]
         self.config = request["config"]
         self.seed: int = request["seed"]
-        self.needs_init = False  # init sets global variables, and this lane has not called it
         self.sequences = [read_sequences(file) for file in files]
         self.data_digest = request.get("data", "")
         if files:
@@ -89,16 +88,11 @@ class Program:
         seed_libraries(self.seed)  # a fork gives the module random a seed of its own
         return self.network.first_values()
 
-    def repeat_init(self) -> None:
-        """Gives a lane the global variables that init has set in the process of the inspection."""
-        if self.needs_init:
-            self.first_values()
-            self.needs_init = False
-
     def bind(self, request: Message, files: list[int]) -> None:
         """Maps the worker's parameters, and its gradient if there is a second file."""
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
-        self.network.keys, self.needs_init = request["keys"], request["needs_init"]
+        if self.network.function == "gradient":
+            self.first_values()  # init may set globals, and only the inspection has called it
         writable = [map_memory(file, writable=True) for file in files[1:]]
         self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
         if writable:
@@ -126,7 +120,6 @@ class Program:
 
     def add_gradient(self, request: Message) -> Message:
         """Adds the gradient of some examples to the worker's memory."""
-        self.repeat_init()
         self.network.begin_shard(request["load"], request["clear"])
         answer, repeated = self.call_network(request), request["repeated"]
         # The worker may overwrite spans that it knows, before they are in the checksum.
@@ -167,7 +160,6 @@ class Program:
 
     def evaluate(self) -> Message:
         """Returns the numbers of the program's evaluate."""
-        self.repeat_init()
         # With other numbers than dataset had, a random split would hold out trained examples.
         self.restore_generators()
         numbers = self.network.evaluate(self.config)
@@ -195,7 +187,6 @@ class Program:
         """Writes the vectors that a function of the program returns, with unit length."""
         import numpy
 
-        self.repeat_init()
         seed_libraries(0)
         vectors = self.network.embed(function, argument)
         if vectors.ndim != 2 or len(vectors) != len(argument):

@@ -63,7 +63,6 @@ class TorchProgram:
             )
         self.gradients: dict[str, torch.Tensor] = {}
         self.statistics: list[str] = []  # names of the buffers that are part of the state
-        self.keys: dict[str, list[str | int]] = {}  # of ArrayProgram; a module needs none
         self.spans: Spans | None = None  # set in a lane
 
     def describe_versions(self) -> str:
