@@ -178,7 +178,7 @@ func TestShardsAfterAFailure(t *testing.T) {
 	}
 }
 
-// TestKeysOfParameters: gradient gets the dict that init has returned, whatever its keys are.
+// TestKeysOfParameters: keys with dots, and keys that are numbers, reach gradient unchanged.
 func TestKeysOfParameters(t *testing.T) {
 	source, _, _ := strings.Cut(regression, "def init")
 	source += `

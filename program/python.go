@@ -69,7 +69,7 @@ func startPython(o *Options) (*process, error) {
 			return nil, err
 		}
 	}
-	log := daemonlog.NewWriter(os.Stderr) // a log that nobody reads holds up no program
+	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
