@@ -76,8 +76,6 @@ type Program struct {
 	mu     sync.Mutex // of opener
 	opener *process
 
-	repeating sync.Mutex // one process at a time repeats a shard, to save memory
-
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
 }
 

@@ -25,8 +25,6 @@ func (l *Lane) isRepeated(step ringleader.Step, s ringleader.Shard) bool {
 // repeatShard computes a shard in a new process, which refuses the program if its result has
 // another checksum. The lane's process and gradient stay as they are.
 func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *uint32) error {
-	l.program.repeating.Lock()
-	defer l.program.repeating.Unlock()
 	grad, err := memoryFile("gradient")
 	if err == nil {
 		defer grad.Close()
