@@ -186,7 +186,7 @@ func newBulkConn(c net.Conn, clear bool, cipher string) (*bulkConn, error) {
 			return nil, errors.New("ring connection without a handshake")
 		}
 		state := proved.ConnectionState()
-		b.seal = &sealer{export: state.ExportKeyingMaterial, cipher: cipher}
+		b.seal = &sealer{export: state.ExportKeyingMaterial}
 	}
 	for {
 		inner, ok := b.raw.(interface{ NetConn() net.Conn })

@@ -10,22 +10,16 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/internal/aegis"
 )
 
-// Ciphers of bulk connections.
-const (
-	cipherGCM   = "aes-128-gcm"
-	cipherAEGIS = "aegis-128x2" // if both ends have the instructions for it
-)
+// cipherGCM encrypts bulk connections. Workers of earlier versions offer another cipher first, and
+// use this one if the other end names it.
+const cipherGCM = "aes-128-gcm"
 
-// fastestCipher returns the fastest cipher of this processor, or the hash for links in clear.
-func fastestCipher(clear bool) string {
-	switch {
-	case clear:
+// offeredCipher returns what the dialling end prefers: the cipher, or the hash for links in clear.
+func offeredCipher(clear bool) string {
+	if clear {
 		return hashXXH3
-	case aegis.Available():
-		return cipherAEGIS
 	}
 	return cipherGCM
 }
@@ -33,15 +27,15 @@ func fastestCipher(clear bool) string {
 // chooseCipher returns the cipher for a link over the connection of ctx.
 func chooseCipher(ctx context.Context, clear bool) string {
 	md, _ := metadata.FromIncomingContext(ctx)
-	if offered := md.Get(keyCipher); len(offered) == 1 && offered[0] == fastestCipher(clear) {
+	if offered := md.Get(keyCipher); len(offered) == 1 && offered[0] == offeredCipher(clear) {
 		return offered[0]
 	}
 	return cipherGCM
 }
 
 const (
-	keyBytes  = 16 // of both ciphers
-	sealBytes = 16 // of the tag that both append
+	keyBytes  = 16
+	sealBytes = 16 // of the tag that the cipher appends
 	// A key seals this many frames, up to 2^38 bytes. RFC 8446, section 5.5, allows about 2^38.5
 	// bytes for a key of AES-GCM.
 	framesPerKey = 1 << 16
@@ -60,10 +54,9 @@ type exportKey func(label string, context []byte, length int) ([]byte, error)
 // direction only.
 type sealer struct {
 	export exportKey
-	cipher string
 	frames uint64
 	aead   cipher.AEAD
-	nonce  [16]byte // the cipher may use fewer bytes
+	nonce  [12]byte
 }
 
 // next prepares key and nonce of the next frame.
@@ -73,7 +66,7 @@ func (s *sealer) next() error {
 		if err != nil {
 			return fmt.Errorf("derive key of ring connection: %w", err)
 		}
-		if s.aead, err = newAEAD(s.cipher, [keyBytes]byte(key)); err != nil {
+		if s.aead, err = newGCM(key); err != nil {
 			return err
 		}
 	}
@@ -82,26 +75,20 @@ func (s *sealer) next() error {
 	return nil
 }
 
-func newAEAD(name string, key [keyBytes]byte) (cipher.AEAD, error) {
-	if name == cipherAEGIS {
-		return aegis.New(key), nil
-	}
-	block, err := aes.NewCipher(key[:])
+func newGCM(key []byte) (cipher.AEAD, error) {
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
 	}
 	return cipher.NewGCM(block)
 }
 
-// currentNonce returns the nonce of the frame that next has prepared.
-func (s *sealer) currentNonce() []byte { return s.nonce[:s.aead.NonceSize()] }
-
 // sealFrame appends header, encrypted payload and tag to dst. The tag proves the header too.
 func (s *sealer) sealFrame(dst, header, payload []byte) ([]byte, error) {
 	if err := s.next(); err != nil {
 		return nil, err
 	}
-	return s.aead.Seal(append(dst, header...), s.currentNonce(), payload, header), nil
+	return s.aead.Seal(append(dst, header...), s.nonce[:], payload, header), nil
 }
 
 // openFrame decrypts a payload with its tag to dst, which is the payload's memory or other memory.
@@ -109,7 +96,7 @@ func (s *sealer) openFrame(dst, header, sealed []byte) error {
 	if err := s.next(); err != nil {
 		return err
 	}
-	if _, err := s.aead.Open(dst[:0], s.currentNonce(), sealed, header); err != nil {
+	if _, err := s.aead.Open(dst[:0], s.nonce[:], sealed, header); err != nil {
 		return fmt.Errorf("frame %w or forged: %w", allreduce.ErrCorrupted, err)
 	}
 	return nil

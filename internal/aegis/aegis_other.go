@@ -1,9 +1,0 @@
-//go:build !amd64 || !cgo
-
-package aegis
-
-import "crypto/cipher"
-
-func listKernels() []string { return nil }
-
-func newAEAD([KeyBytes]byte, string) cipher.AEAD { return nil }
