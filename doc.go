@@ -5,7 +5,7 @@
 // library. A package imports packages of lower levels only, which internal/repo checks. From the
 // bottom up:
 //
-//	level 0  job         the job file: "what" determines the bits, "how" may change at any time
+//	level 0  job         the job file: "what" determines the bits, "how" only where it runs
 //	         exact       sums and digests that do not depend on the order of their terms
 //	         proto       logpb, the replicated log on disk; rpcpb and servingpb, the calls
 //	         internal    identity and encryption, faults for tests, and small tools

@@ -38,6 +38,6 @@ what:
   optimizer:
     lr: 0.003
 
-how: # may change at any time, and changes no bit of the result
+how: # changes no bit of the result
   checkpoint: {every: 100, keep: 3}
   workers: {min: 1, max: 4}

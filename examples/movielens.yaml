@@ -29,6 +29,6 @@ what:
   model: {preset: next_item, window: 64}
   negatives: {in_batch: 256, random: 256}
 
-how: # may change at any time, and changes no bit of the result
+how: # changes no bit of the result
   checkpoint: {every: 100, keep: 3}
   workers: {min: 1, max: 4}

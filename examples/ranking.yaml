@@ -30,7 +30,7 @@ what:
     mask_hours: 24 # training hides the actions of a random time of up to a day before the request
     # width: 32, heads: 2, layers: 2 of the tower; cross: 2 cross layers; hidden: 128 behind them; dropout: 0.1
 
-how: # may change at any time, and changes no bit of the result
+how: # changes no bit of the result
   checkpoint: {every: 200, keep: 3}
   evaluate: {every: 200} # reports the AUC of each label during the training
   workers: {min: 1, max: 4}

@@ -15,6 +15,6 @@ what: # determines the bits of the result
     newest_weight: equal # the newest position, which is served, weighs as much as all others together
   optimizer: {lr: 0.002}
 
-how: # may change at any time, and changes no bit of the result
+how: # changes no bit of the result
   checkpoint: {every: 40, keep: 3}
   workers: {min: 1, max: 4}

@@ -1,8 +1,8 @@
 // Package job defines the job file, with its defaults, validation and digest.
 //
 // A job file has two halves. "What" determines the bits of the result; its hash is the job digest.
-// "How" says where the job runs, and with which resources. It may change at any time, and no bit of
-// the result changes with it.
+// "How" says where the job runs, and with which resources. No bit of the result changes with it.
+// Some of its fields can change while the job runs, and the others when it is resumed.
 //
 // Begin with Parse, which returns a Spec.
 package job
