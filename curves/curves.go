@@ -62,11 +62,17 @@ type Series struct {
 	Values []float64         `json:"values"`
 }
 
-// addPoint appends a point. Points of the same step and of later ones are replaced: the run has
-// made these steps again.
+// addPoint adds a point. It replaces a point of the same step: the run has made the step again.
 func (s *Series) addPoint(step ringleader.Step, at, value float64) {
-	s.cutFrom(step)
-	s.Steps, s.Times, s.Values = append(s.Steps, step), append(s.Times, at), append(s.Values, value)
+	i, found := len(s.Steps), false
+	if i > 0 && s.Steps[i-1] >= step {
+		i, found = slices.BinarySearch(s.Steps, step)
+	}
+	if found {
+		s.Times[i], s.Values[i] = at, value
+		return
+	}
+	s.Steps, s.Times, s.Values = slices.Insert(s.Steps, i, step), slices.Insert(s.Times, i, at), slices.Insert(s.Values, i, value)
 }
 
 // cutFrom removes the points from a step on.

@@ -95,6 +95,27 @@ func TestGenerations(t *testing.T) {
 	})
 }
 
+// TestReplayKeepsLaterSteps: a run that goes back behind a checkpoint which stays in the store
+// keeps the curves up to that checkpoint.
+func TestReplayKeepsLaterSteps(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		m := &member{store: mem.New()}
+		m.train(1, true, 0, 70)
+		m.AddEvaluation(Entry{Step: 60, Time: time.Now(), Values: []Value{{Recall, .5}}})
+		m.Wait()
+		noError(t, checkpoints.WriteObject(t.Context(), m.store, checkpoints.Dir(60, 1)+"/"+checkpoints.ManifestName, []byte("{}"), false))
+		m.train(2, true, 20, 35)
+		m.AddEvaluation(Entry{Step: 35, Time: time.Now(), Values: []Value{{Recall, .25}}})
+		m.Wait()
+		checkLosses(t, m.store, 60)
+		list, err := Read(t.Context(), m.store)
+		noError(t, err)
+		if s := list[1]; !slices.Equal(s.Steps, []ringleader.Step{35, 60}) || !slices.Equal(s.Values, []float64{.25, .5}) {
+			t.Errorf("evaluations: %+v", s)
+		}
+	})
+}
+
 // TestEarlyKill: rank 0 is killed before it has stored anything.
 func TestEarlyKill(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {

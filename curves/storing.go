@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"regexp"
 	"strconv"
 	"time"
@@ -49,6 +50,7 @@ type Storing struct {
 	found  bool            // what follows is known
 	newest int64           // number in the name of the newest file
 	stored ringleader.Step // the last one in the store
+	kept   ringleader.Step // of the newest checkpoint in the store; its curves stay
 }
 
 // Store starts to store the steps of a generation. The caller must call End.
@@ -148,12 +150,13 @@ func (s *Storing) storeEntries() error {
 	if len(steps)+len(evaluations) == 0 {
 		return nil
 	}
-	// The file replaces steps that an earlier generation has stored and this one has made again.
+	// The file replaces steps that an earlier generation has stored and this one has made again, and
+	// ends the curves. Steps that lead to a later checkpoint in the store stay.
 	first, last, now := s.stored+1, s.stored, time.Now()
 	if len(steps) > 0 {
 		first, last = steps[0].Step, steps[len(steps)-1].Step
 	}
-	file := encodeFile(first, now, append(steps, evaluations...))
+	file := encodeFile(max(first, s.kept+1), now, append(steps, evaluations...))
 	number := max(now.Unix(), s.newest+1)
 	if err := checkpoints.WriteObject(ctx, store, fileName(number, s.to.Generation, last), file, false); err != nil {
 		return err
@@ -175,6 +178,11 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 	} else if err != nil {
 		return err
 	}
+	if len(files) > 0 {
+		if s.kept, err = findNewestCheckpoint(ctx, store); err != nil {
+			return err
+		}
+	}
 	s.found = true
 	for _, f := range files {
 		if number, step, ok := parseName(f.Name); ok && number > s.newest {
@@ -182,6 +190,17 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 		}
 	}
 	return nil
+}
+
+// findNewestCheckpoint returns the step of the newest complete checkpoint, or 0.
+func findNewestCheckpoint(ctx context.Context, store checkpoints.Store) (ringleader.Step, error) {
+	found, err := checkpoints.List(ctx, store, "")
+	for _, f := range found {
+		if f.Committed && path.Dir(f.Dir) == "." {
+			return f.Step, nil
+		}
+	}
+	return 0, err
 }
 
 // fileName returns a name that TensorBoard takes for a file of events. TensorBoard reads files in

@@ -3,12 +3,14 @@ package runs
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -143,10 +145,13 @@ func parseLosses(r io.Reader, last ringleader.Step) ([]evaluation.StepLoss, erro
 		if stepErr != nil || lossErr != nil || step < 1 || ringleader.Step(step) > last {
 			continue
 		}
-		for len(losses) > 0 && losses[len(losses)-1].Step >= ringleader.Step(step) {
-			losses = losses[:len(losses)-1] // the run resumed before these steps
+		row := evaluation.StepLoss{Step: ringleader.Step(step), Loss: loss}
+		at, madeAgain := slices.BinarySearchFunc(losses, row, func(a, b evaluation.StepLoss) int { return cmp.Compare(a.Step, b.Step) })
+		if madeAgain {
+			losses[at] = row
+		} else {
+			losses = slices.Insert(losses, at, row)
 		}
-		losses = append(losses, evaluation.StepLoss{Step: ringleader.Step(step), Loss: loss})
 	}
 	return losses, lines.Err()
 }
