@@ -1,5 +1,5 @@
 # The commands for developers. `make help` lists the targets. Continuous integration (.ci/run) runs
-# `make test test-cases test-s3 test-cuda chaos chaos-planted lint`.
+# `make test test-all lint`.
 
 # Results must not depend on the machine that compiled the program, so all amd64 builds use the same
 # instruction set.
@@ -59,31 +59,37 @@ chaos-planted: deps ## check that chaos finds a planted bug
 	! $(CACHE)/ringleader-unfenced chaos --seed 174 --round 1 --store directory --dir $(PLANTED) --json $(PLANTED).json
 	grep -E 'two states at step|state digest .* undisturbed' $(PLANTED).json
 
-# Logs as people have them, and places where people run the program. e2e/places_test.go lists the
-# tests.
-CASES := TestFromLogToEvaluation|TestLogs|TestLogsAsSaved|TestIncompleteGzip|TestRequestsAsWritten|TestIdsStay|TestFolder|TestSemicolonLogWithCommaCatalogue|TestPreemptedGang|TestUnreadLog|TestHangup|TestListWithBlanks|TestWorkerOfLargerCluster|TestReadOnlyRoot|TestSilentConnections|TestLogSurvivesAKillBetweenSegments|TestSickWorkerIsLeftOut|TestLaterGangYields|TestAllNodesMove|TestKeysOutliveOldJobs|TestProbe|TestKind|TestProfile|TestPrefixesAsTyped|TestUnreadableDirectories|TestSharedCache|TestRepeats
+# $(call provide,VARIABLE,SCRIPT) exports the path that a script prints, unless the variable is set.
+provide = $(1)=$${$(1):-$$(scripts/$(2))} && export $(1)
 
-# All tests run under the race detector. Linking DuckDB with it takes only a second longer, and with
-# a single mode the dependencies are compiled only once. Continuous integration sets SKIP_CASES,
-# because it runs test-cases too.
+# The tests have two tiers: -short leaves out those that call slowtest.Mark. Results are not cached,
+# because go test does not notice changes of the binary that e2e compiles.
 .PHONY: test
-test: deps ## run all tests under the race detector
-	@[ -n "$$RINGLEADER_PYTHON" ] || echo "RINGLEADER_PYTHON is not set: tests that open files with Python are skipped (see CONTRIBUTING.md)"
-	go test $(RACE) -timeout 30m $(if $(SKIP_CASES),-skip '^($(CASES))$$') ./...
+test: deps ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && go test -short -count=1 -timeout 30m ./...
+	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
+
+.PHONY: test-all
+test-all: test-race test-cuda chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
+	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
+
+.PHONY: test-race
+test-race: deps ## the part of test-all that is go test -race ./..., with PyTorch, MinIO and Chromium
+	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh) && \
+		$(call provide,RINGLEADER_MINIO,minio.sh) && $(call provide,RINGLEADER_BROWSER,browser.sh) && \
+		go test $(RACE) -count=1 -timeout 40m ./...
 
 .PHONY: test-fast
-test-fast: deps ## run all tests without the race detector
+test-fast: deps ## run quick and slow tests without the race detector, and skip those whose programs are missing
 	go test -timeout 30m ./...
 
+# The former name of a part of test-fast.
 .PHONY: test-cases
-test-cases: SHELL := bash
-test-cases: deps ## test unusual logs and stores, and the program in containers and under supervisors; 2 minutes
-	set -o pipefail; go test $(RACE) -v -run '^($(CASES))$$' ./dataset/importer ./e2e ./coordinator ./coordinator/state ./checkpoints ./checkpoints/s3 ./checkpoints/file ./dataset ./internal/daemonlog | \
-		grep -vE '^ *=== |^PASS$$'
+test-cases: test-fast
 
 .PHONY: test-s3
-test-s3: deps ## run the S3 tests against a MinIO server, which the first run installs with micromamba
-	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh)} && export RINGLEADER_MINIO && \
+test-s3: deps ## run only the S3 tests, against a MinIO server, which the first run installs with micromamba
+	$(call provide,RINGLEADER_MINIO,minio.sh) && \
 		go test $(RACE) -count=1 ./checkpoints/s3/... && go test $(RACE) -count=1 -run S3 ./e2e
 
 # Options for the benchmark scripts, such as BENCH="--data FOLDER --rounds 5".

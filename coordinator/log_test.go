@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 func mustOpenDisk(t *testing.T, dir string) *disk {
@@ -58,6 +60,7 @@ func (d *disk) wantEntries(t *testing.T, last uint64, size int) {
 // TestLogSurvivesAKillBetweenSegments ends a process after the last append to a segment and before
 // the list of segments knows that. With a power cut, the last append may be incomplete too.
 func TestLogSurvivesAKillBetweenSegments(t *testing.T) {
+	slowtest.Mark(t)
 	const size = segmentSize / 10
 	for name, c := range map[string]struct {
 		damage int64 // bytes at the end of the segment that did not reach the disk

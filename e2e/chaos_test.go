@@ -4,11 +4,14 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestChaos runs one round of ringleader chaos: a store that hangs, a network that loses packets,
 // and flipped bits in memory and in files. `make chaos` runs more rounds.
 func TestChaos(t *testing.T) {
+	slowtest.Mark(t)
 	out := mustRun(t, "chaos", "--seed", "8", "--round", "3", "--store", "directory", "--dir", filepath.Join(t.TempDir(), "chaos"), "--json", "-")
 	var r struct {
 		Faults      int            `json:"faults"`

@@ -10,11 +10,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestInterruptLeavesNothing: Ctrl-C during a run ends all processes and removes their data, and
 // the checkpoints stay. After SIGKILL of the parent the other processes end too.
 func TestInterruptLeavesNothing(t *testing.T) {
+	slowtest.Mark(t)
 	job := writeJob(t, 100000)
 	for _, c := range []struct {
 		name   string

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // embedReport is the output of embed --json.
@@ -46,6 +48,7 @@ func dataURL(t *testing.T, run string) string {
 // TestEmbed: embeddings of a later day reuse those of an earlier day, and are the same as those
 // that are computed in full. Embeddings of another state are refused.
 func TestEmbed(t *testing.T) {
+	slowtest.Mark(t)
 	job := writeJob(t, 20)
 	run, trained := runLocal(t, job, "--workers", "2")
 	data, out := dataURL(t, run), filepath.Join(t.TempDir(), "vectors")

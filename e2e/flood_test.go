@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -18,6 +19,7 @@ const silentConnections = 10_000
 // they take them, and says nothing. Calls are answered, and a new leader is elected when the old
 // one is killed.
 func TestSilentConnections(t *testing.T) {
+	slowtest.Mark(t)
 	var limit syscall.Rlimit
 	noError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
 	n := min(silentConnections, int(limit.Max/4)-100)

@@ -11,11 +11,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestJobOverHTTP trains a job with the script of the examples, which needs only curl. Then it
 // looks at the pages of the cluster in Chromium, if there is one.
 func TestJobOverHTTP(t *testing.T) {
+	slowtest.Mark(t)
 	address := findFreeAddress(t)
 	d := startCoordinator(t, "--http", address)
 	d.startWorker("w0", "cpu")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // compareWithTorch trains regression.py with torch.optim, on all examples in each step. It prints
@@ -64,6 +65,7 @@ func TestOptimizersOfTorch(t *testing.T) {
 // TestLion: an optimizer with one moment keeps the promise, and another optimizer does not take
 // over its moment.
 func TestLion(t *testing.T) {
+	slowtest.Mark(t)
 	python := pythontest.NumPy(t)
 	dir := trainTwice(t, "regression.yaml", python, "what.epochs=1", "what.optimizer.name=lion")
 	for want, args := range map[string][]string{

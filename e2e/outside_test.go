@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestProgramOfAnotherModule compiles examples/submit in another module, which cannot import
 // internal packages, and submits a job with the program.
 func TestProgramOfAnotherModule(t *testing.T) {
+	slowtest.Mark(t)
 	submit := buildOutside(t, filepath.Join("..", "examples", "submit", "main.go"))
 	jobFile := writeJob(t, 30)
 	text := strings.Replace(readFile(t, jobFile), "how:", "how:\n  store: store", 1)

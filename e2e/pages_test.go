@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // browserVariable names a Chromium binary. Without it, the tests look for one on PATH.
@@ -36,6 +38,7 @@ func findBrowser(t *testing.T) string {
 
 // TestPages opens every HTML page that the program writes in Chromium.
 func TestPages(t *testing.T) {
+	slowtest.Mark(t)
 	browser := findBrowser(t)
 	job := writeJob(t, 30)
 	run, _ := runLocal(t, job, "--workers", "2", "--fault", "kill:worker:1@12")
@@ -52,6 +55,7 @@ func TestPages(t *testing.T) {
 
 // TestPageProblemsAreFound checks that inspectPage finds each kind of problem.
 func TestPageProblemsAreFound(t *testing.T) {
+	slowtest.Mark(t)
 	browser := findBrowser(t)
 	const head = `<!doctype html><html lang="en"><meta charset="utf-8"><title>x</title>`
 	if found := inspectPage(t, browser, head+`<p>text</p>`); len(found) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -23,6 +24,7 @@ import (
 // once. The old leader refuses all requests until the partition ends, and then counts in the
 // majority again.
 func TestPartitionedLeader(t *testing.T) {
+	slowtest.Mark(t)
 	c := startCluster(t, true, 2, "--hold", "30,60,75")
 	file := writeJob(t, 90)
 	spec, _, err := backends.Opener{}.LoadJob(t.Context(), file, nil)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -22,6 +23,7 @@ var pauses = flag.Int("pauses", 3, "number of leaders that TestPausedLeader paus
 // leads. The paused leader receives requests meanwhile, and reads them before it can know that it
 // has lost its office. It must not answer with an old state, execute a request, or assign work.
 func TestPausedLeader(t *testing.T) {
+	slowtest.Mark(t)
 	c := startCluster(t, false, 0)
 	for round := range *pauses {
 		id := c.submitJob("", waitingJob(t, 1)).Id

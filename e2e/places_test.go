@@ -18,24 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // The tests of this file run the program in places that have stopped other systems: supervisors,
-// containers, several machines. `make test-cases` runs them with the tests below, which cover the
-// other kinds of such faults.
-//
-//	a crash between two writes to the disk    coordinator TestLogSurvivesAKillBetweenSegments
-//	a worker's local fault fails the job      coordinator TestSickWorkerIsLeftOut
-//	gangs hold workers while they wait        coordinator TestLaterGangYields
-//	all coordinators have new addresses       coordinator TestAllNodesMove
-//	a key is forgotten after other jobs       coordinator/state TestKeysOutliveOldJobs
-//	a store can never take a checkpoint       checkpoints TestProbe, checkpoints/s3 TestKind
-//	AWS's configuration files                 checkpoints/s3 TestProfile
-//	names of prefixes as typed                checkpoints/s3 TestPrefixesAsTyped
-//	directories of other users in a store     checkpoints/file TestUnreadableDirectories
-//	workers of several users share a cache    dataset TestSharedCache
-//	a peer that is away fills the log         internal/daemonlog TestRepeats
-//	silent connections block callers          e2e TestSilentConnections
+// containers, several machines.
 
 // jobStatus is a part of the output of job show --json.
 type jobStatus struct {
@@ -86,6 +73,7 @@ func TestPreemptedGang(t *testing.T) {
 // TestUnreadLog: nothing reads the standard error of the coordinator, as after a log driver has
 // failed. The coordinator answers when the pipe is full, and also after the reader is gone.
 func TestUnreadLog(t *testing.T) {
+	slowtest.Mark(t)
 	r, w, err := os.Pipe()
 	noError(t, err)
 	defer r.Close()

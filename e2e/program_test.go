@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // trainTwice trains an example on two workers, one of which is killed, and on one worker. Both must
@@ -51,6 +52,7 @@ func TestNumPyProgram(t *testing.T) {
 // TestProgramIsEvaluatedLast: a function evaluate needs no setting. What it prints is in the job's
 // log.
 func TestProgramIsEvaluatedLast(t *testing.T) {
+	slowtest.Mark(t)
 	source, err := os.ReadFile("../examples/programs/regression.py")
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestPromise runs one job on several clusters, with faults and without. All results must have the
@@ -62,6 +64,7 @@ func TestPromise(t *testing.T) {
 // TestPromiseOfNarrowWords is TestPromise with sums in 32 and 16 bits. The learning rate is so high
 // that some gradients exceed their exponents, and steps need a second pass.
 func TestPromiseOfNarrowWords(t *testing.T) {
+	slowtest.Mark(t)
 	job := writeJob(t, 30)
 	for _, reduction := range []string{"exact32", "exact16"} {
 		set := func(args ...string) []string {

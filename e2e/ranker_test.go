@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // writeRankingJob writes a data set with requests, and a ranking job.
@@ -40,6 +41,7 @@ how:
 // TestRankerPromise: the promise holds for the ranking model as it does for embeddings, because the
 // same workers train it. The trained model ranks much better than popularity.
 func TestRankerPromise(t *testing.T) {
+	slowtest.Mark(t)
 	for _, tower := range []string{"mean", "transact"} {
 		t.Run(tower, func(t *testing.T) {
 			job, data := writeRankingJob(t, 40, tower)
@@ -72,6 +74,7 @@ func TestRankerPromise(t *testing.T) {
 // TestRankerEvaluationWhileTraining checks that a member of a gang, which has opened only its own
 // shards, can evaluate a ranker.
 func TestRankerEvaluationWhileTraining(t *testing.T) {
+	slowtest.Mark(t)
 	job, _ := writeRankingJob(t, 200, "mean")
 	out, stderr, err := runProgram(t, "local", "--job", job, "--dir", filepath.Join(t.TempDir(), "run"), "--workers", "2", "--set", "how.evaluate.every=20")
 	if out += stderr; err != nil || !strings.Contains(out, ": AUC of click 0.") {

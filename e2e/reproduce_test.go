@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestReproduce: an interrupted grid continues, and each run has the bits that ringleader local
 // gives its job.
 func TestReproduce(t *testing.T) {
+	slowtest.Mark(t)
 	job := writeJob(t, 20)
 	grid := filepath.Join(t.TempDir(), "grid")
 	args := []string{"reproduce", "staleness", "--job", job, "--data", filepath.Join(filepath.Dir(job), "data"), "--dir", grid, "--seeds", "2",
@@ -108,6 +111,7 @@ func noError(t *testing.T, err error) {
 
 // TestReproduceRanking trains rankers for a few steps, and judges them on validation days.
 func TestReproduceRanking(t *testing.T) {
+	slowtest.Mark(t)
 	_, data := writeRankingJob(t, 1, "mean")
 	out := mustRun(t, "reproduce", "ranking", "--data", data, "--dir", filepath.Join(t.TempDir(), "ranking"), "--seeds", "1", "--steps", "5", "--set", "what.steps=10",
 		"--arms", "PinnerFormer + real-time", "--validation-days", "2")

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // recommendations is the answer of ringleader serve.
@@ -158,6 +159,7 @@ func mean(x []float64) float64 {
 // TestReloadUnderLoad adds a checkpoint to a run while clients send requests. All requests are
 // answered, first by the old model, then by the new one.
 func TestReloadUnderLoad(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	run, _ := runLocal(t, writeJob(t, 30))
 	data, store := dataURL(t, run), t.TempDir()
@@ -232,6 +234,7 @@ func TestServerOverload(t *testing.T) {
 
 // TestServerPage opens the page of the server in Chromium.
 func TestServerPage(t *testing.T) {
+	slowtest.Mark(t)
 	browser := findBrowser(t)
 	run, _ := runLocal(t, writeJob(t, 15))
 	url := startServer(t, "--checkpoint", run, "--data", dataURL(t, run))

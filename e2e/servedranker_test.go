@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/evaluation/ranking"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/servingpb"
 )
 
@@ -24,6 +25,7 @@ import (
 // server ranks the items of a request as the evaluation does, over HTTP and gRPC, and switches to a
 // newer ranker.
 func TestServedRanker(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	rankingJob, plain := writeRankingJob(t, 30, "transformer")
 	text := readFile(t, rankingJob)

@@ -11,11 +11,13 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestStoreFull: a file system is full during a run, and has room again after the last step. The
 // files of incomplete checkpoints are removed, since they would keep the file system full.
 func TestStoreFull(t *testing.T) {
+	slowtest.Mark(t)
 	store := mountSmallDisk(t, "16m")
 	job := writeJob(t, 120)
 	run := startLocal(t, job, "--workers", "2", "--set", "how.store="+store)
@@ -97,6 +99,7 @@ func wantWholeCheckpoints(t *testing.T, store string) {
 // TestStoreReplaced: a file replaces the directory of the store until the run is interrupted. Then
 // the directory is back, and the run resumes.
 func TestStoreReplaced(t *testing.T) {
+	slowtest.Mark(t)
 	store := filepath.Join(t.TempDir(), "store")
 	job := writeJob(t, 60)
 	run := startLocal(t, job, "--workers", "2", "--set", "how.store="+store)

@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 
@@ -135,6 +136,7 @@ func TestCancelledGradient(t *testing.T) {
 
 // TestFailingGradient: errors in the middle of a training name the line, and what to do.
 func TestFailingGradient(t *testing.T) {
+	slowtest.Mark(t)
 	python := pythontest.NumPy(t)
 	for name, c := range map[string]struct{ line, want string }{
 		"raises":  {"raise ValueError('too\\nlarge')", "train.py line 11 in gradient: ValueError: too large"},

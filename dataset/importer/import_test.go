@@ -20,6 +20,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -214,6 +215,7 @@ func TestSameRowsSameBytes(t *testing.T) {
 }
 
 func TestTimes(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	want := []int64{ms("2024-01-01 00:00:00"), ms("2024-01-02 00:00:00") + 250}
 	for name, c := range map[string]struct {
@@ -258,6 +260,7 @@ func TestTimes(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	source := put(t, "log.csv", log)
 	occupied := t.TempDir()

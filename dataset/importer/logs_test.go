@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // shopLog returns a log of 40 actions, two a day from 2024-01-01 on. The format gets the number of
@@ -45,6 +46,7 @@ func replaceLine(text string, line int, by string) string {
 
 // TestLogs imports logs as programs write them. want is a line of the import or of its error.
 func TestLogs(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	unix := header + shopLog("c%d,%s,s%d", "unix")
 	ambiguous := header + "a,01/02/2024,x\na,03/02/2024,x\n"

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // halfDays returns the times of two actions an hour, with hours from 1 to 12 and no AM or PM.
@@ -23,6 +24,7 @@ func halfDays() string {
 // TestTimesOfPeople imports times as people, spreadsheets and other languages write them. want is a
 // line of the import or of its error.
 func TestTimesOfPeople(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	german := header + shopLog("c%d,%s,s%d", "02.01.2006 15:04")
 	for _, c := range []struct {
@@ -68,6 +70,7 @@ func TestTimesOfPeople(t *testing.T) {
 
 // TestCataloguesOfPeople compares the log with a table of items that another program wrote.
 func TestCataloguesOfPeople(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	for _, c := range []struct{ name, items, csv, text, want string }{
 		{"another case", "sku,title\nS0,Tea\ns1,Cup\n", "", "Tea", `1 items have another spelling in the table of items, such as "S0" for "s0"`},

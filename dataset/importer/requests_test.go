@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // requestOptions returns options for a log of two users over ten days, and impressions in three
@@ -139,6 +140,7 @@ func writeFile(o *Options, text string) string {
 }
 
 func TestImportRequestsRefuses(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*Options)
@@ -166,6 +168,7 @@ func TestImportRequestsRefuses(t *testing.T) {
 // TestRequestsAsWritten reads the same impressions with times, labels and ids as other programs
 // write them.
 func TestRequestsAsWritten(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	o := requestOptions(t, shown)
 	want, err := Import(t.Context(), o)

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // TestShippedData makes the import of examples/data/complete-journey/README.md, with a sixtieth of
 // the households, to be fast.
 func TestShippedData(t *testing.T) {
+	slowtest.Mark(t)
 	t.Parallel()
 	files := filepath.Join("..", "..", "examples", "data", "complete-journey")
 	var lines []string

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -19,6 +20,7 @@ var largeRate = []string{
 // not depend on the workers either. The members fail in both passes of a step, copy the state and
 // load it from a checkpoint.
 func TestReductions(t *testing.T) {
+	slowtest.Mark(t)
 	seen := map[string]string{undisturbedDigest(t): "exact64"}
 	for _, reduction := range []string{"exact32", "exact16"} {
 		t.Run(reduction, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -37,6 +38,7 @@ var shortJob = []string{"what.steps=4", "how.checkpoint.every=2", "how.checkpoin
 // a job trains. The job continues and succeeds with the same bits, committed checkpoints are good,
 // and the history names each checkpoint that was skipped.
 func TestEveryStoreOperation(t *testing.T) {
+	slowtest.Mark(t)
 	want := undisturbedDigest(t, shortJob...)
 	for _, f := range storeFaults {
 		t.Run(f.name, func(t *testing.T) {

@@ -4,6 +4,8 @@ package pythontest
 import (
 	"os"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
 // NumPy returns a Python with NumPy, pyarrow and safetensors, and skips the test without one.
@@ -12,9 +14,11 @@ func NumPy(t *testing.T) string {
 	return findPython(t, "RINGLEADER_PYTHON", "numpy, pyarrow and safetensors", "python-venv.sh")
 }
 
-// Torch returns a Python with PyTorch and JAX, and skips the test without one.
+// Torch returns a Python with PyTorch and JAX, and skips the test without one. The test counts as
+// slow, because importing them takes seconds.
 func Torch(t *testing.T) string {
 	t.Helper()
+	slowtest.Mark(t)
 	return findPython(t, "RINGLEADER_TORCH", "torch and jax", "program-python.sh")
 }
 
