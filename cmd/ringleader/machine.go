@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"runtime"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -10,8 +11,19 @@ import (
 	"github.com/ringleader-dev/ringleader/device/cuda"
 )
 
-// version is set by the linker.
-var version = "dev"
+// version is set by the linker, or else by main from the build's information.
+var version = unknownVersion
+
+const unknownVersion = "dev"
+
+// chooseVersion returns the linker's version if there is one. go install MODULE@VERSION sets none,
+// and records the version of the module instead.
+func chooseVersion(linked string, build *debug.BuildInfo) string {
+	if linked != unknownVersion || build == nil || build.Main.Version == "" || build.Main.Version == "(devel)" {
+		return linked
+	}
+	return build.Main.Version
+}
 
 func newVersion() *cobra.Command {
 	return &cobra.Command{

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -27,6 +28,8 @@ var opener = backends.Opener{Getenv: os.Getenv, Environment: os.Environ()}
 var stderr io.Writer = os.Stderr
 
 func main() {
+	build, _ := debug.ReadBuildInfo() // nil without module support
+	version = chooseVersion(version, build)
 	w := daemonlog.NewWriter(os.Stderr)
 	stderr = w
 	code := run(os.Args[1:])
