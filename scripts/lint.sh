@@ -24,21 +24,15 @@ formatted() {
   [ -z "$files" ] || { echo "not formatted (make format):"$'\n'"$files" >&2; return 1; }
 }
 
-# The protocols and the public Go packages of the last release (scripts/release-files.sh) must remain
+# The protocols and the Go packages of the last release (scripts/release-files.sh) must remain
 # compatible: messages are on disk and in use between versions, and programs of others use the packages.
 released=e2e/releases/testdata
 
-# The first line of a file of export data is the path of its package.
+# apidiff leaves out packages below internal/, and reports changes without failing.
 compatible_packages() {
-  local file package report status=0
-  mkdir "$work/packages" && tar -C "$work/packages" -xzf $released/packages.tar.gz || return 1
-  for file in "$work"/packages/*; do
-    package=$(head -n 1 "$file")
-    report=$(apidiff -incompatible "$file" "$package") || return 1
-    [ -z "$report" ] || { echo "$package:"$'\n'"$report" >&2; status=1; }
-  done
-  rm -r "$work/packages" # the check of generated code compares all files in $work
-  return $status
+  local report
+  report=$(apidiff -m -incompatible $released/packages.zip "$(go list -m)" 2> >(grep -v '^Ignoring internal package' >&2)) || return 1
+  [ -z "$report" ] || { echo "$report" >&2; return 1; }
 }
 
 generated() {

@@ -1,0 +1,119 @@
+package releases
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
+)
+
+var released = flag.String("record", "", "path of a released binary, whose archive TestRecord writes")
+
+// record is what a release has said about the files of its archive.
+type record struct {
+	Class        string            // see describeClass
+	Digests      map[string]string // state digests, by the folder of the run
+	Answers      map[string]json.RawMessage
+	Metrics      []string
+	TokenExpires time.Time
+}
+
+// halfway is a step in the middle of an epoch.
+const halfway = 13
+
+// planeJobs has the optimizer and the order of examples of each job that trains plane.py.
+var planeJobs = map[string]struct{ optimizer, shuffle string }{
+	"adamw": {`{lr: 0.05}`, "shard"},
+	"sgd":   {`{name: sgd, lr: 0.2, momentum: 0.8, nesterov: true, schedule: linear, groups: [{params: "h*", lr: 0.1, weight_decay: 0.01}]}`, "shard"},
+	"lion":  {`{name: lion, lr: 0.03, schedule: constant, clip: 0}`, "all"},
+}
+
+const jobFile = `what: {program: %s, optimizer: %s, shards: 2, examples_per_shard: 3, steps: 30}
+how: {checkpoint: {every: 10}, deadlines: {hang: 1m, assemble: 2m}}
+`
+
+// TestRecord writes testdata/VERSION.tar.gz, with the runs, the cluster and the answers of a
+// release. See the package comment.
+func TestRecord(t *testing.T) {
+	if *released == "" {
+		t.Skip("only for a release: see the package comment")
+	}
+	python, dir := pythontest.NumPy(t), t.TempDir()
+	s := newSite(t, *released, dir, python)
+	r := record{Class: s.describeClass(python), Digests: map[string]string{}}
+	for _, name := range []string{"plane.py", "normalized.py"} {
+		source, err := os.ReadFile(filepath.Join("testdata", name))
+		noError(t, err)
+		s.writeFile(name, string(source))
+	}
+	for name, j := range planeJobs {
+		program := fmt.Sprintf("{file: %s/plane.py, config: {points: 35}, shuffle: %s}", here, j.shuffle)
+		s.recordRuns(&r, name, fmt.Sprintf(jobFile, program, j.optimizer))
+	}
+	newSite(t, *released, dir, pythontest.Torch(t)).recordRuns(&r, "normalized", fmt.Sprintf(jobFile, "{file: "+here+"/normalized.py}", "{}"))
+	s.recordCluster(&r)
+
+	// The answers come from a restarted coordinator on a copy, as they will in later versions.
+	copied := t.TempDir()
+	noError(t, os.CopyFS(copied, os.DirFS(dir)))
+	again := newSite(t, *released, copied, python)
+	again.startCoordinator()
+	r.Answers, r.Metrics = again.askAll(), again.listMetrics()
+	text, err := json.Marshal(r)
+	noError(t, err)
+	s.writeFile("record.json", string(text))
+
+	archive := filepath.Join("testdata", strings.Fields(s.runCommand("version"))[1]+".tar.gz")
+	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
+		"--exclude=report.html", "--exclude=*.log", "-czf", archive, ".").CombinedOutput()
+	if err != nil {
+		t.Fatalf("tar: %v\n%s", err, out)
+	}
+}
+
+// recordRuns trains a job to its end in the folder NAME, and halfway in NAME-half.
+func (s *site) recordRuns(r *record, name, job string) {
+	s.writeFile(name+".yaml", job)
+	for dir, stopAt := range map[string]int{name: 0, name + "-half": halfway} {
+		s.runCommand(fmt.Sprintf("local --job %s.yaml --dir %s/%s --lanes 1 --set how.stop_at=%d", name, here, dir, stopAt))
+		r.Digests[dir] = s.runCommand("checkpoint digest", dir)
+	}
+}
+
+// recordCluster leaves a queue and three copies of the job adamw: one has succeeded, one has failed
+// halfway, and one came over HTTP and waits for a label. The processes are killed.
+func (s *site) recordCluster(r *record) {
+	s.writeFile("token", s.runCommand("token new"))
+	const validity = 2 * 365 * 24 * time.Hour
+	r.TokenExpires = time.Now().Add(validity)
+	s.writeFile("team.token", s.runCommand("token issue --role submitter --name team --queue research --for", validity.String()))
+	defer s.startCoordinator()()
+	s.runCommand("queue set research --guarantee cpu=1 --limit cpu=2,cuda=16 --weight 4")
+
+	stopWorker := s.startWorker("")
+	s.runCommand("job submit adamw.yaml --key finished --token-file team.token --set how.time_limit=2h")
+	s.awaitEnd("finished", "succeeded")
+	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
+	stopWorker()
+	defer s.startWorker("--label mode=failing", fmt.Sprint("FAIL_AT=", halfway))()
+	s.awaitEnd("failed", "failed")
+
+	source, err := json.Marshal(s.readFile("plane.py"))
+	noError(s.T, err)
+	status, answer := s.callAPI("POST", "/v1/jobs", fmt.Sprintf(`{"job": {"how": {"where": {"rack": "new"}, "deadlines": {"hang": "1m"}},
+		"what": {"program": {"file": "plane.py", "config": {"points": 35}, "shuffle": "shard", "source": %s},
+		"optimizer": {"lr": 0.05}, "shards": 2, "examples_per_shard": 3, "steps": 30}}}`, source), "waiting")
+	if status != http.StatusCreated {
+		s.Fatalf("submit over HTTP: status %d: %s", status, answer)
+	}
+	s.runCommand("job set waiting how.priority=3 how.preempt=pause")
+	s.runCommand("coordinator backup backup")
+}
