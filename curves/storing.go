@@ -150,8 +150,8 @@ func (s *Storing) storeEntries() error {
 	if len(steps)+len(evaluations) == 0 {
 		return nil
 	}
-	// The file replaces steps that an earlier generation has stored and this one has made again, and
-	// ends the curves. Steps that lead to a later checkpoint in the store stay.
+	// The file replaces steps that an earlier generation has stored and this one has made again,
+	// and ends the curves. Steps that lead to a later checkpoint in the store stay.
 	first, last, now := s.stored+1, s.stored, time.Now()
 	if len(steps) > 0 {
 		first, last = steps[0].Step, steps[len(steps)-1].Step
