@@ -54,16 +54,27 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		return r.report, err
 	}
 	r.report.Losses = r.losses.Name()
+	began, state := writeState(p.Dir, "running"), "succeeded"
 	if err = r.runCluster(ctx, submission); err != nil {
-		r.report.Error = err.Error()
+		if r.report.Error, state = err.Error(), "failed"; ctx.Err() != nil {
+			state = "cancelled"
+		}
 	}
-	for _, e := range []error{r.losses.Close(), r.report.writePageFile(p.Dir)} {
+	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {
 			p.Show.Note(e.Error()) // the run is complete without these files
 		}
 	}
 	p.Show.Done()
 	return r.report, err
+}
+
+// StateFile is the file in the directory of a run that has one word: running, succeeded, failed or
+// cancelled. A run that was killed stays running.
+const StateFile = "state"
+
+func writeState(dir, state string) error {
+	return atomicfile.WriteFile(filepath.Join(dir, StateFile), []byte(state+"\n"), 0o666)
 }
 
 // run is a run in progress. All fields belong to the goroutine that called Plan.Run.

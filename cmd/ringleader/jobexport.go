@@ -1,13 +1,20 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/runs"
 	"github.com/ringleader-dev/ringleader/runs/mlflow"
 )
 
@@ -38,7 +45,11 @@ $MLFLOW_TRACKING_PASSWORD, are sent to the server.`,
 			if err != nil {
 				return err
 			}
-			id, err := mlflow.Server{URL: at, Token: os.Getenv("MLFLOW_TRACKING_TOKEN")}.Export(cmd.Context(), s.ForMLflow(experiment, points))
+			run := s.ForMLflow(experiment, points)
+			if run.Status, err = findRunStatus(cmd.Context(), &cluster, s); err != nil {
+				return err
+			}
+			id, err := mlflow.Server{URL: at, Token: os.Getenv("MLFLOW_TRACKING_TOKEN")}.Export(cmd.Context(), run)
 			if err != nil {
 				return exitcode.With(exitcode.Unreachable, fmt.Errorf("export to %s: %w; the command can be repeated", at.Redacted(), err))
 			}
@@ -53,4 +64,38 @@ $MLFLOW_TRACKING_PASSWORD, are sent to the server.`,
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd
+}
+
+// mlflowStatuses are the statuses of runs in MLflow, by the state of their job.
+var mlflowStatuses = map[string]mlflow.Status{
+	"queued": mlflow.Scheduled, "paused": mlflow.Scheduled, "running": mlflow.Running, "finishing": mlflow.Running,
+	"succeeded": mlflow.Finished, "failed": mlflow.Failed, "cancelled": mlflow.Killed,
+}
+
+// findRunStatus returns the status of a run in MLflow. The coordinators know the state of a job, and
+// the directory of a local run has it. Of a mere store it is only known whether it has the last step.
+func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (status mlflow.Status, err error) {
+	if _, missing := os.Stat(s.Run); missing != nil && !strings.Contains(s.Run, "://") {
+		err := flags.withClient(func(cl *client.Client) error {
+			j, err := cl.Get(ctx, s.Run)
+			status = mlflowStatuses[api.StateName(j.GetState())]
+			return exitcode.WithStatus(err)
+		})
+		return status, err
+	}
+	dir := strings.TrimPrefix(s.Run, "file://")
+	if text, err := os.ReadFile(filepath.Join(dir, cluster.StateFile)); err == nil {
+		if status, known := mlflowStatuses[strings.TrimSpace(string(text))]; known {
+			return status, nil
+		}
+	}
+	var last int64
+	_, _ = fmt.Sscan(fmt.Sprint(s.What["what.steps"]), &last) // stays 0 for a job that counts epochs
+	for _, c := range s.Curves {
+		last = max(last, int64(c.Steps[len(c.Steps)-1]))
+	}
+	if int64(s.Steps) < last {
+		return mlflow.Running, nil
+	}
+	return mlflow.Finished, nil
 }

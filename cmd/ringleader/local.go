@@ -36,6 +36,7 @@ then has:
   logs/         logs of the processes
   loss.csv      loss, learning rate, norm of the gradient and speed of each step
   report.html   speed, generations and faults of the run
+  state         running, succeeded, failed or cancelled
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.`,

@@ -1,14 +1,13 @@
 package mlflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
-	"regexp"
+	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/curves"
 )
@@ -23,7 +22,20 @@ type Run struct {
 	Parameters map[string]string
 	Tags       map[string]string
 	Curves     []curves.Series
+	Status     Status // empty: Finished
 }
+
+// Status is the status of a run in MLflow.
+type Status string
+
+// The statuses.
+const (
+	Scheduled Status = "SCHEDULED"
+	Running   Status = "RUNNING"
+	Finished  Status = "FINISHED"
+	Failed    Status = "FAILED"
+	Killed    Status = "KILLED"
+)
 
 // Limits of a call of runs/log-batch.
 const (
@@ -34,6 +46,9 @@ const (
 
 // idTag is the tag with Run.ID.
 const idTag = "ringleader.run"
+
+// curveTag begins the tags that have the own name of a curve whose name in MLflow has a suffix.
+const curveTag = "ringleader.curve."
 
 type entry struct {
 	Key   string `json:"key"`
@@ -66,12 +81,15 @@ func (s Server) Export(ctx context.Context, r Run) (id string, err error) {
 		return "", err
 	}
 	for _, b := range r.batches(id) {
-		if err := s.call(ctx, http.MethodPost, "runs/log-batch", b, nil); err != nil {
+		if err := s.call(ctx, "runs/log-batch", b, nil); err != nil {
 			return id, err
 		}
 	}
-	update := map[string]any{"run_id": id, "status": "FINISHED", "end_time": ended}
-	return id, s.call(ctx, http.MethodPost, "runs/update", update, nil)
+	update := map[string]any{"run_id": id, "status": cmp.Or(r.Status, Finished)}
+	if r.Status != Scheduled && r.Status != Running {
+		update["end_time"] = ended
+	}
+	return id, s.call(ctx, "runs/update", update, nil)
 }
 
 // findExperiment returns the id of an experiment, which it creates if necessary.
@@ -81,11 +99,11 @@ func (s Server) findExperiment(ctx context.Context, name string) (string, error)
 			ID string `json:"experiment_id"`
 		} `json:"experiment"`
 	}
-	byName := map[string]string{"experiment_name": name}
-	lookUp := func() error { return s.call(ctx, http.MethodGet, "experiments/get-by-name", byName, &found) }
+	byName := url.Values{"experiment_name": {name}}
+	lookUp := func() error { return s.call(ctx, "experiments/get-by-name", byName, &found) }
 	err := lookUp()
 	if refused, ok := errors.AsType[*statusError](err); ok && refused.Code == "RESOURCE_DOES_NOT_EXIST" {
-		if err := s.call(ctx, http.MethodPost, "experiments/create", map[string]string{"name": name}, nil); err != nil {
+		if err := s.call(ctx, "experiments/create", map[string]string{"name": name}, nil); err != nil {
 			return "", err
 		}
 		err = lookUp()
@@ -105,7 +123,7 @@ func (s Server) findRun(ctx context.Context, experiment string, r Run, began int
 	}
 	filter := fmt.Sprintf("tags.`%s` = '%s'", idTag, r.ID)
 	search := map[string]any{"experiment_ids": []string{experiment}, "filter": filter, "max_results": 1}
-	if err := s.call(ctx, http.MethodPost, "runs/search", search, &found); err != nil {
+	if err := s.call(ctx, "runs/search", search, &found); err != nil {
 		return "", err
 	}
 	if len(found.Runs) > 0 {
@@ -114,7 +132,7 @@ func (s Server) findRun(ctx context.Context, experiment string, r Run, began int
 	var created struct {
 		Run info `json:"run"`
 	}
-	err := s.call(ctx, http.MethodPost, "runs/create", map[string]any{
+	err := s.call(ctx, "runs/create", map[string]any{
 		"experiment_id": experiment, "run_name": r.Name, "start_time": began, "tags": []entry{{idTag, r.ID}}}, &created)
 	return created.Run.Info.ID, err
 }
@@ -124,12 +142,23 @@ func (r *Run) batches(id string) (list []batch) {
 	for chunk := range slices.Chunk(listEntries(r.Parameters), maxParameters) {
 		list = append(list, batch{RunID: id, Parameters: chunk})
 	}
-	for chunk := range slices.Chunk(listEntries(r.Tags), maxParameters) {
+	var names []string
+	for _, c := range r.Curves {
+		names = append(names, c.Name)
+	}
+	renamed, tags := distinctNames(names, cleanCurveName), map[string]string{}
+	maps.Copy(tags, r.Tags)
+	for name, to := range renamed {
+		if to != cleanCurveName(name) {
+			tags[curveTag+to] = name
+		}
+	}
+	for chunk := range slices.Chunk(listEntries(tags), maxParameters) {
 		list = append(list, batch{RunID: id, Tags: chunk})
 	}
 	var metrics []metric
 	for _, c := range r.Curves {
-		name := forbidden.ReplaceAllString(strings.ReplaceAll(c.Name, "@", "_at_"), "_")
+		name := renamed[c.Name]
 		for i, step := range c.Steps {
 			metrics = append(metrics, metric{name, c.Values[i], int64(c.Times[i] * 1000), int64(step)})
 		}
@@ -140,13 +169,12 @@ func (r *Run) batches(id string) (list []batch) {
 	return list
 }
 
-// forbidden matches what names in MLflow must not have.
-var forbidden = regexp.MustCompile(`[^\w\-. /]`)
-
 func listEntries(values map[string]string) (all []entry) {
-	for _, key := range slices.Sorted(maps.Keys(values)) {
+	keys := slices.Sorted(maps.Keys(values))
+	renamed := distinctNames(keys, cleanName)
+	for _, key := range keys {
 		value := values[key]
-		all = append(all, entry{forbidden.ReplaceAllString(key, "_"), value[:min(len(value), maxValue)]})
+		all = append(all, entry{renamed[key], value[:min(len(value), maxValue)]})
 	}
 	return all
 }

@@ -57,21 +57,17 @@ const (
 	maxMessage = 300
 )
 
-// call sends a request and reads the answer. answer may be nil.
-func (s Server) call(ctx context.Context, method, name string, request, answer any) error {
+// call sends a request and reads the answer. answer may be nil. A request of url.Values is the query
+// of a GET, any other is the JSON of a POST.
+func (s Server) call(ctx context.Context, name string, request, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
 	at := s.URL.JoinPath("api/2.0/mlflow", name)
 	at.User = nil
-	r, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
+	r, err := newRequest(ctx, at, request)
 	if err != nil {
 		return err
 	}
-	r.Header.Set("Content-Type", "application/json")
 	if password, ok := s.URL.User.Password(); ok {
 		r.SetBasicAuth(s.URL.User.Username(), password)
 	}
@@ -99,6 +95,22 @@ func (s Server) call(ctx context.Context, method, name string, request, answer a
 		return fmt.Errorf("MLflow's answer to %s is no JSON; is %s a tracking server?", name, s.URL.Redacted())
 	}
 	return nil
+}
+
+func newRequest(ctx context.Context, at *url.URL, request any) (*http.Request, error) {
+	if query, isQuery := request.(url.Values); isQuery {
+		at.RawQuery = strings.TrimPrefix(at.RawQuery+"&"+query.Encode(), "&")
+		return http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, at.String(), bytes.NewReader(body))
+	if err == nil {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	return r, err
 }
 
 func explainStatus(name string, status int, text []byte) *statusError {

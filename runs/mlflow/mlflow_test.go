@@ -25,6 +25,7 @@ type tracker struct {
 	points      map[string]bool
 	parameters  map[string]string
 	finished    int
+	status      Status
 	calls       int
 	failAt      int // the call that gets status 500; 0: none
 }
@@ -45,19 +46,19 @@ func (m *tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var q struct {
 		batch
 		Name   string   `json:"name"`
-		Look   string   `json:"experiment_name"`
+		Status Status   `json:"status"`
 		Filter string   `json:"filter"`
 		Own    []entry  `json:"tags"`
 		IDs    []string `json:"experiment_ids"`
 	}
-	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-		refuse(http.StatusBadRequest, err.Error())
+	if err := json.NewDecoder(r.Body).Decode(&q); (err == nil) != (r.Method == http.MethodPost) {
+		refuse(http.StatusBadRequest, "only a POST has a body")
 		return
 	}
 	answer := map[string]any{}
 	switch strings.TrimPrefix(r.URL.Path, "/base/api/2.0/mlflow/") {
 	case "experiments/get-by-name":
-		id, ok := m.experiments[q.Look]
+		id, ok := m.experiments[r.URL.Query().Get("experiment_name")]
 		if !ok {
 			refuse(http.StatusNotFound, "RESOURCE_DOES_NOT_EXIST")
 			return
@@ -88,6 +89,7 @@ func (m *tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "runs/update":
 		m.finished++
+		m.status = q.Status
 	default:
 		http.NotFound(w, r)
 		return
@@ -98,7 +100,7 @@ func (m *tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // TestExport: an export that fails at any call gives a clear error without the password, and the
 // next one completes the same run.
 func TestExport(t *testing.T) {
-	run := Run{Experiment: "shop", Name: "x", ID: "0123abcd", Parameters: map[string]string{}, Tags: map[string]string{"a:b": "c"}}
+	run := Run{Experiment: "shop & co", Status: Failed, Name: "x", ID: "0123abcd", Parameters: map[string]string{}, Tags: map[string]string{"a:b": "c"}}
 	for i := range 150 {
 		run.Parameters[fmt.Sprintf("what.p%03d", i)] = "v"
 	}
@@ -118,8 +120,8 @@ func TestExport(t *testing.T) {
 		m.calls = 0
 		id, err := Server{URL: at}.Export(t.Context(), run)
 		if m.calls < m.failAt {
-			if err != nil || id != "run-0" || m.finished != 1 {
-				t.Errorf("run %q, %v, finished %d times", id, err, m.finished)
+			if err != nil || id != "run-0" || m.finished != 1 || m.status != Failed {
+				t.Errorf("run %q, %v, finished %d times as %s", id, err, m.finished, m.status)
 			}
 			break
 		}
