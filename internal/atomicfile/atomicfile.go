@@ -74,7 +74,7 @@ func WriteIn(dir *os.Root, name string, perm fs.FileMode, ifAbsent bool, write f
 		return fmt.Errorf("write %s: %w", path, causeOf(err))
 	}
 	if ifAbsent {
-		err = dir.Link(temp, name)
+		err = placeNew(dir, temp, name)
 	} else {
 		err = dir.Rename(temp, name)
 	}
