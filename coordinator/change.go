@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -71,15 +72,11 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	if len(assignments) == 0 {
 		return nil, errors.New("no field is given; want one as in how.priority=5")
 	}
-	for _, a := range assignments {
-		field, _, _ := strings.Cut(a, "=")
-		if !slices.Contains(liveFields, field) && !strings.HasPrefix(field, "how.where.") {
-			return nil, fmt.Errorf("%.100q cannot change after the submission; allowed: %s",
-				field, strings.Join(liveFields, ", "))
-		}
-	}
 	spec, err := job.FromCanonical(state.CurrentSpec(j))
 	if err != nil {
+		return nil, err
+	}
+	if assignments, err = keepLiveFields(spec, assignments); err != nil {
 		return nil, err
 	}
 	if err := job.Set(&spec, assignments...); err != nil {
@@ -97,6 +94,21 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	return &logpb.JobChanged{
 		JobId: j.Id, Spec: text, Demand: to, Text: state.BoundText(strings.Join(assignments, ", ")), Changes: j.Changes,
 	}, nil
+}
+
+// keepLiveFields returns the assignments to live fields. Other fields of "how" may only be given
+// the values that they have, so that callers can send back all of "how".
+func keepLiveFields(spec job.Spec, assignments []string) (live []string, err error) {
+	for _, a := range assignments {
+		field, _, _ := strings.Cut(a, "=")
+		if slices.Contains(liveFields, field) || strings.HasPrefix(field, "how.where.") {
+			live = append(live, a)
+		} else if same := spec; !strings.HasPrefix(field, "how.") || job.Set(&same, a) != nil || !reflect.DeepEqual(same, spec) {
+			return nil, fmt.Errorf("%.100q cannot change after the submission; allowed: %s",
+				field, strings.Join(liveFields, ", "))
+		}
+	}
+	return live, nil
 }
 
 // logVersion counts the extensions of the log that an earlier version would ignore. 1: JobChanged.

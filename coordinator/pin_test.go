@@ -52,6 +52,20 @@ func TestFirstWorkerPinsTheData(t *testing.T) {
 	})
 }
 
+// TestWorkerFindsResumePointDespiteDigest: a job that was read from the API has the digest of its
+// data, but its submitter has still not looked at the run that it resumes.
+func TestWorkerFindsResumePointDespiteDigest(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		request := &rpcpb.SubmitJobRequest{Spec: newSpec(t, func(*job.Spec) {}), ResumeUrl: "s3://runs/old", Unpinned: true}
+		if _, err := c.tool.Submit(t.Context(), request); err != nil {
+			t.Fatal(err)
+		}
+		if p := waitForMessage(c.startWorker("w1"), (*rpcpb.AttachResponse).GetPrepare); !p.Pin || p.ResumeUrl != request.ResumeUrl {
+			t.Errorf("prepare %v, want a request for the checkpoint", p)
+		}
+	})
+}
+
 // TestUnreadableDataFailTheJob: if no worker can read the data, the submitter is told why.
 func TestUnreadableDataFailTheJob(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {

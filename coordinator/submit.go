@@ -79,7 +79,8 @@ func (s *service) proposeJob(
 		}
 	}
 	demand := demandOf(&named)
-	demand.StorePlace = req.StorePlace
+	// Also with a digest, a worker has to check the data and find the checkpoint to resume from.
+	demand.StorePlace, demand.Unpinned = req.StorePlace, demand.Unpinned || req.Unpinned
 	return s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{
 		JobId: id, Key: req.Key, Spec: text, Demand: demand, ResumeUrl: req.ResumeUrl, ResumeStep: req.ResumeStep,
 		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry,

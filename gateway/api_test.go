@@ -76,6 +76,30 @@ func TestQueuesOverHTTP(t *testing.T) {
 	s.want(http.StatusNoContent, "DELETE", "/v1/queues/ads", "")
 }
 
+// TestAnswersCanBeSentBack sends a queue, the "how" of a job and a whole job as the API has
+// described them.
+func TestAnswersCanBeSentBack(t *testing.T) {
+	s := newSite(t, nil)
+	encode := func(v any) string {
+		text, err := json.Marshal(v)
+		noError(t, err)
+		return string(text)
+	}
+	q := s.want(http.StatusOK, "PUT", "/v1/queues/ads", `{"weight": 2, "devices": {"cuda": {"limit": 32}}}`)
+	if again := s.want(http.StatusOK, "PUT", "/v1/queues/ads", encode(q)); encode(again) != encode(q) {
+		t.Errorf("queue %v became %v", q, again)
+	}
+	spec := s.want(http.StatusCreated, "POST", "/v1/jobs", newJob("x", "/store"), "Idempotency-Key", "x")["spec"].(map[string]any)
+	how := spec["how"].(map[string]any)
+	how["priority"] = 7
+	if j := s.want(http.StatusOK, "PATCH", "/v1/jobs/x", encode(map[string]any{"how": how})); encode(j["spec"]) != encode(spec) {
+		t.Errorf("spec %v became %v", spec, j["spec"])
+	}
+	how["store"] = "/other"
+	s.want(http.StatusBadRequest, "PATCH", "/v1/jobs/x", encode(map[string]any{"how": how}))
+	s.want(http.StatusCreated, "POST", "/v1/jobs", encode(map[string]any{"job": spec, "resume": "/store"}))
+}
+
 // TestBadRequests: each wrong request gets a clear answer, and none makes a job.
 func TestBadRequests(t *testing.T) {
 	s := newSite(t, nil)

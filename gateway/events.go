@@ -1,9 +1,6 @@
 package gateway
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -14,43 +11,6 @@ import (
 
 // watchPause is the shortest time between two changes of a job that a gateway reads.
 const watchPause = time.Second
-
-// stream writes server-sent events.
-type stream struct {
-	w    http.ResponseWriter
-	c    *http.ResponseController
-	sent map[string][]byte // events of a page, by the name of their part
-}
-
-func newStream(w http.ResponseWriter) stream {
-	h := w.Header()
-	h.Set("Content-Type", "text/event-stream")
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no") // nginx
-	return stream{w, http.NewResponseController(w), map[string][]byte{}}
-}
-
-// writeEvent writes an event whose data is one line of JSON. id may be empty.
-func (s stream) writeEvent(name, id string, data any) error {
-	text, err := json.Marshal(data)
-	if err != nil {
-		return err
-	}
-	if id != "" {
-		id = "id: " + id + "\n"
-	}
-	_, err = fmt.Fprintf(s.w, "event: %s\n%sdata: %s\n\n", name, id, text)
-	return err
-}
-
-// flush sends what was written. A reader that takes nothing for long loses the stream.
-func (s stream) flush() error {
-	err := s.c.SetWriteDeadline(time.Now().Add(30 * time.Second))
-	if err != nil && !errors.Is(err, http.ErrNotSupported) {
-		return err
-	}
-	return s.c.Flush()
-}
 
 // streamEvents sends the history of a job, and its state after each change, until the job ends. The
 // id of an event is its number, from which a reader that reconnects goes on, at any coordinator.
@@ -71,6 +31,7 @@ func streamEvents(w http.ResponseWriter, r *http.Request, s *session) error {
 		return nil
 	}
 	out := newStream(w)
+	defer out.close()
 	send := func(j *rpcpb.JobInfo) error {
 		d := api.DescribeJob(j)
 		for _, e := range d.Events {

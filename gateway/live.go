@@ -18,13 +18,13 @@ import (
 const listPause = 2 * time.Second
 
 // sendParts sends the parts of a page that differ from what was sent before.
-func (s stream) sendParts(parts []part) error {
+func (s *stream) sendParts(parts []part) error {
 	for _, p := range parts {
 		if bytes.Equal(p.event, s.sent[p.name]) {
 			continue
 		}
 		s.sent[p.name] = p.event
-		if _, err := s.w.Write(p.event); err != nil {
+		if _, err := s.Write(p.event); err != nil {
 			return err
 		}
 	}
@@ -38,6 +38,7 @@ func (g *Gateway) followJob(w http.ResponseWriter, r *http.Request, s *session) 
 		return err
 	}
 	out := newStream(w)
+	defer out.close()
 	shown := describeMarks(j)
 	err = s.WatchEvery(r.Context(), j.Id, watchPause, func(j *rpcpb.JobInfo) error {
 		if api.HasEnded(api.StateName(j.State)) || describeMarks(j) != shown {
@@ -113,6 +114,7 @@ func (g *Gateway) followCluster(w http.ResponseWriter, r *http.Request, s *sessi
 
 func pollParts(w http.ResponseWriter, r *http.Request, look func() ([]part, error)) error {
 	out := newStream(w)
+	defer out.close()
 	tick := time.NewTicker(listPause)
 	defer tick.Stop()
 	for {
@@ -133,7 +135,7 @@ func pollParts(w http.ResponseWriter, r *http.Request, look func() ([]part, erro
 
 // endStream tells the page why its stream ends, unless the reader has gone. The browser connects
 // again.
-func endStream(ctx context.Context, out stream, err error) error {
+func endStream(ctx context.Context, out *stream, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) er
 	if text := q.Get("follow"); text != "" && text != "true" && text != "false" {
 		return refuseValue("follow", text, "true or false")
 	}
-	out := stream{w: w, c: http.NewResponseController(w)}
+	var out *stream
 	var last time.Time
 	for began := false; ; began = true {
 		j, err := s.Get(r.Context(), r.PathValue("id"))
@@ -36,10 +36,13 @@ func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) er
 		if err != nil {
 			return endText(began, err)
 		}
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if !began {
+			out = openStream(w, "text/plain; charset=utf-8", "\n")
+			defer out.close()
+		}
 		for _, l := range lines {
 			last = l.Time
-			if _, err := fmt.Fprintln(w, l); err != nil {
+			if _, err := fmt.Fprintln(out, l); err != nil {
 				return nil // the client has gone
 			}
 		}

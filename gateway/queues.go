@@ -15,12 +15,17 @@ func listQueues(r *http.Request, s *session) (any, error) {
 }
 
 // queueSettings is the body of PUT /v1/queues/{name}. Fields that are left out have their defaults.
+// It may be a queue as the API describes it, whose counts are ignored.
 type queueSettings struct {
 	Weight  int32 `json:"weight"`
 	Devices map[string]struct {
 		Guarantee int32 `json:"guarantee"`
 		Limit     int32 `json:"limit"`
+		Used      int32 `json:"used"`
 	} `json:"devices"`
+	Name    string `json:"name"` // the path decides
+	Running int32  `json:"running"`
+	Waiting int32  `json:"waiting"`
 }
 
 // putQueue creates a queue, or replaces its settings.

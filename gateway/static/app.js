@@ -125,12 +125,23 @@ function replacePart(html) {
 }
 
 async function reloadPage() {
-  const answer = await fetch(location.href, {headers: {Accept: 'text/html'}});
-  if (!answer.ok) return;
-  const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
-  document.querySelector('main').replaceWith(page.querySelector('main'));
+  clearTimeout(retry);
+  const text = await fetch(location.href, {headers: {Accept: 'text/html'}}).then(a => a.ok ? a.text() : '').catch(() => '');
+  const main = new DOMParser().parseFromString(text, 'text/html').querySelector('main');
+  if (!main) return reloadLater();
+  document.body.classList.remove('lost');
+  document.querySelector('main').replaceWith(main);
   drawPlots();
   follow();
+}
+
+// A browser connects again after a broken connection, but gives up after an answer such as the 502
+// of a proxy whose server restarts.
+let retry;
+function reloadLater() {
+  document.body.classList.add('lost');
+  clearTimeout(retry);
+  if (!document.hidden) retry = setTimeout(reloadPage, 3000);
 }
 
 // A page has one stream, and none while nobody sees it: browsers open six connections to a host.
@@ -142,7 +153,7 @@ function follow() {
   if (!path || document.hidden) return;
   stream = new EventSource(path);
   stream.addEventListener('open', () => document.body.classList.remove('lost'));
-  stream.addEventListener('error', () => document.body.classList.add('lost'));
+  stream.addEventListener('error', e => e.target.readyState === EventSource.CLOSED ? reloadLater() : document.body.classList.add('lost'));
   stream.addEventListener('part', e => replacePart(JSON.parse(e.data)));
   stream.addEventListener('point', e => addPoint(JSON.parse(e.data)));
   stream.addEventListener('reload', () => { stream.close(); reloadPage(); });
