@@ -84,13 +84,6 @@ func combineBytes[T Number](dst []T, src []byte, into combine[T]) {
 	}
 }
 
-func addElements[T Number](dst, src []T) {
-	dst = dst[:len(src)]
-	for i := addBlocks(dst, src); i < len(src); i++ {
-		dst[i] += src[i]
-	}
-}
-
 // maxElements keeps the larger of two elements.
 func maxElements(dst, src []int8) {
 	dst = dst[:len(src)]

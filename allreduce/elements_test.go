@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
+	"github.com/ringleader-dev/ringleader/internal/vectoradd"
 )
 
 // Seal returns the frame with a correct checksum, for tests that forge frames.
@@ -52,8 +53,8 @@ func testAdd[T Number](t *testing.T) {
 			for i := range src {
 				added[i], buffers[i] = T(i%100), T(i%100)
 			}
-			combineBytes(added, b, addElements)
-			sum, result := combinePayload(buffers, cut, addElements, checksums{true, true})
+			combineBytes(added, b, vectoradd.Add)
+			sum, result := combinePayload(buffers, cut, vectoradd.Add, checksums{true, true})
 			copySum := copyPayload(littleendian.Bytes(copied), cut, checksums{received: true})
 			if want := crc32.Checksum(b, castagnoli); sum != want || copySum != want {
 				t.Fatalf("%T, length %d, offset %d: checksums %08x, %08x, want %08x", src, length, offset, sum, copySum, want)
@@ -84,7 +85,7 @@ func TestAddWraps(t *testing.T) {
 	for i := range dst {
 		dst[i], src[i] = math.MaxInt16-1, 3
 	}
-	addElements(dst, src)
+	vectoradd.Add(dst, src)
 	for i, v := range dst {
 		if v != math.MinInt16+1 {
 			t.Fatalf("element %d is %d, want %d", i, v, math.MinInt16+1)

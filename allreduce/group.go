@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/vectoradd"
 )
 
 // ErrBusy is returned by an operation that is called while another operation of the group runs. The
@@ -85,23 +86,23 @@ func checkGroup(cfg Config, next, prev Link) error {
 // order of addition, the number of members or the chunk size. SumInt64 blocks until the sum is
 // complete. All members pass the same bucket number, which is below BarrierBucket.
 func (g *Group) SumInt64(ctx context.Context, step ringleader.Step, bucket uint32, data []int64) error {
-	return allReduce(ctx, g, step, bucket, data, addElements, false)
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{})
 }
 
 // SumInt32 is like SumInt64, modulo 2^32.
 func (g *Group) SumInt32(ctx context.Context, step ringleader.Step, bucket uint32, data []int32) error {
-	return allReduce(ctx, g, step, bucket, data, addElements, false)
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{})
 }
 
 // SumInt16 is like SumInt64, modulo 2^16.
 func (g *Group) SumInt16(ctx context.Context, step ringleader.Step, bucket uint32, data []int16) error {
-	return allReduce(ctx, g, step, bucket, data, addElements, false)
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{})
 }
 
 // SumFloat32 replaces data by its sum over all members. All members get the same bits, but the bits
 // depend on the number of members.
 func (g *Group) SumFloat32(ctx context.Context, step ringleader.Step, bucket uint32, data []float32) error {
-	return allReduce(ctx, g, step, bucket, data, addElements, false)
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{})
 }
 
 // SumLent is like SumInt64, SumInt32, SumInt16 and SumFloat32, but lets links send from data
@@ -109,12 +110,12 @@ func (g *Group) SumFloat32(ctx context.Context, step ringleader.Step, bucket uin
 // the next operation of the group has returned, or Close after a fault: only then has the next
 // member received all of it.
 func SumLent[T Number](ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T) error {
-	return allReduce(ctx, g, step, bucket, data, addElements, true)
+	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{lent: true})
 }
 
 // MaxInt8 replaces each element of data by the maximum over all members.
 func (g *Group) MaxInt8(ctx context.Context, step ringleader.Step, bucket uint32, data []int8) error {
-	return allReduce(ctx, g, step, bucket, data, maxElements, false)
+	return allReduce(ctx, g, step, bucket, data, maxElements, loan{})
 }
 
 // Done is closed when the group has ended, even if no operation is running.

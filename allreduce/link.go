@@ -69,11 +69,15 @@ type Frame struct {
 	// CRC is the CRC32C of payload and tag. The sender's link sets it, the receiver's group checks
 	// it.
 	CRC uint32
-	// Proved means that the receiving link has proved payload and tag. The CRC has no meaning then.
+	// Proved means that the receiving link has proved payload and tag, or that the payload was read
+	// in the sender's Region. The CRC has no meaning then.
 	Proved bool
 	// Lent means that the sender leaves the payload as it is until the peer has received the frame
 	// or the link has ended. The link need not copy it then.
 	Lent bool
+	// Region is the memory of a lent payload, or nil. The link may let the peer read the payload
+	// there, without a checksum: see SumInPlace.
+	Region *Region
 
 	payloadSum uint32 // CRC32C of the payload, valid if summed is true
 	summed     bool

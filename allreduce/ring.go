@@ -19,7 +19,7 @@ const BarrierBucket = math.MaxUint32
 type operation struct {
 	tag  Tag // Hop and Chunk are 0
 	hops int
-	lent bool // see SumLent
+	loan
 	// From this hop on, payloads replace the content of their chunks.
 	gathers    int
 	chunkCount func(segment int) int
@@ -33,7 +33,7 @@ type operation struct {
 // allReduce runs a reduce-scatter, after which each member has the complete sum of one segment, and
 // then an all-gather.
 func allReduce[T Number](
-	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, into combine[T], lent bool,
+	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, into combine[T], memory loan,
 ) error {
 	if bucket >= BarrierBucket {
 		return fmt.Errorf("reduce bucket %d: want less than %d", bucket, uint32(BarrierBucket))
@@ -46,7 +46,7 @@ func allReduce[T Number](
 	return g.runOperation(ctx, operation{
 		tag:         g.newTag(step, bucket),
 		hops:        2 * (g.cfg.Size - 1),
-		lent:        lent,
+		loan:        memory,
 		gathers:     g.cfg.Size - 1,
 		chunkCount:  p.chunkCount,
 		chunkMemory: func(segment, c int) []byte { return littleendian.Bytes(chunk(segment, c)) },

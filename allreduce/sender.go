@@ -11,7 +11,8 @@ type chunkSender struct {
 	// chunks of the operation, so that receiving never blocks on sending.
 	ready chan uint32
 	wake  chan struct{} // signals that sendAll has work
-	// checks means that the link needs the checksums of the chunks that it sends.
+	// checks means that the checksums of received chunks are computed for the link that forwards
+	// them. Otherwise a link that needs one computes it.
 	checks bool
 
 	// sending is a lock, held while chunks are sent. It is a channel and not a mutex, because fake
@@ -28,11 +29,11 @@ func newChunkSender(g *Group, r *operation) *chunkSender {
 	}
 	return &chunkSender{
 		g: g, op: r,
-		checks:  !ProvesFrames(g.next.link),
+		checks:  r.region == nil && !ProvesFrames(g.next.link),
 		ready:   make(chan uint32, received),
 		wake:    make(chan struct{}, 1),
 		sending: make(chan struct{}, 1),
-		frame:   Frame{Tag: r.tag, Payload: make(Payload, 1), Lent: r.lent},
+		frame:   Frame{Tag: r.tag, Payload: make(Payload, 1), Lent: r.lent, Region: r.region},
 	}
 }
 

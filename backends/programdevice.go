@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/device"
@@ -24,7 +25,13 @@ func OpenProgramHost(dev device.Device, o DeviceOptions) (device.Device, error) 
 	if _, shares := device.As[device.Sharer](dev); shares {
 		return nil, nil
 	}
-	return cpu.Open(cpu.Options{Lanes: cmp.Or(o.Lanes, programLanes)})
+	return openHostCPU(o)
+}
+
+// openHostCPU opens the CPU beside a GPU. Its lanes are the processes of a program. They leave the
+// cores idle, so sums and updates use all cores.
+func openHostCPU(o DeviceOptions) (device.Device, error) {
+	return cpu.Open(cpu.Options{Lanes: cmp.Or(o.Lanes, programLanes), Threads: runtime.GOMAXPROCS(0)})
 }
 
 // programDevice is a GPU in a build without kernels for GPUs: only programs can compute there.
@@ -54,7 +61,7 @@ func openProgramDevice(o DeviceOptions, ordinal int) (device.Device, error) {
 	if ordinal >= o.GPUs {
 		return nil, fmt.Errorf("this machine has %d NVIDIA GPUs", o.GPUs)
 	}
-	host, err := cpu.Open(cpu.Options{Lanes: cmp.Or(o.Lanes, programLanes)})
+	host, err := openHostCPU(o)
 	if err != nil {
 		return nil, err
 	}

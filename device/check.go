@@ -220,6 +220,11 @@ func CheckBlocks[T Number](c Check, acc Buf[T], x F32, exponents I8, fraction, m
 // Words checks the operands of a sum of integers.
 func (c Check) Words(sum I64, words uintptr, n, bytes int) {
 	CheckRoom(c, "sum", sum, 1)
+	c.WordVector(words, n, bytes)
+}
+
+// WordVector checks n integers with the given number of bytes.
+func (c Check) WordVector(words uintptr, n, bytes int) {
 	c.Want(bytes == 2 || bytes == 4 || bytes == 8, "words have %d bytes: want 2, 4 or 8", bytes)
 	c.Want(n >= 0 && (n == 0 || words != 0), "%d words at address %#x: want memory", n, words)
 }

@@ -13,3 +13,17 @@ const ChunkElements = 1 << 16
 
 // ChunkCount returns the number of chunks of n elements.
 func ChunkCount(n int) int { return (n + ChunkElements - 1) / ChunkElements }
+
+// Threaded is a device whose processors outnumber the shards that it computes at a time.
+type Threaded interface {
+	// Threads returns the number of lanes that work on the chunks of a vector at the same time.
+	Threads() int
+}
+
+// Threads returns the number of lanes that should work on the chunks of a vector: at least Lanes.
+func Threads(d Device) int {
+	if t, ok := As[Threaded](d); ok {
+		return max(t.Threads(), d.Lanes())
+	}
+	return d.Lanes()
+}

@@ -53,19 +53,37 @@ func (o *Optimizer) HashSums() int { return 2 * device.ChunkCount(o.size) }
 func (o *Optimizer) Update(
 	parallelFor device.ParallelFor, s *State, grad device.F32, step, steps int64,
 ) (norm float64, err error) {
+	if err := o.checkLengths(s, grad); err != nil {
+		return 0, err
+	}
+	norm = euclideanNorm(parallelFor, grad)
+	return norm, o.UpdateWithNorm(parallelFor, s, grad, norm, step, steps)
+}
+
+func (o *Optimizer) checkLengths(s *State, grad device.F32) error {
 	for _, b := range []device.F32{s.Params, s.Moment1, s.Moment2, grad} {
 		if b.N != o.size {
-			return 0, fmt.Errorf("update parameters: a buffer of %d elements, want %d", b.N, o.size)
+			return fmt.Errorf("update parameters: a buffer of %d elements, want %d", b.N, o.size)
 		}
 	}
 	if s.Hashes.N != o.HashSums() {
-		return 0, fmt.Errorf("update parameters: room for %d sums of hashes, want %d", s.Hashes.N, o.HashSums())
+		return fmt.Errorf("update parameters: room for %d sums of hashes, want %d", s.Hashes.N, o.HashSums())
+	}
+	return nil
+}
+
+// UpdateWithNorm is Update for a caller that knows the norm of grad: the square root of
+// exact.SquaredNorm. It saves a pass over grad.
+func (o *Optimizer) UpdateWithNorm(
+	parallelFor device.ParallelFor, s *State, grad device.F32, norm float64, step, steps int64,
+) error {
+	if err := o.checkLengths(s, grad); err != nil {
+		return err
+	}
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
+		return fmt.Errorf("update parameters at step %d: norm of the gradient %g: want a finite one", step, norm)
 	}
 	set := &o.settings
-	norm = euclideanNorm(parallelFor, grad)
-	if math.IsNaN(norm) || math.IsInf(norm, 0) {
-		return norm, fmt.Errorf("update parameters at step %d: norm of the gradient %g: want a finite one", step, norm)
-	}
 	if set.IsAdam() {
 		s.Beta1Power = float64(s.Beta1Power * set.Beta1)
 		s.Beta2Power = float64(s.Beta2Power * set.Beta2)
@@ -91,7 +109,7 @@ func (o *Optimizer) Update(
 			}
 		}
 	})
-	return norm, nil
+	return nil
 }
 
 func adamWScalars(o *job.Optimizer, s *State, lr, scale float32) device.AdamW {

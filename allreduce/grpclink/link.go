@@ -226,6 +226,9 @@ func (l *link) Close(cause error) error {
 		cause = allreduce.ErrPlanned
 	}
 	l.endLink(cause, true)
+	if l.sharedIn != nil {
+		l.sharedIn.region.close()
+	}
 	if !errors.Is(cause, allreduce.ErrPlanned) {
 		return nil
 	}

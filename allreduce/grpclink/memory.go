@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/internal/hostmemory"
 )
 
 // sharedMemory is memory that both ends of a link map if they run on the same machine. It has a
@@ -26,6 +27,7 @@ import (
 type sharedMemory struct {
 	*controlBlock
 	payloads []byte
+	creator  int // the process that created the memory, if it is another one
 }
 
 // controlBlock is the beginning of the shared memory. Each end writes only its own counter.
@@ -34,6 +36,10 @@ type controlBlock struct {
 	taken   counter // number of frames whose slot is free again, set by the reading end
 	headers [window][64]byte
 	nonce   [nonceBytes]byte
+
+	// Earlier versions neither read nor write the following fields: see region.go.
+	mapped atomic.Uint64 // number of the region that the reading end has mapped last
+	places [window]place // set by the writing end
 }
 
 // counter fills a whole cache line, so that the two ends do not slow each other down.
@@ -47,9 +53,6 @@ const (
 	nonceBytes   = 16
 	controlBytes = 64 << 10 // a multiple of every common page size
 	memoryBytes  = controlBytes + window*allreduce.MaxPayload
-	// seals forbid changes of the file's size: reading beyond the end of a file that has shrunk
-	// would kill the process.
-	seals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW
 )
 
 func (m *sharedMemory) payloadSlot(i int) []byte {
@@ -119,7 +122,7 @@ func fillMemory(fd int, nonce []byte) (*sharedMemory, error) {
 	if err := unix.Ftruncate(fd, memoryBytes); err != nil {
 		return nil, err
 	}
-	if _, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals); err != nil {
+	if _, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, hostmemory.Seals); err != nil {
 		return nil, err
 	}
 	m, err := mapMemory(fd, readWrite)
@@ -138,17 +141,13 @@ const (
 // openMemory maps the shared memory of another process. It fails if that process belongs to another
 // user or another PID namespace.
 func openMemory(name memoryName, protection int) (*sharedMemory, error) {
-	file, err := os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", name.pid, name.fd), os.O_RDWR, 0)
+	file, stat, err := openSealedFile(name.pid, name.fd, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("open shared memory: %w", err)
 	}
 	defer file.Close() // the mapping remains valid
-	if got, err := unix.FcntlInt(file.Fd(), unix.F_GET_SEALS, 0); err != nil || got&seals != seals {
-		return nil, fmt.Errorf("open shared memory: seals %#x (%v), want %#x", got, err, seals)
-	}
-	info, err := file.Stat()
-	if err != nil || info.Size() != memoryBytes {
-		return nil, fmt.Errorf("open shared memory: size is not %d (%v)", memoryBytes, err)
+	if stat.Size != memoryBytes {
+		return nil, fmt.Errorf("open shared memory: size is %d, want %d", stat.Size, memoryBytes)
 	}
 	m, err := mapMemory(int(file.Fd()), protection)
 	if err != nil {
@@ -157,5 +156,23 @@ func openMemory(name memoryName, protection int) (*sharedMemory, error) {
 	if !bytes.Equal(m.nonce[:], name.nonce) {
 		return nil, errors.New("open shared memory: the random number differs: this is other memory")
 	}
+	m.creator = name.pid
 	return m, nil
+}
+
+// openSealedFile opens a file of another process, if the file's size cannot change.
+func openSealedFile(pid, fd, mode int) (file *os.File, stat unix.Stat_t, err error) {
+	// The descriptor may belong to a pipe by now, whose opening would wait.
+	if file, err = os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", pid, fd), mode|unix.O_NONBLOCK, 0); err != nil {
+		return nil, stat, err
+	}
+	if got, failed := unix.FcntlInt(file.Fd(), unix.F_GET_SEALS, 0); failed != nil || got&hostmemory.Seals != hostmemory.Seals {
+		err = fmt.Errorf("seals %#x (%v), want %#x", got, failed, hostmemory.Seals)
+	} else {
+		err = unix.Fstat(int(file.Fd()), &stat)
+	}
+	if err != nil {
+		return nil, stat, errors.Join(err, file.Close())
+	}
+	return file, stat, nil
 }

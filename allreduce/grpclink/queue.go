@@ -15,6 +15,9 @@ type frameQueue struct {
 	position uint64          // number of frames that this end has sent, or has finished reading
 	frame    allreduce.Frame // the frame that Recv returned last
 	held     bool            // the slot of frame is still in use
+
+	offer  regionOffer // of the sending end
+	region *peerRegion // of the receiving end
 }
 
 // newFrameQueue returns nil if m is nil.
@@ -22,7 +25,7 @@ func newFrameQueue(m *sharedMemory) *frameQueue {
 	if m == nil {
 		return nil
 	}
-	return &frameQueue{sharedMemory: m}
+	return &frameQueue{sharedMemory: m, region: new(peerRegion)}
 }
 
 // spinRounds is how often an end checks a counter before it sleeps. This takes about 20
@@ -42,7 +45,10 @@ func (l *link) sendShared(ctx context.Context, f *allreduce.Frame) error {
 		return err
 	}
 	slot := int(q.position % window)
-	f.CopyTo(q.payloadSlot(slot)[:f.Payload.Len()])
+	at := q.offer.placePayload(f, q.mapped.Load())
+	if q.places[slot] = at; at.inPlace == 0 {
+		f.CopyTo(q.payloadSlot(slot)[:f.Payload.Len()])
+	}
 	putHeader(q.headers[slot][:], f)
 	q.position++
 	l.publishCounter(&q.sent, q.position)
@@ -69,17 +75,33 @@ func (l *link) receiveShared(ctx context.Context) (*allreduce.Frame, error) {
 		l.endLink(errCredit, false)
 		return nil, l.Err()
 	}
-	slot := int(q.position % window)
-	// copied, because the peer could change the header after it has been checked
-	head := q.headers[slot]
-	n, err := parseHeader(&q.frame, head[:])
-	if err != nil {
+	if err := q.readFrame(); err != nil {
 		l.endLink(err, false)
 		return nil, l.Err()
 	}
-	q.frame.Payload = append(q.frame.Payload[:0], q.payloadSlot(slot)[:n])
 	q.held = true
 	return &q.frame, nil
+}
+
+// readFrame sets frame to the next frame, which has arrived.
+func (q *frameQueue) readFrame() error {
+	slot := int(q.position % window)
+	// copied, because the peer could change them after they have been checked
+	head, at := q.headers[slot], q.places[slot]
+	n, err := parseHeader(&q.frame, head[:])
+	if err != nil {
+		return err
+	}
+	// In a transfer this end has created the memory, and does not know the peer's process.
+	if q.creator != 0 && q.region.mapIfNew(q.creator, at.region) {
+		q.mapped.Store(at.region.number)
+	}
+	payload := q.payloadSlot(slot)[:n]
+	if q.frame.Proved = at.inPlace != 0; q.frame.Proved {
+		payload, err = q.region.findPayload(at, n)
+	}
+	q.frame.Payload = append(q.frame.Payload[:0], payload)
+	return err
 }
 
 // publishCounter stores a new counter value and wakes the peer if it waits for this counter.

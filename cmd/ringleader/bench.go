@@ -147,13 +147,18 @@ func benchAllreduce() *cobra.Command {
 		Use:   "allreduce",
 		Short: "Time sums of float32 vectors over processes on this machine",
 		Long: `
-Each member of the ring is a process that computes on one thread. The measured
-time has three parts: the codec converts the vector, the ring sums it over gRPC,
-and the codec converts it back. Each result is compared with the true sum.
+Each member of the ring is a process that makes training steps with one lane and
+a given gradient. The measured time begins with the finished gradient, and ends
+before the update. It covers all that a job does meanwhile: the conversion, the
+ring, the hash of the parameters, the checks, the mean and its norm. Each result
+is compared with the true sum.
+
+The codec float32 is a baseline that no job can choose: the ring alone, on
+floats, whose sum depends on the number of members.
 
 A round takes as long as its slowest member. CPU seconds are those of all
 members together.`,
-		Example: "  ringleader bench allreduce --workers 2,3,4 --mib 1,16,64 --codec float32,exact64\n" +
+		Example: "  ringleader bench allreduce --workers 2,3,4 --mib 1,16,64 --codec exact32,float32\n" +
 			"  ringleader bench allreduce --workers 2 --mib 64 --path tcp --json allreduce.json",
 		PreRunE: func(*cobra.Command, []string) error {
 			program, err := os.Executable()
@@ -164,8 +169,8 @@ members together.`,
 	f := cmd.Flags()
 	f.IntSliceVar(&o.Workers, "workers", []int{2, 3, 4}, "N,...: sizes of the ring")
 	f.IntSliceVar(&o.MiB, "mib", []int{1, 16, 64, 256}, "N,...: sizes of the vector in MiB")
-	f.StringSliceVar(&o.Codecs, "codec", []string{"float32"},
-		"TYPE,...: words that travel: "+strings.Join(bench.CodecNames(), ", "))
+	f.StringSliceVar(&o.Codecs, "codec", []string{"exact64", "exact32"},
+		"TYPE,...: reductions of a job, or float32 as a baseline: "+strings.Join(bench.CodecNames(), ", "))
 	f.StringVar(&o.Path, "path", bench.RingPaths()[0],
 		"NAME: transport: "+strings.Join(bench.RingPaths(), ", ")+" (auto: as workers of one machine)")
 	f.IntVar(&o.Rounds, "rounds", 9, "N: sums to measure, after one to warm up")

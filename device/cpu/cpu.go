@@ -24,6 +24,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/hostmemory"
 )
 
 // Options configure a device.
@@ -35,19 +36,22 @@ type Options struct {
 	// (the best available), sse41, avx, avx2, avx512, avx512_bf16 or amx. The limit applies to the
 	// whole process. It cannot be lowered after the first computation.
 	ISA string
+	// Threads is the number of threads for sums and updates, if it is larger than Lanes.
+	Threads int
 }
 
 // Device is the host's processor.
 type Device struct {
-	lanes int
-	isa   int // instruction set of this package's kernels
-	class string
+	lanes   int
+	threads int
+	isa     int // instruction set of this package's kernels
+	class   string
 
 	mu     sync.Mutex
-	sizes  map[uintptr]int          // size of each allocation in bytes
-	shared map[uintptr]sharedMemory // the allocations among them that are files
-	used   int                      // sum of sizes
-	open   int                      // number of open lanes
+	sizes  map[uintptr]int               // size of each allocation in bytes
+	shared map[uintptr]hostmemory.Shared // the allocations among them that are files
+	used   int                           // sum of sizes
+	open   int                           // number of open lanes
 	closed bool
 }
 
@@ -66,7 +70,7 @@ func Open(o Options) (*Device, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open cpu: %w", err)
 	}
-	return &Device{lanes: o.Lanes, isa: isa, class: numericsClass(), sizes: map[uintptr]int{}, shared: map[uintptr]sharedMemory{}}, nil
+	return &Device{lanes: o.Lanes, threads: max(o.Threads, o.Lanes), isa: isa, class: numericsClass(), sizes: map[uintptr]int{}, shared: map[uintptr]hostmemory.Shared{}}, nil
 }
 
 // Name returns "cpu".
@@ -78,6 +82,9 @@ func (d *Device) Class() string { return d.class }
 
 // Lanes returns the number of shards that the device computes concurrently.
 func (d *Device) Lanes() int { return d.lanes }
+
+// Threads implements device.Threaded.
+func (d *Device) Threads() int { return d.threads }
 
 // NewLane opens a lane. More than Lanes() lanes share the CPUs.
 func (d *Device) NewLane(heartbeat *atomic.Uint64) (device.Lane, error) {

@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/hostmemory"
 )
 
 // checkedBytes is the size from which an allocation first checks the available memory. Linux grants
@@ -23,7 +24,7 @@ func (d *Device) Malloc(bytes int) (uintptr, error) {
 		return 0, fmt.Errorf("allocate on cpu: %d bytes: want 0 or more", bytes)
 	}
 	if bytes >= checkedBytes {
-		if free, ok := availableMemory(); ok && bytes > free {
+		if free, ok := hostmemory.Available(); ok && bytes > free {
 			return 0, outOfMemory(bytes, free)
 		}
 	}
@@ -34,7 +35,7 @@ func (d *Device) Malloc(bytes int) (uintptr, error) {
 	}
 	addr := uintptr(unsafe.Pointer(C.cpu_alloc_zeroed(C.size_t(bytes))))
 	if addr == 0 {
-		free, _ := availableMemory()
+		free, _ := hostmemory.Available()
 		return 0, outOfMemory(bytes, free)
 	}
 	d.sizes[addr] = bytes
@@ -65,7 +66,7 @@ func (d *Device) release(addr uintptr) {
 		return
 	}
 	delete(d.shared, addr)
-	_ = m.release() // fails only for memory that is not mapped
+	_ = m.Close() // fails only for memory that is not mapped
 }
 
 // Host returns the memory itself.

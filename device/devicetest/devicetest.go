@@ -64,6 +64,7 @@ func scenarios() []scenario {
 		{"Fixed", testFixed, false},
 		{"Blocks", testBlocks, false},
 		{"SumWords", testSumWords, false},
+		{"AddWords", testAddWords, false},
 		{"SquaredNorm", testSquaredNorm, false},
 		{"Hash", testHash, false},
 		{"AdamW", testAdamW, false},

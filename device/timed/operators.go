@@ -170,3 +170,21 @@ func (l *lane) Hash(x device.F32, first uint64) (sum uint64) {
 	l.timeOperator("Hash", func() { sum = l.to.Hash(x, first) })
 	return sum
 }
+
+func (l *lane) AddWords(dst, src uintptr, n, bytes int) {
+	l.timeOperator("AddWords", func() { device.AddWords(l.to, dst, src, n, bytes) })
+}
+
+func (l *lane) ToWords(w device.Words, x device.F32, first bool, seen device.I8, bad device.I64) (done int) {
+	if fused, ok := l.to.(device.Fused); ok {
+		l.timeOperator("ToWords", func() { done = fused.ToWords(w, x, first, seen, bad) })
+	}
+	return done
+}
+
+func (l *lane) FromWords(x device.F32, w device.Words, divisor float64) (total int64, squares float64, done bool) {
+	if fused, ok := l.to.(device.Fused); ok {
+		l.timeOperator("FromWords", func() { total, squares, done = fused.FromWords(x, w, divisor) })
+	}
+	return total, squares, done
+}

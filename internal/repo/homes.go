@@ -106,7 +106,7 @@ func isHome(dir string, in []string) bool {
 }
 
 // cgoPackages are the packages that call C.
-var cgoPackages = []string{"device/cpu", "device/cuda", "device/cuda/blaslt"}
+var cgoPackages = []string{"device/cpu", "device/cuda", "device/cuda/blaslt", "internal/fused"}
 
 // checkCgo finds import "C" outside of cgoPackages.
 func checkCgo(t *Tree) []string {

@@ -2,105 +2,165 @@ package bench
 
 import (
 	"context"
-	"fmt"
+	"errors"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
-// codec sums a vector of float32 over a ring. Codecs differ in the words that travel. To add one,
-// add it to codecs.
-type codec interface {
-	setVector(x []float32)  // sets the member's vector; not measured
-	readVector(x []float32) // reads the sum; not measured
-	// sumVectors converts the vector to words, sums the words over the ring, and converts them
-	// back.
-	sumVectors(ctx context.Context, g *allreduce.Group, step ringleader.Step) error
-	// maxError is the largest allowed difference of an element from the true sum over size members.
-	maxError(size int) float64
-	close()
-}
+// floatCodec names the baseline, which is no reduction of a job.
+const floatCodec = "float32"
 
-var codecs = []struct {
-	name string
-	open func(n, size int) (codec, error)
-}{
-	{"float32", openFloatCodec},
-	{"exact64", openFixedCodec},
-	{"exact32", blockCodecOpener(32, device.Lane.ToBlocks32, device.Lane.FromBlocks32)},
-	{"exact16", blockCodecOpener(16, device.Lane.ToBlocks16, device.Lane.FromBlocks16)},
-}
+// CodecNames returns the codecs that MeasureAllreduce knows: the reductions, and the baseline.
+func CodecNames() []string { return []string{"exact64", "exact32", "exact16", floatCodec} }
 
-// CodecNames returns the codecs that MeasureAllreduce knows.
-func CodecNames() (names []string) {
-	for _, c := range codecs {
-		names = append(names, c.name)
+// maxSumError returns the largest allowed difference of an element from the true sum over size
+// members. Only the words of exact16 round the values of vectorElement.
+func maxSumError(codec string, size int) float64 {
+	if codec != "exact16" {
+		return 0
 	}
-	return names
+	const exponent = 4 // values are below 1, and exact16 leaves 4 bits of room
+	return float64(size) * exact.BlockError(exponent, exact.Fraction(16, size))
 }
 
-// openCodec opens a codec for vectors of n elements in a ring of size members.
-func openCodec(name string, n, size int) (codec, error) {
-	for _, c := range codecs {
-		if c.name == name {
-			return c.open(n, size)
+// sumClock times the sums of a member, and checks them. Its barriers keep the work before and after
+// a sum away from the processors of members that are summing.
+type sumClock struct {
+	group        *allreduce.Group
+	times        samples
+	stop         func()
+	largestError float64
+}
+
+func (c *sumClock) beginSum(ctx context.Context) error {
+	err := c.group.Barrier(ctx, 0)
+	c.stop = c.times.startRun()
+	return err
+}
+
+// endSum stops the clock. It compares sum with the true sum, unless sum is nil.
+func (c *sumClock) endSum(ctx context.Context, sum []float32) error {
+	c.stop()
+	err := c.group.Barrier(ctx, 1)
+	c.largestError = max(c.largestError, sumError(sum, c.group.Size()))
+	return err
+}
+
+// sumFloats sums x over the members in each round, without a conversion.
+func sumFloats(ctx context.Context, clock *sumClock, x []float32, rounds int) (err error) {
+	dev, err := cpu.Open(cpu.Options{Lanes: 1})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dev.Close()) }()
+	memory, err := device.Alloc[float32](dev, len(x)) // has large pages, as a gradient has
+	if err != nil {
+		return err
+	}
+	sum := device.View(dev, memory)
+	for round := range rounds {
+		copy(sum, x)
+		if err := clock.beginSum(ctx); err != nil {
+			return err
+		}
+		if err := allreduce.SumLent(ctx, clock.group, ringleader.Step(round), 0, sum); err != nil {
+			return err
+		}
+		if err := clock.endSum(ctx, sum); err != nil {
+			return err
 		}
 	}
-	return nil, fmt.Errorf("codec %q: allowed: %v", name, CodecNames())
+	return nil
 }
 
-// floatCodec sums float32 without a conversion.
-type floatCodec struct {
-	*vector
-	host []float32 // the vector's memory
-}
-
-func openFloatCodec(n, _ int) (codec, error) {
-	v, err := openVector(n)
+// sumInEngine makes a training step in each round. Each member has one shard, whose gradient is x.
+// With exponents, the first step takes two passes, and so two sums.
+func sumInEngine(ctx context.Context, clock *sumClock, x []float32, rounds int, reduction string) (err error) {
+	spec, err := job.Default(job.DefaultPreset)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return &floatCodec{v, device.View(v.dev, v.x)}, nil
-}
-
-// maxError is 0 because float32 holds the sums of vectorElement exactly.
-func (c *floatCodec) maxError(int) float64 { return 0 }
-
-func (c *floatCodec) sumVectors(ctx context.Context, g *allreduce.Group, step ringleader.Step) error {
-	return allreduce.SumLent(ctx, g, step, 0, c.host)
-}
-
-// vector has the float32 elements that every codec begins and ends with, on a device with one lane.
-type vector struct {
-	dev  device.Device
-	lane device.Lane
-	x    device.F32
-}
-
-func openVector(n int) (v *vector, err error) {
-	v = &vector{}
-	if v.dev, err = cpu.Open(cpu.Options{Lanes: 1}); err != nil {
-		return nil, err
-	}
-	if v.lane, err = v.dev.NewLane(nil); err == nil {
-		v.x, err = device.Alloc[float32](v.dev, n)
-	}
+	spec.What.Reduction, spec.What.Shards = reduction, clock.group.Size()
+	dev, err := cpu.Open(cpu.Options{Lanes: 1})
 	if err != nil {
-		v.close()
-		return nil, err
+		return err
 	}
-	return v, nil
+	defer func() { err = errors.Join(err, dev.Close()) }()
+	source := &givenGradient{values: x, steps: rounds, clock: clock}
+	trainer, err := engine.Open(engine.Config{What: spec.What, Source: source, Device: dev})
+	if err != nil {
+		return err
+	}
+	defer trainer.Close()
+	work := engine.Work{
+		Shards: []ringleader.Shard{ringleader.Shard(clock.group.Rank())},
+		// The engine has checked the sum by now, and has written the mean to the lane's gradient.
+		Agree: func(ctx context.Context, tr *exact.Trailer) error {
+			if len(tr.Overflow()) > 0 {
+				return clock.endSum(ctx, nil)
+			}
+			return clock.endSum(ctx, device.View(dev, source.lane.Grad))
+		},
+	}
+	err = trainer.InitialiseState()
+	for round := 0; round < rounds && err == nil; round++ {
+		_, err = trainer.Step(ctx, clock.group, work)
+	}
+	return err
 }
 
-func (v *vector) setVector(x []float32)  { device.Upload(v.lane, v.x, x) }
-func (v *vector) readVector(x []float32) { device.Download(v.lane, x, v.x) }
-
-func (v *vector) close() {
-	if v.lane != nil {
-		_ = v.lane.Close() // sumVectors has returned the lane's errors
-	}
-	v.dev.Free(v.x.Addr)
-	_ = v.dev.Close() // fails if memory is still allocated, which ends with the process
+// givenGradient is a source of one lane whose gradient is a given vector. It starts the clock when
+// the vector is in place. An engine needs no other methods of a source.
+type givenGradient struct {
+	training.Source
+	values []float32
+	steps  int
+	clock  *sumClock
+	lane   training.Lane
 }
+
+// givenSpans is the number of spans of a givenGradient, which stand for the layers of a network.
+const givenSpans = 16
+
+// Model implements training.Source.
+func (g *givenGradient) Model() training.Model {
+	n := len(g.values)
+	m := training.Model{Steps: ringleader.Step(g.steps), Tensors: []training.Tensor{{Name: "vector", Shape: []int{n}}}}
+	for i := givenSpans; i > 0; i-- {
+		m.Spans = append(m.Spans, training.Span{Lo: (i - 1) * n / givenSpans, Hi: i * n / givenSpans})
+	}
+	return m
+}
+
+// Init implements training.Source.
+func (*givenGradient) Init([]float32) error { return nil }
+
+// OpenLane implements training.Source.
+func (g *givenGradient) OpenLane(l training.Lane) (training.Gradients, error) {
+	g.lane = l
+	return g, nil
+}
+
+// Gradient implements training.Gradients. Only shard 0 counts, so that the mean is the sum.
+func (g *givenGradient) Gradient(
+	ctx context.Context, _ ringleader.Step, s ringleader.Shard, final training.Final,
+) (training.Result, error) {
+	device.Upload(g.lane.Lane, g.lane.Grad, g.values)
+	if err := g.clock.beginSum(ctx); err != nil {
+		return training.Result{}, err
+	}
+	for span := range givenSpans {
+		final(span)
+	}
+	return training.Result{Count: max(0, 1-int(s))}, nil
+}
+
+// Close implements training.Source and training.Gradients.
+func (*givenGradient) Close() {}

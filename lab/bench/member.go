@@ -67,7 +67,6 @@ type member struct {
 	conn     *grpc.ClientConn // to the next member
 	group    *allreduce.Group
 	path     string
-	step     ringleader.Step
 }
 
 func openMember(plan *memberPlan) (*member, error) {
@@ -189,38 +188,25 @@ func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 
 // measureSums sums vectors of n elements, and compares each result with the true sum.
 func (m *member) measureSums(ctx context.Context, n int, codecName string) (*memberRow, error) {
-	c, err := openCodec(codecName, n, m.plan.Size)
+	x := make([]float32, n)
+	for i := range x {
+		x[i] = vectorElement(m.plan.Rank, i)
+	}
+	clock := &sumClock{group: m.group}
+	var err error
+	if codecName == floatCodec {
+		err = sumFloats(ctx, clock, x, m.plan.Rounds+1)
+	} else {
+		err = sumInEngine(ctx, clock, x, m.plan.Rounds+1, codecName)
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer c.close()
-	var times samples
-	largest := 0.
-	x := make([]float32, n)
-	for round := range m.plan.Rounds + 1 {
-		for i := range x {
-			x[i] = vectorElement(m.plan.Rank, i)
-		}
-		c.setVector(x)
-		m.step++
-		if err := m.group.Barrier(ctx, m.step); err != nil {
-			return nil, err
-		}
-		if err := times.measureRun(func() error { return c.sumVectors(ctx, m.group, m.step) }); err != nil {
-			return nil, err
-		}
-		// The check would take a processor from members that are still summing.
-		if err := m.group.Barrier(ctx, m.step); err != nil {
-			return nil, err
-		}
-		c.readVector(x)
-		e := sumError(x, m.plan.Size)
-		if e > c.maxError(m.plan.Size) {
-			return nil, fmt.Errorf("round %d: an element is %g from the true sum, want at most %g", round, e, c.maxError(m.plan.Size))
-		}
-		largest = max(largest, e)
+	if limit := maxSumError(codecName, m.plan.Size); clock.largestError > limit {
+		return nil, fmt.Errorf("an element is %g from the true sum, want at most %g", clock.largestError, limit)
 	}
-	return &memberRow{Path: m.path, Seconds: times.wall[1:], CPU: times.cpu[1:], Error: largest}, nil
+	warm := len(clock.times.wall) - m.plan.Rounds
+	return &memberRow{Path: m.path, Seconds: clock.times.wall[warm:], CPU: clock.times.cpu[warm:], Error: clock.largestError}, nil
 }
 
 // vectorElement returns element i of a rank's vector: a multiple of 2^-12 in -1/8..29/32, so that

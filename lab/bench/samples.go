@@ -16,13 +16,21 @@ type samples struct {
 
 // measureRun runs f and adds its times. An error of f is returned, and its times are dropped.
 func (s *samples) measureRun(f func() error) error {
-	cpu, began := cpuTime(), time.Now()
+	stop := s.startRun()
 	if err := f(); err != nil {
 		return err
 	}
-	s.wall = append(s.wall, time.Since(began).Seconds())
-	s.cpu = append(s.cpu, (cpuTime() - cpu).Seconds())
+	stop()
 	return nil
+}
+
+// startRun starts the clocks. stop adds the times since then.
+func (s *samples) startRun() (stop func()) {
+	cpu, began := cpuTime(), time.Now()
+	return func() {
+		s.wall = append(s.wall, time.Since(began).Seconds())
+		s.cpu = append(s.cpu, (cpuTime() - cpu).Seconds())
+	}
 }
 
 // Summary is the distribution of some times, in seconds.

@@ -132,8 +132,29 @@ func (l *memoryLane) DenseAllAction(out device.F64, users, items device.Mat, a *
 	}
 }
 
-// FromFixed implements device.Update. It reads the sum of exact64 after the members have verified
-// it. The lowest flipped bits are large enough to survive rounding, here and below.
+// AddWords implements device.WordAdder.
+func (l *memoryLane) AddWords(dst, src uintptr, n, bytes int) {
+	device.AddWords(l.Lane, dst, src, n, bytes)
+}
+
+// ToWords implements device.Fused.
+func (l *memoryLane) ToWords(w device.Words, x device.F32, first bool, seen device.I8, bad device.I64) int {
+	return device.AsFused(l.Lane).ToWords(w, x, first, seen, bad)
+}
+
+// FromWords implements device.Fused. It leaves a sum that is to be flipped to the operators below.
+func (l *memoryLane) FromWords(x device.F32, w device.Words, divisor float64) (int64, float64, bool) {
+	l.memory.mu.Lock()
+	flips := len(l.memory.sumFlips)
+	l.memory.mu.Unlock()
+	if flips > 0 {
+		return 0, 0, false
+	}
+	return device.AsFused(l.Lane).FromWords(x, w, divisor)
+}
+
+// FromFixed implements device.Update. It reads the sum of exact64 after its totals have been
+// taken. The lowest flipped bits are large enough to survive rounding, here and below.
 func (l *memoryLane) FromFixed(x device.F32, sum device.I64, divisor float64) {
 	flipSums(l, sum, 40)
 	l.Lane.FromFixed(x, sum, divisor)

@@ -16,6 +16,9 @@ type codec interface {
 	// addGradient converts a part of the lane's gradient and adds it to the lane's sum. It counts
 	// the elements that cannot be added, and the total of the words that were: see device.Update.
 	addGradient(l *lane, lo, hi int, counts device.I64)
+	// addGradientFused is addGradient in one pass, for as many elements from lo on as the lane can:
+	// see device.Fused. It returns their number. With first, it takes their words for 0.
+	addGradientFused(l *lane, lo, hi int, first bool, counts device.I64) int
 	// addOutliers adds elements that were too large for addGradient, if the codec can. It returns
 	// their number and the total of their words.
 	addOutliers(l *lane, b bucket) (added, total int64)
@@ -27,20 +30,23 @@ type codec interface {
 	sameTotal(total, counted int64) bool
 	// writeMean writes a part of the first lane's sum, divided by count, to the same part of grad.
 	writeMean(l *lane, grad device.F32, lo, hi int, count int64)
+	// writeMeanFused is writeMean in one pass with the total of the words and the squared norm, for
+	// the part of a gradient that begins at lo. If ok is false, it has done nothing.
+	writeMeanFused(l *lane, mean device.F32, lo int, count int64) (total int64, squares float64, ok bool)
 }
 
 // openSum reserves the memory that the job's reduction needs.
 func (e *Engine) openSum() (*gradientSum, error) {
 	switch r := e.what.Reduction; r {
 	case "exact64":
-		w := &words[int64]{total: exact.SumInt64[int64]}
+		w := &words[int64]{}
 		return openGradientSum(e, w, fixedPoint{w, exact.Limit(e.what.Shards)})
 	case "exact32":
-		w := &words[int32]{total: exact.SumInt64[int32]}
+		w := &words[int32]{}
 		return openGradientSum(e, w, &blockFloat[int32]{w, e.exponents,
 			exact.Fraction(32, e.what.Shards), device.Lane.ToBlocks32, device.Lane.FromBlocks32})
 	case "exact16":
-		w := &words[int16]{total: exact.SumInt64[int16]}
+		w := &words[int16]{}
 		return openGradientSum(e, w, &blockFloat[int16]{w, e.exponents,
 			exact.Fraction(16, e.what.Shards), device.Lane.ToBlocks16, device.Lane.FromBlocks16})
 	default:
@@ -58,6 +64,12 @@ func (c fixedPoint) addGradient(l *lane, lo, hi int, counts device.I64) {
 	l.ops.ToFixed(c.lanes[l.index].Slice(lo, hi), l.grad.Slice(lo, hi), c.limit, counts)
 }
 
+func (c fixedPoint) addGradientFused(l *lane, lo, hi int, first bool, counts device.I64) int {
+	w := c.laneWords(l.index, lo, hi)
+	w.Limit = c.limit
+	return device.AsFused(l.ops).ToWords(w, l.grad.Slice(lo, hi), first, device.I8{}, counts)
+}
+
 func (fixedPoint) addOutliers(*lane, bucket) (added, total int64) { return 0, 0 }
 
 func (c fixedPoint) limits() func(int) float32 { return func(int) float32 { return c.limit } }
@@ -68,6 +80,10 @@ func (fixedPoint) sameTotal(total, counted int64) bool { return total == counted
 
 func (c fixedPoint) writeMean(l *lane, grad device.F32, lo, hi int, count int64) {
 	l.ops.FromFixed(grad.Slice(lo, hi), c.lanes[0].Slice(lo, hi), float64(count))
+}
+
+func (c fixedPoint) writeMeanFused(l *lane, mean device.F32, lo int, count int64) (int64, float64, bool) {
+	return device.AsFused(l.ops).FromWords(mean, c.laneWords(0, lo, lo+mean.N), float64(count))
 }
 
 // blockWord is the type of an element in exact32 and exact16.
@@ -94,6 +110,18 @@ func (c *blockFloat[W]) addGradient(l *lane, lo, hi int, counts device.I64) {
 	l.ops.RaiseExponents(exponentsOf(c.exponents.seen[l.index], lo, hi), grad)
 }
 
+func (c *blockFloat[W]) addGradientFused(l *lane, lo, hi int, first bool, counts device.I64) int {
+	seen := exponentsOf(c.exponents.seen[l.index], lo, hi)
+	return device.AsFused(l.ops).ToWords(c.blockWords(l.index, lo, hi), l.grad.Slice(lo, hi), first, seen, counts)
+}
+
+// blockWords describes words of a lane's sum with their exponents.
+func (c *blockFloat[W]) blockWords(lane, lo, hi int) device.Words {
+	w := c.laneWords(lane, lo, hi)
+	w.Exponents, w.Fraction = exponentsOf(c.exponents.used, lo, hi), c.fraction
+	return w
+}
+
 func (c *blockFloat[W]) limits() func(int) float32 {
 	used := c.exponents.forPass(c.exponents.wide)
 	return func(i int) float32 {
@@ -109,4 +137,11 @@ func (c *blockFloat[W]) writeMean(l *lane, grad device.F32, lo, hi int, count in
 	used := exponentsOf(c.exponents.used, lo, hi)
 	c.fromBlocks(l.ops, grad.Slice(lo, hi), c.lanes[0].Slice(lo, hi), used, c.fraction, float64(count))
 	c.writeOutliers(l, grad, lo, hi, count)
+}
+
+func (c *blockFloat[W]) writeMeanFused(l *lane, mean device.F32, lo int, count int64) (int64, float64, bool) {
+	if first, end := c.exponents.outliers.blocksWithin(lo, lo+mean.N); first < end {
+		return 0, 0, false
+	}
+	return device.AsFused(l.ops).FromWords(mean, c.blockWords(0, lo, lo+mean.N), float64(count))
 }

@@ -32,6 +32,7 @@ type Engine struct {
 	lanes     []*lane     // all of them work on the state
 	reserved  int         // number of the first lanes that have memory for shards
 	spare     *lane       // sums buckets while the lanes compute
+	helpers   []*lane     // work on the state beside the lanes: see device.Threads
 	copier    device.Lane // copies the state out while the lanes compute; guarded by mu
 
 	// The state. mu is held while the state is updated, replaced or copied out.
@@ -134,15 +135,17 @@ func (e *Engine) openLanes(cfg *Config) (err error) {
 	if e.copier, err = e.dev.NewLane(cfg.Heartbeat); err != nil {
 		return fmt.Errorf("open lane of %s: %w", e.dev.Name(), err)
 	}
-	for i := range e.dev.Lanes() + 1 {
+	for i := range device.Threads(e.dev) + 1 {
 		ops, err := e.dev.NewLane(cfg.Heartbeat)
 		if err != nil {
 			return fmt.Errorf("open lane %d of %s: %w", i, e.dev.Name(), err)
 		}
 		if l := (&lane{index: i, ops: ops}); i < e.dev.Lanes() {
 			e.lanes = append(e.lanes, l)
-		} else {
+		} else if e.spare == nil {
 			e.spare = l
+		} else {
+			e.helpers = append(e.helpers, l)
 		}
 	}
 	return nil
@@ -174,12 +177,12 @@ func (e *Engine) Close() {
 		_ = e.copier.Close()
 		e.copier = nil
 	}
-	for _, l := range append(e.lanes, e.spare) {
+	for _, l := range append(append(e.lanes, e.spare), e.helpers...) {
 		if l != nil {
 			l.close(e.dev)
 		}
 	}
-	e.lanes, e.spare = nil, nil
+	e.lanes, e.spare, e.helpers = nil, nil, nil
 	if e.sum != nil {
 		e.sum.free()
 		e.sum = nil

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 )
 
@@ -47,9 +46,7 @@ func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group) erro
 // gatherAside sums a bucket over lanes while the lanes compute, and returns its total.
 func (s *gradientSum) gatherAside(b bucket) (total int64) {
 	for lo, size := b.lo, s.engine.chunkSize(); lo < b.hi; lo += size {
-		hi := min(lo+size, b.hi)
-		s.gatherWords(s.engine.spare, s.working, lo, hi)
-		total += s.totalOnHost(lo, hi)
+		total += s.gatherWords(s.engine.spare, lo, min(lo+size, b.hi))
 	}
 	return total
 }
@@ -89,8 +86,8 @@ func (s *gradientSum) takeTotal(total int64) error {
 
 // sumRest sums the other buckets, and writes the totals of all buckets to the trailer.
 func (s *gradientSum) sumRest(ctx context.Context, group *allreduce.Group, tr *exact.Trailer) error {
-	if s.alone = group.Size() == 1 && s.working == 1; s.alone {
-		return nil
+	if s.alone = group.Size() == 1; s.alone {
+		return nil // checkTotals adds the lanes
 	}
 	if err := s.sumBuckets(ctx, group); err != nil {
 		return err
@@ -99,39 +96,6 @@ func (s *gradientSum) sumRest(ctx context.Context, group *allreduce.Group, tr *e
 		tr.SetBucketSum(b, total)
 	}
 	return nil
-}
-
-// checkCounted compares the totals of the first lane's sum with those that the lane has counted.
-func (s *gradientSum) checkCounted() error {
-	totals, err := s.totalsOnDevice()
-	if err != nil {
-		return err
-	}
-	for _, total := range totals {
-		if err := s.takeTotal(total); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// totalsOnDevice returns the total of each bucket of the first lane's sum.
-func (s *gradientSum) totalsOnDevice() ([]int64, error) {
-	if s.engine.sharesMemory() {
-		totals := make([]int64, len(s.buckets))
-		for i, b := range s.buckets {
-			totals[i] = s.totalOnThreads(b)
-		}
-		return totals, nil
-	}
-	l := s.engine.lanes[0]
-	onDevice, totals := l.counts.Slice(0, len(s.buckets)), make([]int64, len(s.buckets))
-	device.Zero(l.ops, onDevice)
-	for i, b := range s.buckets {
-		s.totalOnDevice(l, onDevice.Slice(i, i+1), b.lo, b.hi)
-	}
-	device.Download(l.ops, totals, onDevice)
-	return totals, l.ops.Sync()
 }
 
 // sumBuckets sums the buckets that sumEarly has left.
@@ -157,49 +121,16 @@ func (s *gradientSum) sumBuckets(ctx context.Context, group *allreduce.Group) er
 	return p.Run()
 }
 
-// gatherBucket sums a bucket over lanes and returns its total.
+// gatherBucket is gatherAside on all threads, for the time after the last shard.
 func (s *gradientSum) gatherBucket(b bucket) int64 {
-	if !s.engine.sharesMemory() {
-		s.gatherWords(s.engine.lanes[0], s.working, b.lo, b.hi)
-		return s.totalOnThreads(b)
-	}
-	var sum atomic.Int64
-	s.engine.spreadChunks(b.hi-b.lo, func(l *lane, lo, hi int) {
-		s.gatherWords(l, s.working, b.lo+lo, b.lo+hi)
-		sum.Add(s.totalOnHost(b.lo+lo, b.lo+hi)) // while the words are in the cache
-	})
-	return sum.Load()
+	var total atomic.Int64
+	s.engine.spreadOperators(b.hi-b.lo, func(l *lane, lo, hi int) { total.Add(s.gatherWords(l, b.lo+lo, b.lo+hi)) })
+	return total.Load()
 }
 
-// totalOnThreads returns the total of a bucket on the host.
-func (s *gradientSum) totalOnThreads(b bucket) int64 {
-	var sum atomic.Int64
-	spreadOnThreads(s.engine.hostThreads(), b.hi-b.lo, func(_, lo, hi int) {
-		sum.Add(s.totalOnHost(b.lo+lo, b.lo+hi))
-	})
-	return sum.Load()
-}
-
-// checkTotals compares the total of each bucket with the total in the trailer, and fails if a word
-// was changed on its way.
-func (s *gradientSum) checkTotals(tr *exact.Trailer) error {
-	if s.alone {
-		return s.checkCounted()
-	}
-	for _, b := range s.buckets {
-		if err := tr.CheckBucketSum(b.number, s.totalOnThreads(b)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// writeGradient writes the sum, divided by count, to grad.
-func (s *gradientSum) writeGradient(grad device.F32, count int64) {
-	s.engine.spreadOperators(grad.N, func(l *lane, lo, hi int) {
-		if !s.alone {
-			s.uploadWords(l, lo, hi)
-		}
-		s.writeMean(l, grad, lo, hi, count)
-	})
+// gatherWords sums words over lanes, brings them to the host, and returns their total.
+func (s *gradientSum) gatherWords(l *lane, lo, hi int) int64 {
+	s.addLanes(l, s.working, lo, hi)
+	s.downloadWords(l, lo, hi)
+	return s.totalWords(l, lo, hi)
 }

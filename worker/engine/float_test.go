@@ -17,7 +17,7 @@ func TestFloatSumsDependOnMembers(t *testing.T) {
 		for _, m := range gang {
 			m.sum.free()
 			var err error
-			w := &words[float32]{total: func([]float32) int64 { return 0 }}
+			w := &words[float32]{}
 			m.sum, err = openGradientSum(m.Engine, w, floatCodec{w})
 			noError(t, err)
 			for _, l := range m.lanes {
@@ -37,6 +37,21 @@ type floatCodec struct{ *words[float32] }
 func (c floatCodec) addGradient(l *lane, lo, hi int, _ device.I64) {
 	to := device.Matrix(c.lanes[l.index].Slice(lo, hi), 1, hi-lo)
 	l.ops.Add(to, to, device.Matrix(l.grad.Slice(lo, hi), 1, hi-lo))
+}
+
+func (floatCodec) addGradientFused(*lane, int, int, bool, device.I64) int { return 0 }
+
+func (c floatCodec) addLanes(l *lane, lanes, lo, hi int) {
+	to := device.Matrix(c.lanes[0].Slice(lo, hi), 1, hi-lo)
+	for _, other := range c.lanes[1:lanes] {
+		l.ops.Add(to, to, device.Matrix(other.Slice(lo, hi), 1, hi-lo))
+	}
+}
+
+func (floatCodec) totalWords(*lane, int, int) int64 { return 0 }
+
+func (floatCodec) writeMeanFused(*lane, device.F32, int, int64) (int64, float64, bool) {
+	return 0, 0, false
 }
 
 func (floatCodec) addOutliers(*lane, bucket) (added, total int64) { return 0, 0 }

@@ -32,6 +32,7 @@ type lane struct {
 	counted   int        // those of them whose counts have been read
 	cleared   int        // buckets of the lane's sum that this pass has begun
 	wiped     []bool     // by place in buckets: grad is 0 there since its shard was added
+	hasMean   bool       // grad is the mean gradient of the pass: see checkTotals
 	refused   refusals   // of the present shard, among the counted buckets
 }
 
@@ -96,6 +97,7 @@ func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLa
 
 // recomputeShard returns the hash of a shard's gradient, and adds the gradient to no sum.
 func (l *lane) recomputeShard(ctx context.Context, e *Engine, s ringleader.Shard) (uint64, error) {
+	l.hasMean = false
 	device.Zero(l.ops, l.grad)
 	res, err := l.gradients.Gradient(ctx, e.step, s, nil)
 	if training.IsJobError(err) {

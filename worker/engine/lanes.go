@@ -3,7 +3,7 @@ package engine
 import (
 	"context"
 	"iter"
-	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -14,41 +14,28 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// spreadChunks shares the elements 0..n-1 among the lanes in chunks of device.ChunkElements.
+// spreadChunks shares the elements 0..n-1 among the lanes and helpers in chunks of
+// device.ChunkElements.
 func (e *Engine) spreadChunks(n int, do func(l *lane, lo, hi int)) {
-	spreadOnThreads(len(e.lanes), n, func(thread, lo, hi int) { do(e.lanes[thread], lo, hi) })
-	_ = e.syncLanes() // waits for the operators; the lanes keep an error
-}
-
-// spreadOnThreads shares the elements 0..n-1 among threads in chunks of device.ChunkElements. It
-// tells do the number of its thread.
-func spreadOnThreads(threads, n int, do func(thread, lo, hi int)) {
 	var next atomic.Int64
-	work := func(thread int) {
+	work := func(l *lane) {
 		for {
 			hi := int(next.Add(device.ChunkElements))
 			lo := hi - device.ChunkElements
 			if lo >= n {
 				return
 			}
-			do(thread, lo, min(hi, n))
+			do(l, lo, min(hi, n))
 		}
 	}
+	threads := slices.Concat(e.lanes, e.helpers)
 	var wg sync.WaitGroup
-	for thread := 1; thread < min(threads, device.ChunkCount(n)); thread++ {
-		wg.Go(func() { work(thread) })
+	for i := 1; i < min(len(threads), device.ChunkCount(n)); i++ {
+		wg.Go(func() { work(threads[i]) })
 	}
-	work(0)
+	work(threads[0])
 	wg.Wait()
-}
-
-// hostThreads returns the number of threads for work on host memory, outside of operators. The
-// device's lanes are idle meanwhile.
-func (e *Engine) hostThreads() int {
-	if e.sharesMemory() {
-		return len(e.lanes)
-	}
-	return runtime.GOMAXPROCS(0)
+	_ = e.syncLanes() // waits for the operators; the lanes keep an error
 }
 
 // spreadOperators shares the elements 0..n-1 of vectors on the device among the lanes. do queues
@@ -116,7 +103,7 @@ func (e *Engine) spreadShards(ctx context.Context, shards []ringleader.Shard, co
 
 // syncLanes waits for all lanes and returns the first error.
 func (e *Engine) syncLanes() (first error) {
-	for _, l := range e.lanes {
+	for _, l := range slices.Concat(e.lanes, e.helpers) {
 		if err := l.ops.Sync(); first == nil {
 			first = err
 		}

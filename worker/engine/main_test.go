@@ -94,7 +94,9 @@ func (g *testGradients) Gradient(ctx context.Context, step ringleader.Step, s ri
 	}
 	for i, span := range g.spans {
 		device.Upload(g.Lane.Lane, g.Grad.Slice(span.Lo, span.Hi), values[span.Lo:span.Hi])
-		final(i)
+		if final != nil {
+			final(i)
+		}
 		if g.after != nil {
 			g.after(i)
 		}

@@ -124,14 +124,19 @@ func (o *outliers) sumCarries(
 	return nil
 }
 
+// blocksWithin returns the places first..end-1 in blocks of those among the elements lo..hi-1.
+func (o *outliers) blocksWithin(lo, hi int) (first, end int) {
+	if o != nil {
+		first, _ = slices.BinarySearch(o.blocks, lo/exact.BlockElements)
+		end, _ = slices.BinarySearch(o.blocks, exact.Blocks(hi))
+	}
+	return first, end
+}
+
 // writeOutliers overwrites the outgrown blocks among the elements lo..hi-1 of grad with their mean.
 func (c *blockFloat[W]) writeOutliers(l *lane, grad device.F32, lo, hi int, count int64) {
 	o, used := c.exponents.outliers, c.exponents.forPass(c.exponents.wide)
-	if o == nil {
-		return
-	}
-	first, _ := slices.BinarySearch(o.blocks, lo/exact.BlockElements)
-	end, _ := slices.BinarySearch(o.blocks, exact.Blocks(hi))
+	first, end := o.blocksWithin(lo, hi)
 	if first == end {
 		return
 	}

@@ -11,14 +11,16 @@ import (
 // gradientSum sums the gradient of a step: on each lane over its shards, then over lanes, then over
 // members. It works bucket by bucket, in the order in which a backward pass completes them, so that
 // the first buckets travel while the last shards are computed. This file has the work of the lanes,
-// and exchange.go the sums over lanes and members.
+// exchange.go the sums over lanes and members, and mean.go the checks and the mean.
 type gradientSum struct {
 	codec
 	engine    *Engine
 	wordBytes int
-	working   int // number of the first lanes that compute the shards of this pass
-	// the first lane's sum is the whole sum of this pass: no other lane or member adds to it
-	alone bool
+	working   int     // number of the first lanes that compute the shards of this pass
+	alone     bool    // no other member adds to the sum of this pass, which stays on the device
+	settled   bool    // the first lane's sum is the whole sum of this pass
+	meanCount int64   // the divisor of the mean that was written last
+	meanNorm  float64 // its norm
 
 	buckets       []bucket // in the order in which they travel
 	completeAfter []int    // see cutBuckets
@@ -52,11 +54,11 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 
 // beginPass begins a pass in which the first lanes work.
 func (s *gradientSum) beginPass(working int) {
-	s.next, s.working, s.finished = 0, working, make([]int, working)
+	s.next, s.working, s.finished, s.settled = 0, working, make([]int, working), false
 	for _, l := range s.engine.lanes {
 		clear(s.counted[l.index])
 		s.engine.exponents.dropOutliers(l)
-		l.added, l.counted, l.cleared = 0, 0, 0
+		l.added, l.counted, l.cleared, l.hasMean = 0, 0, 0, false
 		clear(l.wiped)
 	}
 }
@@ -109,10 +111,12 @@ func (s *gradientSum) addBucket(l *lane, i int, wipe bool) {
 	counts := l.counts.Slice(3*i, 3*i+3)
 	for lo := b.lo; lo < b.hi; lo += size {
 		hi := min(lo+size, b.hi)
-		if first {
-			s.clearWords(l, lo, hi)
+		if rest := lo + s.addGradientFused(l, lo, hi, first, counts); rest < hi {
+			if first {
+				s.clearWords(l, rest, hi)
+			}
+			s.addGradient(l, rest, hi, counts)
 		}
-		s.addGradient(l, lo, hi, counts)
 		if wipe = wipe && addedAll(l, counts); wipe {
 			device.Zero(l.ops, l.grad.Slice(lo, hi))
 		}

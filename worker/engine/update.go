@@ -39,7 +39,7 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	grad := e.lanes[0].grad
-	e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
+	norm = e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
 	e.statistics.writeMeans(e.lanes[0], e.params, tr.Users()) // the update hashes them
 	st := training.State{
 		Params: e.params, Moment1: e.m1, Moment2: e.m2, Beta1Power: e.scalars.Beta1Power,
@@ -48,7 +48,7 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	spread := func(n int, do func(l device.Lane, lo, hi int)) {
 		e.spreadOperators(n, func(l *lane, lo, hi int) { do(l.ops, lo, hi) })
 	}
-	if norm, err = e.optimizer.Update(spread, &st, grad, int64(e.step), int64(e.model.Steps)); err != nil {
+	if err = e.optimizer.UpdateWithNorm(spread, &st, grad, norm, int64(e.step), int64(e.model.Steps)); err != nil {
 		return norm, &training.JobError{Err: err} // the state is unchanged
 	}
 	e.recordUpdate()

@@ -2,44 +2,48 @@ package engine
 
 import (
 	"context"
+	"errors"
+	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/hostmemory"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
 // wordMemory is the memory of a sum, for words of any width. Each lane has a sum over its shards on
-// the device. The host has the sum over lanes, and then over members. lo and hi name the elements
-// lo..hi-1.
+// the device, and the first lane's becomes the sum over lanes. The ring sums over members on the
+// host. lo and hi name the elements lo..hi-1, and l is the lane that does the work.
 type wordMemory interface {
 	// reserveLane allocates the lane's sum, and releaseLane frees it. Lane 0 always has one.
 	reserveLane(l *lane) error
 	releaseLane(l *lane)
 	// clearWords sets words of the lane's sum to 0.
 	clearWords(l *lane, lo, hi int)
-	// gatherWords adds up a chunk of the first lanes' sums on the host. l makes the copies.
-	gatherWords(l *lane, lanes, lo, hi int)
-	// sumOverMembers replaces a bucket on the host by its sum over the group. The bucket must stay
-	// as it is until the trailer has been summed: see allreduce.SumLent.
-	sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error
-	// uploadWords copies words from the host to the first lane's sum.
+	// addLanes adds the sums of the lanes 1..lanes-1 to the first lane's.
+	addLanes(l *lane, lanes, lo, hi int)
+	// downloadWords copies words of the first lane's sum to the host, and uploadWords copies them
+	// back. Neither has an effect if the host can access the device's memory.
+	downloadWords(l *lane, lo, hi int)
 	uploadWords(l *lane, lo, hi int)
-	// totalOnHost adds up words on the host mod 2^64.
-	totalOnHost(lo, hi int) int64
-	// totalOnDevice adds words of the first lane's sum to total.
-	totalOnDevice(l *lane, total device.I64, lo, hi int)
+	// sumOverMembers replaces a bucket on the host by its sum over the group, which only the totals
+	// verify. The bucket must stay as it is until the trailer has been summed: see
+	// allreduce.SumInPlace.
+	sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error
+	// totalWords adds up words of the first lane's sum mod 2^64 (waits).
+	totalWords(l *lane, lo, hi int) int64
 	free()
 }
 
 // words implements wordMemory.
 type words[T allreduce.Number] struct {
-	total func([]T) int64
-
 	dev      device.Device
 	lanes    []device.Buf[T]
-	host     []T // the memory of lanes[0], if the host can access it
+	totals   device.I64        // room for totalWords, by lane; the spare lane and helpers included
+	host     []T               // the memory of lanes[0], if the host can access it
+	region   *allreduce.Region // of host; nil if other processes cannot map it
 	freeHost func()
-	chunks   [][]T // by lane, the spare one included: room on the host for a chunk
 }
 
 // reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
@@ -49,17 +53,54 @@ func (w *words[T]) reserve(e *Engine) (err error) {
 	if e.bucketSize == 0 {
 		e.bucketSize = BucketElements(e.size, device.Buf[T]{N: 1}.Bytes())
 	}
-	w.lanes = make([]device.Buf[T], e.dev.Lanes())
-	if w.lanes[0], err = device.Alloc[T](e.dev, e.size); err != nil {
+	if w.totals, err = device.Alloc[int64](e.dev, device.Threads(e.dev)+1); err != nil {
 		return err
 	}
-	for range len(w.lanes) + 1 {
-		w.chunks = append(w.chunks, make([]T, min(e.size, e.chunkSize())))
+	w.lanes = make([]device.Buf[T], e.dev.Lanes())
+	if w.lanes[0], err = device.AllocShared[T](e.dev, e.size); err != nil && !errors.As(err, new(*device.OutOfMemory)) {
+		w.lanes[0], err = device.Alloc[T](e.dev, e.size)
+	}
+	if err != nil {
+		return err
 	}
 	if w.host = device.View(e.dev, w.lanes[0]); w.host == nil {
-		w.host, w.freeHost, err = device.AllocHost[T](e.dev, e.size)
+		return w.reserveHost(e.size)
 	}
+	if file := device.SharedFile(e.dev, w.lanes[0]); file != nil {
+		w.region = &allreduce.Region{File: file, Bytes: littleendian.Bytes(w.host)}
+	}
+	return nil
+}
+
+// reserveHost allocates the host's n words beside a device with memory of its own. They lie in a
+// region if the device can pin one.
+func (w *words[T]) reserveHost(n int) (err error) {
+	bytes := device.Buf[T]{N: n}.Bytes()
+	if free, known := hostmemory.Available(); known && bytes > free {
+		return &device.OutOfMemory{Device: "the host of " + w.dev.Name(), Asked: bytes, Free: free}
+	}
+	if pinner, ok := device.As[device.HostPinner](w.dev); ok && w.reservePinnedRegion(pinner, bytes) {
+		w.host = unsafe.Slice((*T)(unsafe.Pointer(&w.region.Bytes[0])), n)
+		return nil
+	}
+	w.host, w.freeHost, err = device.AllocHost[T](w.dev, n)
 	return err
+}
+
+// reservePinnedRegion sets region and freeHost, or returns false.
+func (w *words[T]) reservePinnedRegion(pinner device.HostPinner, bytes int) bool {
+	shared, err := hostmemory.NewShared(bytes)
+	if err != nil {
+		return false
+	}
+	unpin, err := pinner.PinHost(shared.Bytes)
+	if err != nil {
+		_ = shared.Close() // fails only for memory that is not mapped, here and below
+		return false
+	}
+	w.region = &allreduce.Region{File: shared.File, Bytes: shared.Bytes}
+	w.freeHost = func() { unpin(); _ = shared.Close() }
+	return true
 }
 
 func (w *words[T]) reserveLane(l *lane) (err error) {
@@ -79,37 +120,45 @@ func (w *words[T]) free() {
 	for i := range w.lanes {
 		freeBuffer(w.dev, &w.lanes[i])
 	}
+	freeBuffer(w.dev, &w.totals)
 	if w.freeHost != nil {
 		w.freeHost()
 	}
-	w.lanes, w.host, w.freeHost = nil, nil, nil
+	w.lanes, w.host, w.region, w.freeHost = nil, nil, nil, nil
+}
+
+// laneWords describes words of a lane's sum. The codec adds how floats convert to them.
+func (w *words[T]) laneWords(lane, lo, hi int) device.Words {
+	return device.Words{Addr: w.lanes[lane].Slice(lo, hi).Addr, N: hi - lo, Bytes: device.Buf[T]{N: 1}.Bytes()}
 }
 
 func (w *words[T]) clearWords(l *lane, lo, hi int) {
 	device.Zero(l.ops, w.lanes[l.index].Slice(lo, hi))
 }
 
-func (w *words[T]) gatherWords(l *lane, lanes, lo, hi int) {
-	dst, chunk := w.host[lo:hi], w.chunks[l.index][:hi-lo]
-	device.Download(l.ops, dst, w.lanes[0].Slice(lo, hi))
-	for _, sum := range w.lanes[1:lanes] {
-		device.Download(l.ops, chunk, sum.Slice(lo, hi))
-		for i, x := range chunk {
-			dst[i] += x
-		}
+func (w *words[T]) addLanes(l *lane, lanes, lo, hi int) {
+	sum := w.laneWords(0, lo, hi)
+	for _, other := range w.lanes[1:lanes] {
+		device.AddWords(l.ops, sum.Addr, other.Slice(lo, hi).Addr, sum.N, sum.Bytes)
 	}
 }
 
-func (w *words[T]) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error {
-	return allreduce.SumLent(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi])
+func (w *words[T]) downloadWords(l *lane, lo, hi int) {
+	device.Download(l.ops, w.host[lo:hi], w.lanes[0].Slice(lo, hi))
 }
 
 func (w *words[T]) uploadWords(l *lane, lo, hi int) {
 	device.Upload(l.ops, w.lanes[0].Slice(lo, hi), w.host[lo:hi])
 }
 
-func (w *words[T]) totalOnHost(lo, hi int) int64 { return w.total(w.host[lo:hi]) }
+func (w *words[T]) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error {
+	return allreduce.SumInPlace(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi], w.region)
+}
 
-func (w *words[T]) totalOnDevice(l *lane, total device.I64, lo, hi int) {
-	device.SumWords(l.ops, total, w.lanes[0].Slice(lo, hi))
+func (w *words[T]) totalWords(l *lane, lo, hi int) int64 {
+	onDevice, total := w.totals.Slice(l.index, l.index+1), [1]int64{}
+	device.Zero(l.ops, onDevice)
+	device.SumWords(l.ops, onDevice, w.lanes[0].Slice(lo, hi))
+	device.Download(l.ops, total[:], onDevice)
+	return total[0]
 }

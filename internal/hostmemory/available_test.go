@@ -1,4 +1,4 @@
-package cpu
+package hostmemory
 
 import (
 	"os"
@@ -93,7 +93,7 @@ func TestReadAvailableElsewhere(t *testing.T) {
 		t.Errorf("a system without /proc has %d bytes", got)
 	}
 	if _, err := os.Stat("/proc/meminfo"); err == nil {
-		if got, ok := availableMemory(); !ok || got <= 0 {
+		if got, ok := Available(); !ok || got <= 0 {
 			t.Errorf("this machine has %d bytes, %v", got, ok)
 		}
 	}

@@ -1,4 +1,4 @@
-package cpu
+package hostmemory
 
 import (
 	"io/fs"
@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// availableMemory returns the number of bytes that Linux can still give to this process: the
+// Available returns the number of bytes that Linux can still give to this process: the
 // available memory of the machine or, if that is less, of the process's container. ok is false on
 // other systems.
-func availableMemory() (bytes int, ok bool) { return readAvailable(os.DirFS("/")) }
+func Available() (bytes int, ok bool) { return readAvailable(os.DirFS("/")) }
 
-// readAvailable implements availableMemory for the file system of a machine, or of a test.
+// readAvailable implements Available for the file system of a machine, or of a test.
 func readAvailable(root fs.FS) (bytes int, ok bool) {
 	_, rest, found := strings.Cut(readText(root, "proc/meminfo"), "MemAvailable:")
 	kib, err := strconv.Atoi(firstWord(rest))

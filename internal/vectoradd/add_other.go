@@ -1,6 +1,6 @@
 //go:build !amd64
 
-package allreduce
+package vectoradd
 
 // addBlocks returns 0, so that addElements adds all elements in its loop.
 func addBlocks[T Number](_, _ []T) int { return 0 }

@@ -1,7 +1,8 @@
 #include "textflag.h"
 
 // ADD_BLOCKS adds blocks of 64 bytes from src to dst with SSE2, which every amd64 processor has.
-// Wider registers are not faster, because memory bandwidth is the limit.
+// Wider registers are not faster, because memory bandwidth is the limit. The processor's own
+// prefetcher stops at the end of each page.
 #define ADD_BLOCKS(ADD) \
 	MOVQ dst+0(FP), DI;     \
 	MOVQ src+8(FP), SI;     \
@@ -9,6 +10,8 @@
 	TESTQ CX, CX;           \
 	JZ   done;              \
 loop:                       \
+	PREFETCHT0 2048(DI);    \
+	PREFETCHT0 2048(SI);    \
 	MOVOU (DI), X0;         \
 	MOVOU 16(DI), X1;       \
 	MOVOU 32(DI), X2;       \

@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"math"
+	"sync/atomic"
+
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/exact"
+)
+
+// After the ring, one pass over the summed words takes their totals, writes their mean to the first
+// lane's gradient, and takes the norm of the mean. The update uses the mean only if the totals are
+// right.
+
+// checkTotals compares the total of each bucket with the total in the trailer, and fails if a word
+// was changed on its way. A member that is alone compares with the totals that its lanes counted.
+func (s *gradientSum) checkTotals(tr *exact.Trailer) error {
+	first := s.engine.lanes[0]
+	totals := s.passOverSum(first.grad, max(tr.ValidUsers(), 1))
+	if err := s.engine.syncLanes(); err != nil {
+		return err
+	}
+	for _, b := range s.buckets {
+		var err error
+		if total := totals[b.number].Load(); s.alone {
+			err = s.takeTotal(total)
+		} else {
+			err = tr.CheckBucketSum(b.number, total)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	first.hasMean = true
+	return nil
+}
+
+// writeGradient writes the sum, divided by count, to grad, and returns its norm. Usually
+// checkTotals has done that already.
+func (s *gradientSum) writeGradient(grad device.F32, count int64) (norm float64) {
+	if first := s.engine.lanes[0]; !first.hasMean || grad != first.grad || count != s.meanCount {
+		s.passOverSum(grad, count)
+	}
+	return s.meanNorm
+}
+
+// passOverSum writes the sum, divided by count, to grad, and sets meanCount and meanNorm. It
+// returns the totals of the words by number of the bucket.
+func (s *gradientSum) passOverSum(grad device.F32, count int64) []atomic.Int64 {
+	totals, squares := make([]atomic.Int64, len(s.buckets)), make([]float64, device.ChunkCount(grad.N))
+	s.engine.spreadOperators(grad.N, func(l *lane, lo, hi int) {
+		switch {
+		case s.settled:
+		case s.alone:
+			s.addLanes(l, s.working, lo, hi)
+		default:
+			s.uploadWords(l, lo, hi)
+		}
+		squares[lo/device.ChunkElements] = s.passOverChunk(l, grad, lo, hi, count, totals)
+	})
+	s.settled, s.meanCount, s.meanNorm = true, count, math.Sqrt(exact.SumPairs(squares))
+	return totals
+}
+
+// passOverChunk is passOverSum for the elements lo..hi-1. It returns their squared norm.
+func (s *gradientSum) passOverChunk(l *lane, grad device.F32, lo, hi int, count int64, totals []atomic.Int64) float64 {
+	size, mean := s.engine.bucketSize, grad.Slice(lo, hi)
+	last := (hi - 1) / size
+	var before int64 // total of the words in the buckets before the last
+	for b := lo / size; b < last; b++ {
+		total := s.totalWords(l, max(lo, b*size), (b+1)*size)
+		totals[b].Add(total)
+		before += total
+	}
+	total, squares, fused := s.writeMeanFused(l, mean, lo, count)
+	if fused {
+		totals[last].Add(total - before)
+		return squares
+	}
+	totals[last].Add(s.totalWords(l, max(lo, last*size), hi))
+	s.writeMean(l, grad, lo, hi, count)
+	return l.ops.SquaredNorm(mean)
+}
