@@ -107,8 +107,8 @@ type notedModel struct {
 // Notes returns the notes about the job file, then those of the model.
 func (m notedModel) Notes() []string { return append(slices.Clip(m.former), m.Trainable.Notes()...) }
 
-// PinData checks a job against its data set, stores the data set's digest in the job, and returns
-// the job's model.
+// PinData checks a job against its data set, stores the digests of the data set and of what.start
+// in the job, and returns the job's model.
 func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, error) {
 	pin := o.pinDataSet
 	if spec.What.HasProgram() {
@@ -120,6 +120,13 @@ func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, e
 	}
 	if _, err := training.NewOptimizer(spec.What.Optimizer, m.Tensors()); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
+	}
+	if from := spec.What.Start.From; from != "" {
+		notes, err := o.pinStart(ctx, &spec.What, m.Tensors())
+		if err != nil {
+			return nil, fmt.Errorf("what.start.from %s: %w", from, err)
+		}
+		m = notedModel{m, notes}
 	}
 	return m, nil
 }

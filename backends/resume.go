@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // Resume is a checkpoint that a job continues from.
@@ -57,8 +58,20 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last))
 	case last > 0 && c.Manifest.Step == last:
 		fmt.Fprintf(warn, "note: --resume %s: it is at step %d, where the job ends: nothing is left to train\n", runURL, last)
+	case c.Manifest.Job != digest && c.Manifest.Step > 0:
+		noteSchedule(warn, spec.What, int64(c.Manifest.Step))
 	}
 	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest}, nil
+}
+
+// noteSchedule tells with which learning rate a fork goes on, because a schedule that has nearly
+// ended learns little from new data.
+func noteSchedule(warn io.Writer, w job.What, step int64) {
+	rate := ""
+	if w.Steps > 0 {
+		rate = fmt.Sprintf(", with a learning rate of %.3g", training.LearningRate(w.Optimizer, step, w.Steps))
+	}
+	fmt.Fprintf(warn, "ringleader: note: the fork continues the schedule at step %d%s; --start-from begins a new schedule\n", step, rate)
 }
 
 // checkMoments refuses a fork whose optimizer would misread the moments of the checkpoint.

@@ -18,9 +18,17 @@ import (
 	"github.com/ringleader-dev/ringleader"
 )
 
-// ManifestVersion is the version of the layout that this package writes, and the only one that it
-// reads.
+// ManifestVersion is the version of the layout of a manifest without Inputs.
 const ManifestVersion = 2
+
+// versionWith returns the version of a manifest with these inputs. Earlier programs would take the
+// field for damage and skip the checkpoint, so a manifest with inputs has the next version.
+func versionWith(inputs json.RawMessage) int {
+	if len(inputs) > 0 {
+		return ManifestVersion + 1
+	}
+	return ManifestVersion
+}
 
 // ErrVersion means that a newer or older program wrote the checkpoint. The checkpoint is not
 // damaged, so LoadNewest does not skip it.
@@ -43,6 +51,9 @@ type Manifest struct {
 	Libraries map[string]string // versions of the libraries that computed the gradients
 	Files     []FileInfo        // in any order; sorted by name when read
 	Volatile  Volatile
+	// Inputs says what the model read, as JSON of dataset.Inputs. It follows from the job. It is
+	// empty for a job without a data set, and in checkpoints of earlier versions.
+	Inputs json.RawMessage
 }
 
 // Volatile holds the fields that may differ between two manifests of the same checkpoint.
@@ -86,6 +97,7 @@ type manifestJSON struct {
 	State     string            `json:"state"`
 	Numerics  string            `json:"numerics"`
 	Libraries map[string]string `json:"libraries,omitempty"`
+	Inputs    json.RawMessage   `json:"inputs,omitempty"`
 	Files     []FileInfo        `json:"files"`
 	Volatile  Volatile          `json:"volatile"`
 	// Sum is the SHA-256 of this JSON with an empty sum. It protects the bytes that no other hash
@@ -141,7 +153,8 @@ func (m *Manifest) Encode() ([]byte, error) {
 	v.Time = v.Time.UTC().Round(0)
 	v.Host, v.Program = strings.ToValidUTF8(v.Host, "?"), strings.ToValidUTF8(v.Program, "?")
 	j := manifestJSON{
-		ManifestVersion, m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, files, v, "",
+		versionWith(m.Inputs), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, m.Inputs,
+		files, v, "",
 	}
 	b, err := j.encodeWithSum()
 	if err != nil {
@@ -162,14 +175,15 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	var v struct {
 		Version  int
+		Inputs   json.RawMessage
 		Volatile struct{ Program string }
 	}
 	if err := json.Unmarshal(b, &v); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
-	if v.Version != ManifestVersion {
+	if v.Version != versionWith(v.Inputs) {
 		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d; ringleader %q wrote it",
-			ErrVersion, v.Version, ManifestVersion, v.Volatile.Program)
+			ErrVersion, v.Version, versionWith(v.Inputs), v.Volatile.Program)
 	}
 	var j manifestJSON
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -182,7 +196,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	m := &Manifest{
 		Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries,
-		Files: j.Files, Volatile: j.Volatile,
+		Files: j.Files, Volatile: j.Volatile, Inputs: j.Inputs,
 	}
 	var errJob, errState error
 	m.Job, errJob = ringleader.ParseDigest(j.Job)

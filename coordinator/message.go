@@ -84,6 +84,7 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 		p := m.Prepared
 		return errors.Join(checkName("prepared: job id", p.GetJobId()),
 			checkText("prepared: data digest", p.GetDataDigest(), maxName),
+			checkText("prepared: start", p.GetStartFrom(), maxURL), checkText("prepared: start state", p.GetStartState(), maxName),
 			checkText("prepared: numerics", p.GetNumerics(), maxURL),
 			checkText("prepared: resume URL", p.GetResumeUrl(), maxURL), checkStep(p.GetResumeStep(), 0))
 	}

@@ -38,6 +38,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 		return nil, err
 	}
 	spec.What.DataDigest = m.DataDigest
+	spec.What.Start = job.Start{From: m.StartFrom, State: m.StartState}
 	if p := &spec.What.Program; spec.What.HasProgram() {
 		p.Examples, p.Numerics, p.Shuffle = int(m.Examples), m.Numerics, m.Shuffle
 	}

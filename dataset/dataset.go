@@ -69,6 +69,14 @@ type Meta struct {
 	Source  []string `json:"source"` // names of the imported files
 	// what the import has found and chosen, for people
 	Import []string `json:"import,omitempty"`
+
+	// Origin is the digest of the import from which this data set has grown, see Grow. The vectors
+	// of the first Fitted items are those of that import. An import has neither field.
+	Origin string `json:"origin,omitempty"`
+	Fitted int    `json:"fitted_items,omitempty"`
+
+	// The remaining fields are no part of the digest, and earlier versions did not write them.
+	Space Space `json:"space,omitempty"` // of the item vectors; Seal computes it for an import
 }
 
 // File is one file of the data set.

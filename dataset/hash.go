@@ -54,7 +54,7 @@ func (m *Meta) HashUser(id string) uint64 {
 // IsData tells whether a job that names this digest was trained on this data set, or on the one
 // that Upgrade has read.
 func (m *Meta) IsData(digest string) bool {
-	return digest == m.Digest || digest != "" && digest == m.Former
+	return digest == m.Digest || digest != "" && digest == m.Former && m.Origin == ""
 }
 
 // heldoutLimit returns the end of the held-out users: their HashUser is smaller.

@@ -52,6 +52,7 @@ func daysToMS(d float64) int64 { return int64(math.Round(d * dayMS)) }
 // the files, only the content counts: the digest does not depend on their number and encoding.
 func (m Meta) ComputeDigest() (string, error) {
 	m.Digest, m.Name, m.Source, m.Import = "", "", nil, nil
+	m.Space = ""
 	files := []File{{Name: SequencesDir, Content: addContents(m.sequenceFiles())}}
 	for _, f := range m.Files {
 		if slices.Contains(itemFiles, f.Name) {

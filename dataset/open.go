@@ -185,8 +185,11 @@ func (d *Dataset) Heldout(i int) bool { return i < d.meta.HeldoutUsers }
 // Item returns the row of item i in items.parquet, 0 <= i < Meta().Items. LoadAll must have loaded
 // the texts.
 func (d *Dataset) Item(i int) (id, text, interest string) {
-	t := texts{sectionAs[int64](d.texts, 0), d.texts.sections[1]}
-	return t.item(i)
+	return d.itemTexts().item(i)
+}
+
+func (d *Dataset) itemTexts() *texts {
+	return &texts{sectionAs[int64](d.texts, 0), d.texts.sections[1]}
 }
 
 // Vectors returns the items' content vectors.

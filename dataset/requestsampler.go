@@ -56,6 +56,7 @@ type shardRequests struct {
 
 // NewRequestSampler returns a sampler without open shards. It reads no requests.
 func NewRequestSampler(d *Dataset, w job.What) (*RequestSampler, error) {
+	w.Seed = w.DrawSeed()
 	s := &RequestSampler{d: d, r: d.meta.Ranking, w: w, shards: make([]shardRequests, w.Shards)}
 	if s.r == nil {
 		return nil, fmt.Errorf("sample %s: the data set has no ranking requests: import it with --requests",

@@ -27,6 +27,7 @@ func NewSampler(d *Dataset, w job.What) (*Sampler, error) {
 			"none has a positive action after another one and before the cut",
 			d.meta.Name, d.meta.Users, d.meta.Holdout)
 	}
+	w.Seed = w.DrawSeed()
 	return &Sampler{d: d, w: w, horizon: daysToMS(w.Loss.HorizonDays), shards: make([]shardOrder, w.Shards)}, nil
 }
 

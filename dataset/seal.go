@@ -105,6 +105,9 @@ func describeFolder(ctx context.Context, dir string, m Meta) (Meta, error) {
 			}
 			if name == VectorsName {
 				m.VectorDim = v.Cols
+				if m.Origin == "" {
+					m.Space = newSpace(texts, v)
+				}
 			}
 			m.Files = append(m.Files, v.describe(f))
 			return nil

@@ -104,9 +104,9 @@ func (b *submission) makeRequest() (*rpcpb.SubmitJobRequest, error) {
 	if err != nil {
 		return nil, describeJobErrors(err)
 	}
-	for field, place := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data} {
+	for field, place := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data, "what.start.from": spec.What.Start.From} {
 		// The coordinators may have a place for stores, and a program may have data of its own.
-		if place == "" && (field == "how.store" || spec.What.HasProgram()) {
+		if place == "" && (field != "what.data" || spec.What.HasProgram()) {
 			continue
 		}
 		if !strings.Contains(place, "://") && !filepath.IsAbs(place) {

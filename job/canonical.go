@@ -64,11 +64,12 @@ func decodeCanonical(text []byte, s *Spec) error {
 const draws = 3
 
 // Digest returns the job digest: the first 8 bytes, big-endian, of the SHA-256 of w's canonical
-// JSON and the version of draws. The location of the data, the name of the preset, the name of a
-// program's file and the versions with which it was submitted are not part of the digest. The
+// JSON and the version of draws. The places of data and start, the name of the preset, the name of
+// a program's file and the versions with which it was submitted are not part of the digest. The
 // content of the data (DataDigest), the sizes and the text of the program are.
 func (w What) Digest() ringleader.Digest {
 	w.Data, w.Model.Preset, w.Program.File, w.Program.Numerics = "", "", "", ""
+	w.Start.From = ""
 	text, err := json.Marshal(w)
 	if err != nil {
 		// A field is NaN or infinite, so the job was not validated. It also gets a digest.

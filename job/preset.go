@@ -119,6 +119,9 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 		s.How.Workers.Max = w.Shards
 	}
 	w.Optimizer.setDefaultsOfName(open)
+	if w.Start.From != "" && open("what.optimizer.lr") {
+		w.Optimizer.LR *= startRate
+	}
 	if w.Task == TaskRank || w.HasProgram() {
 		return // the other fields describe the model of embeddings
 	}

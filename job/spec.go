@@ -30,6 +30,8 @@ type What struct {
 	Task string `yaml:"task" json:"task,omitempty"`
 	// a network of the user's own, in the place of the models below
 	Program Program `yaml:"program" json:"program,omitzero"`
+	// a checkpoint whose weights are the first parameters
+	Start Start `yaml:"start" json:"start,omitzero"`
 
 	Seed   uint64 `yaml:"seed" json:"seed"`
 	Shards int    `yaml:"shards" json:"shards"` // fixed partitions of the users

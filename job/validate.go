@@ -124,6 +124,7 @@ func (c *checker) checkWhat(w *What) {
 		c.addError("what.data_digest", "is %q; want the 64 hex digits of the data set's digest, or nothing",
 			clipText(d))
 	}
+	c.checkStart(w)
 	c.checkInt("what.shards", int64(w.Shards), 1, maxShards)
 	c.checkInt("what.users_per_shard", int64(w.UsersPerShard), 1, 1<<16)
 	c.checkInt("what.steps", w.Steps, 0, maxSteps)

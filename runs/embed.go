@@ -64,7 +64,8 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 	if err != nil {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--as-of %w", err))
 	}
-	if err := checkData(warn, c, data); err != nil {
+	f, err := fitToData(ctx, opener, c, data, warn)
+	if err != nil {
 		return nil, err
 	}
 	spools, err := scratch.CreateTemp("ringleader-embed-")
@@ -83,7 +84,7 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 	}
 	defer closeProgram()
 	options := serving.Options{
-		Data: data, OpenTowers: towers, Job: c.Job.What, Params: c.State.Params, State: c.State.Digest(), Step: c.State.Step, Device: dev,
+		Data: data, OpenTowers: towers, Job: c.Job.What, Params: f.params, State: c.State.Digest(), Step: c.State.Step, Device: dev,
 		Full: o.Full, AsOfMS: asOf, Scratch: spools.Path, Threads: o.Threads, PartUsers: o.PartUsers,
 		Program: o.Program, Now: time.Now, Note: show.Note, Progress: showEmbedded(show),
 	}

@@ -20,7 +20,8 @@ func EvaluateRanker(ctx context.Context, opener backends.Opener, c *backends.Che
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	if err := checkData(warn, c, data); err != nil {
+	f, err := fitToData(ctx, opener, c, data, warn)
+	if err != nil {
 		return nil, err
 	}
 	shown, err := ranking.Load(ctx, data)
@@ -32,7 +33,7 @@ func EvaluateRanker(ctx context.Context, opener backends.Opener, c *backends.Che
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
-	scores, err := shown.Score(ctx, data, c.Job.What, c.State.Params, dev)
+	scores, err := shown.Score(ctx, data, c.Job.What, f.params, dev)
 	if err != nil {
 		return nil, fmt.Errorf("evaluate: %w", err)
 	}

@@ -100,12 +100,15 @@ func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
 	} else if !isRanker && s.ranker {
 		return nil, exitcode.With(exitcode.Input, errors.New("the checkpoint has a model of users and items; want a ranking model (what.task: rank)"))
 	}
-	if s.served == nil || s.served.Job.DataDigest != c.Job.What.DataDigest {
-		if err := checkData(s.warn, c, s.data); err != nil {
-			return nil, err
-		}
+	warn := s.warn
+	if s.served != nil && s.served.Job.DataDigest == c.Job.What.DataDigest {
+		warn = io.Discard
 	}
-	m := &server.Model{Job: c.Job.What, Params: c.State.Params, State: c.State.Digest(), Step: c.State.Step}
+	f, err := fitToData(ctx, s.opener, c, s.data, warn)
+	if err != nil {
+		return nil, err
+	}
+	m := &server.Model{Job: c.Job.What, Params: f.params, State: c.State.Digest(), Step: c.State.Step}
 	if c.Job.What.HasProgram() {
 		if s.program == nil {
 			if s.program, err = openProgram(ctx, s.opener, c, s.data, s.warn); err != nil {

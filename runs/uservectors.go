@@ -45,13 +45,17 @@ func AddUserVectors(
 		return meta, exitcode.With(exitcode.Input,
 			fmt.Errorf("data %s: it has no ranking requests; import it with --requests", dataURL))
 	}
+	f, err := fitToData(ctx, opener, c, data, warn)
+	if err != nil {
+		return meta, err
+	}
 	dev, err := cpu.Open(cpu.Options{})
 	if err != nil {
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
 	towers, err := model.OpenTowers(ctx, model.TowerOptions{
-		Data: data, Job: c.Job.What, Params: c.State.Params, Device: dev,
+		Data: data, Job: c.Job.What, Params: f.params, Device: dev,
 	})
 	if err != nil {
 		return meta, err

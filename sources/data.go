@@ -2,6 +2,7 @@ package sources
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -18,6 +19,7 @@ type dataSet struct {
 	what   job.What
 	store  checkpoints.Store // that data reads from; nil if the caller closes data
 	device device.Device     // for Evaluate
+	inputs json.RawMessage   // for checkpoints
 }
 
 // Close implements training.Source.
@@ -39,7 +41,12 @@ func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.H
 		store.Close()
 		return nil, blameMachine(fmt.Errorf("open data %s: %w", what.Data, err))
 	}
-	return &dataSet{data, what, store, o.Device}, nil
+	set := &dataSet{data: data, what: what, store: store, device: o.Device}
+	if err := set.readInputs(ctx); err != nil {
+		set.Close()
+		return nil, fmt.Errorf("open data %s: %w", what.Data, err)
+	}
+	return set, nil
 }
 
 // openData opens the job's data set, and the source on it.

@@ -36,7 +36,7 @@ type runner[B any] interface {
 // Model implements training.Source.
 func (s *sampled[B]) Model() training.Model {
 	return training.Model{
-		Tensors: s.Tensors(), Spans: s.Spans(), Steps: s.sampler.Steps(), Notes: s.Notes(),
+		Tensors: s.Tensors(), Spans: s.Spans(), Steps: s.sampler.Steps(), Notes: s.Notes(), Inputs: s.inputs,
 		StateSettings: "what.model.width, what.model.layers or what.model.item_hidden",
 		ShardSettings: "what.users_per_shard, what.model.window or what.negatives",
 		// A narrow item tower that starts as the identity maps some items to nearly 0. Scaling

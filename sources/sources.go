@@ -34,6 +34,14 @@ type Opener struct {
 
 // Open implements training.Open.
 func (o *Opener) Open(ctx context.Context, spec job.Spec, host training.Host) (training.Source, error) {
+	source, err := o.openSource(ctx, spec, host)
+	if err != nil {
+		return nil, err
+	}
+	return startSource(ctx, source, spec.What, host)
+}
+
+func (o *Opener) openSource(ctx context.Context, spec job.Spec, host training.Host) (training.Source, error) {
 	if spec.What.HasProgram() {
 		return o.openProgram(ctx, spec, host)
 	}

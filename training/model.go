@@ -1,6 +1,7 @@
 package training
 
 import (
+	"encoding/json"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
@@ -15,6 +16,8 @@ type Model struct {
 	Spans []Span
 	Steps ringleader.Step // of the whole job
 	Notes []string        // what the user should know about the model
+	// Inputs says what the model reads, for checkpoints.Manifest. It may be empty.
+	Inputs json.RawMessage
 
 	// SharedMemory says that other processes compute the gradients: parameters and gradients must
 	// lie in memory which they can map. See device.Sharer.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -63,6 +64,7 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
+		Inputs:  func() json.RawMessage { return g.replica.source.Model().Inputs },
 		Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 	})
 	return g

@@ -18,7 +18,7 @@ import (
 // submitFlags are the flags of job submit.
 type submitFlags struct {
 	cluster     clusterFlags
-	set         []string
+	set, start  []string
 	key, resume string
 	fork, retry bool
 	wait        bool
@@ -63,6 +63,7 @@ cancelled, --retry continues it from its newest checkpoint.`,
 	f.StringVar(&s.key, "key", "", "NAME: unique name of the job, which makes a repeated submission harmless")
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
 	addSetFlag(cmd, &s.set)
+	addStartFlag(cmd, &s.start)
 	addResumeFlags(cmd, &s.resume, &s.fork)
 	s.cluster.registerFlags(cmd)
 	return cmd
@@ -80,7 +81,7 @@ func (s *submitFlags) checkFlags() error {
 
 // prepareRequest checks the job, its data, its store and the checkpoint to resume from.
 func (s *submitFlags) prepareRequest(ctx context.Context, file string, warn io.Writer) (*rpcpb.SubmitJobRequest, error) {
-	spec, m, err := opener.LoadJob(ctx, file, s.set)
+	spec, m, err := opener.LoadJob(ctx, file, append(s.set, s.start...))
 	if err != nil {
 		return nil, err
 	}

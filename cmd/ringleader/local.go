@@ -17,6 +17,7 @@ type localFlags struct {
 	cluster.Options
 	jobFile string
 	set     []string
+	start   []string
 	faults  []string
 	stopAt  int64
 	json    string
@@ -43,7 +44,8 @@ then has:
 		Example: "  ringleader local --job examples/retail.yaml --dir run --workers 3\n" +
 			"  ringleader local --job examples/retail.yaml --dir run --workers 3 --fault kill:worker:1@20\n" +
 			"  ringleader local --job examples/retail.yaml --dir half --workers 3 --stop-at 30\n" +
-			"  ringleader local --job examples/retail.yaml --dir rest --workers 2 --resume half",
+			"  ringleader local --job examples/retail.yaml --dir rest --workers 2 --resume half\n" +
+			"  ringleader local --job daily.yaml --dir run-0302 --set what.data=shop-0302 --start-from run-0301",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := l.runJob(cmd.Context(), newDisplay(cmd.ErrOrStderr()))
 			if err == nil && l.json != "-" {
@@ -59,6 +61,7 @@ then has:
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
 	addSetFlag(cmd, &l.set)
+	addStartFlag(cmd, &l.start)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
 	addResumeFlags(cmd, &l.Resume, &l.Fork)
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
@@ -70,7 +73,7 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt < 0 {
 		return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--stop-at %d: allowed: at least 1", l.stopAt))
 	}
-	spec, m, err := opener.LoadJob(ctx, l.jobFile, l.set)
+	spec, m, err := opener.LoadJob(ctx, l.jobFile, append(l.set, l.start...))
 	if err != nil {
 		return cluster.NewReport(), err
 	}

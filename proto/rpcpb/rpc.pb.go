@@ -2132,9 +2132,11 @@ type Prepared struct {
 	DataDigest    string `protobuf:"bytes,3,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`
 	ResumeUrl     string `protobuf:"bytes,4,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory, or empty
 	ResumeStep    int64  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	Examples      int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"` // what.program.examples
-	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`  // what.program.numerics
-	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`    // what.program.shuffle
+	Examples      int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                       // what.program.examples
+	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                        // what.program.numerics
+	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                          // what.program.shuffle
+	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
+	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2221,6 +2223,20 @@ func (x *Prepared) GetNumerics() string {
 func (x *Prepared) GetShuffle() string {
 	if x != nil {
 		return x.Shuffle
+	}
+	return ""
+}
+
+func (x *Prepared) GetStartFrom() string {
+	if x != nil {
+		return x.StartFrom
+	}
+	return ""
+}
+
+func (x *Prepared) GetStartState() string {
+	if x != nil {
+		return x.StartState
 	}
 	return ""
 }
@@ -3585,7 +3601,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xea\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xaa\x02\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3597,7 +3613,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"resumeStep\x12\x1a\n" +
 	"\bexamples\x18\x06 \x01(\x03R\bexamples\x12\x1a\n" +
 	"\bnumerics\x18\a \x01(\tR\bnumerics\x12\x18\n" +
-	"\ashuffle\x18\b \x01(\tR\ashuffle\"\x8c\x05\n" +
+	"\ashuffle\x18\b \x01(\tR\ashuffle\x12\x1d\n" +
+	"\n" +
+	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
+	"\vstart_state\x18\x15 \x01(\tR\n" +
+	"startState\"\x8c\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +

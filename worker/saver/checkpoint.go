@@ -179,6 +179,9 @@ func (s *Saver) reportParts(cp *checkpoint) {
 // committed checkpoint has been verified, and retention never deletes the last verified one.
 func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 	manifest := s.cfg.Manifest
+	if s.cfg.Inputs != nil {
+		manifest.Inputs = s.cfg.Inputs()
+	}
 	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, filesFromProto(m.Files)
 	manifest.Volatile.Time = time.Now().UTC()
 	var sum string

@@ -14,6 +14,7 @@ package saver
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -44,6 +45,7 @@ type Config struct {
 	// Manifest has the fields of manifests that do not depend on the checkpoint: Numerics,
 	// Libraries and Volatile.
 	Manifest checkpoints.Manifest
+	Inputs   func() json.RawMessage // returns Manifest.Inputs; may be nil
 	Cleaner  *Cleaner
 	Log      *slog.Logger
 	Observer Observer // nil: nothing observes the saver

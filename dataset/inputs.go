@@ -1,0 +1,80 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Inputs says what a model reads of a data set. A checkpoint keeps it, because the shapes of its
+// tensors do not tell whether another data set means the same by its numbers.
+type Inputs struct {
+	Data string `json:"data"` // content digest
+	// Origin is the digest of the import from which the data set has grown, or its own. Data sets
+	// of one origin number their common items in the same way.
+	Origin    string        `json:"origin"`
+	CutMS     int64         `json:"cut_ms"` // the training has seen no later action
+	Space     Space         `json:"space"`  // of the item vectors
+	VectorDim int           `json:"vector_dim"`
+	Types     []string      `json:"actions_vocabulary"`
+	Surfaces  []string      `json:"surfaces_vocabulary,omitempty"`
+	Durations bool          `json:"durations"`
+	Ranker    *RankerInputs `json:"ranker,omitempty"`
+}
+
+// RankerInputs says what a ranker reads of the ranking requests.
+type RankerInputs struct {
+	Labels    []string `json:"labels_vocabulary"`
+	Counters  []string `json:"counters"`
+	Surfaces  []string `json:"surfaces_vocabulary"`
+	Interests []string `json:"interests_vocabulary"`
+	// UserSpace has the item embeddings of the model that made the user vectors. It is empty if no
+	// model made them.
+	UserSpace Space `json:"user_space,omitempty"`
+}
+
+// Inputs returns what the model of a job reads of the data set.
+func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
+	m := &d.meta
+	in := &Inputs{
+		Data: m.Digest, Origin: cmp.Or(m.Origin, m.Digest), CutMS: m.CutMS, Space: m.Space, VectorDim: m.VectorDim,
+		Types: m.Types, Surfaces: m.Surfaces, Durations: m.Durations,
+	}
+	if in.Space == "" { // an earlier version wrote the data set
+		if err := d.loadTexts(ctx); err != nil {
+			return nil, err
+		}
+		in.Space = newSpace(d.itemTexts(), d.Vectors())
+	}
+	if w.Task != job.TaskRank || m.Ranking == nil {
+		return in, nil
+	}
+	_, interests, err := d.Interests(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := m.Ranking
+	in.Ranker = &RankerInputs{Labels: r.Labels, Counters: r.Counters, Surfaces: r.Surfaces, Interests: interests}
+	if v, _, ok := r.FindUser(w.Ranker.User); ok && v.Items != nil {
+		items, err := d.SpaceVectors(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		in.Ranker.UserSpace = newSpace(d.itemTexts(), items)
+	}
+	return in, nil
+}
+
+// ParseInputs reads the inputs of a checkpoint's manifest. It returns nil for an empty text.
+func ParseInputs(text []byte) (in *Inputs, err error) {
+	if len(text) == 0 {
+		return nil, nil
+	}
+	if err := json.Unmarshal(text, &in); err != nil {
+		return nil, fmt.Errorf("read the inputs of the checkpoint: %w", err)
+	}
+	return in, nil
+}

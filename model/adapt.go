@@ -1,0 +1,152 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Adapt returns the parameters of a model that was trained on one data set, for reading another.
+// Tables get the rows of the new vocabularies by name, and a new name gets the mean of the old
+// rows. The other tensors share the memory of params. notes name the differences. If the model
+// would misread the data set, the error names the cause.
+//
+// A program gets its parameters as they are, because only it knows what their rows mean.
+func Adapt(
+	w job.What, params []checkpoints.Tensor, was, now *dataset.Inputs,
+) (adapted []checkpoints.Tensor, notes []string, err error) {
+	if w.HasProgram() {
+		return params, compareNumbers(was, now), nil
+	}
+	if notes, err = compareInputs(w, was, now); err != nil {
+		return nil, nil, err
+	}
+	adapted = slices.Clone(params)
+	for _, v := range listVocabularies(was, now) {
+		i := slices.IndexFunc(adapted, func(t checkpoints.Tensor) bool { return t.Name == v.tensor })
+		if i < 0 || slices.Equal(v.was, v.now) {
+			continue
+		}
+		if shape := adapted[i].Shape; len(shape) != 2 || shape[0] != len(v.was) {
+			return nil, nil, fmt.Errorf("tensor %s has the shape %v: want a row for each of %d %s",
+				v.tensor, shape, len(v.was), v.noun)
+		}
+		var unknown []string
+		if adapted[i], unknown = v.mapRows(adapted[i]); len(unknown) > 0 {
+			notes = append(notes, fmt.Sprintf("the model was not trained on the %s %s: they get the mean embedding of %s",
+				v.noun, listNames(unknown), listNames(v.was)))
+		}
+	}
+	return adapted, notes, nil
+}
+
+// compareNumbers notes that the numbers which a program reads may have another meaning now.
+func compareNumbers(was, now *dataset.Inputs) (notes []string) {
+	if was.Origin != now.Origin {
+		notes = append(notes, "the program was trained on another import, which may number the items in another way; "+
+			"`ringleader data add` keeps their numbers")
+	}
+	if n := len(was.Types); n > len(now.Types) || !slices.Equal(was.Types, now.Types[:n]) {
+		notes = append(notes, fmt.Sprintf("the program was trained with the action types %s, and reads %s by their numbers",
+			listNames(was.Types), listNames(now.Types)))
+	}
+	return notes
+}
+
+// compareInputs refuses the differences that no mapping of names can mend.
+func compareInputs(w job.What, was, now *dataset.Inputs) (notes []string, err error) {
+	const advice = "`ringleader data add` keeps the vectors of a data set, while each import fits new ones"
+	same, known := was.Space.Compare(now.Space)
+	drop := w.Model.Drop
+	switch {
+	case was.VectorDim != now.VectorDim:
+		return nil, fmt.Errorf("it has other item vectors, of %d numbers; the model was trained on %d; %s",
+			now.VectorDim, was.VectorDim, advice)
+	case known && !same:
+		return nil, errors.New("it has other item vectors than those on which the model was trained; " + advice)
+	case was.Durations != now.Durations && !drop.Duration:
+		return nil, errors.New("only one of it and the model's training data has durations; want the same option --duration")
+	case (len(was.Surfaces) == 0) != (len(now.Surfaces) == 0) && !drop.Surface && w.Task != job.TaskRank:
+		return nil, errors.New("only one of it and the model's training data has surfaces; want the same option --surface")
+	case !known:
+		notes = append(notes, "the item vectors cannot be compared with those on which the model was trained, "+
+			"because the catalogues have few items in common")
+	}
+	if was.Ranker != nil && now.Ranker != nil {
+		err = compareRankerInputs(w.Ranker.User, was.Ranker, now.Ranker)
+	}
+	return notes, err
+}
+
+func compareRankerInputs(user string, was, now *dataset.RankerInputs) error {
+	switch same, _ := was.UserSpace.Compare(now.UserSpace); {
+	case !slices.Equal(was.Labels, now.Labels):
+		return fmt.Errorf("it has the labels %s, the ranker was trained on %s", listNames(now.Labels), listNames(was.Labels))
+	case !slices.Equal(was.Counters, now.Counters):
+		return fmt.Errorf("it has the counters %s, the ranker was trained on %s",
+			listNames(now.Counters), listNames(was.Counters))
+	case !same && was.UserSpace != now.UserSpace:
+		return fmt.Errorf("its user vectors %q are embeddings by another model than those on which the ranker was trained; "+
+			"want `ringleader data add-vectors` with that model, or a ranker that was trained on these", user)
+	}
+	return nil
+}
+
+// vocabulary has the names of a table's rows in two data sets.
+type vocabulary struct {
+	tensor, noun string
+	was, now     []string
+}
+
+func listVocabularies(was, now *dataset.Inputs) []vocabulary {
+	if was.Ranker != nil && now.Ranker != nil {
+		return []vocabulary{
+			{"tower.action.weight", "action types", was.Types, now.Types},
+			{"surface.weight", "surfaces", was.Ranker.Surfaces, now.Ranker.Surfaces},
+			{"interest.weight", "interests", was.Ranker.Interests, now.Ranker.Interests},
+		}
+	}
+	return []vocabulary{
+		{"embeddings.action.weight", "action types", was.Types, now.Types},
+		{"embeddings.surface.weight", "surfaces", was.Surfaces, now.Surfaces},
+	}
+}
+
+// mapRows returns the table with a row for each present name, and the names that had none.
+func (v *vocabulary) mapRows(table checkpoints.Tensor) (_ checkpoints.Tensor, unknown []string) {
+	cols := table.Shape[1]
+	rows, mean := make(map[string][]float32, len(v.was)), make([]float32, cols)
+	for r, name := range v.was {
+		rows[name] = table.Data[r*cols:][:cols]
+		for c, x := range rows[name] {
+			mean[c] += x / float32(len(v.was))
+		}
+	}
+	mapped := checkpoints.Tensor{Name: table.Name, Shape: []int{len(v.now), cols}}
+	for _, name := range v.now {
+		row, ok := rows[name]
+		if !ok {
+			row, unknown = mean, append(unknown, name)
+		}
+		mapped.Data = append(mapped.Data, row...)
+	}
+	return mapped, unknown
+}
+
+// listNames quotes the first names of a list, for people.
+func listNames(names []string) string {
+	const most = 10
+	var quoted []string
+	for _, name := range names[:min(len(names), most)] {
+		quoted = append(quoted, fmt.Sprintf("%.60q", name))
+	}
+	if more := len(names) - most; more > 0 {
+		quoted = append(quoted, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(quoted, ", ")
+}

@@ -1,0 +1,87 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/model"
+)
+
+// fitted is the model of a checkpoint, prepared to read a data set.
+type fitted struct {
+	*backends.Checkpoint
+	params []checkpoints.Tensor // with the rows of the data set's vocabularies
+	// The training has seen no later action. It is the cut of the data set if the checkpoint does
+	// not tell.
+	trainedUntilMS int64
+}
+
+// fitToData compares a data set with what the model of a checkpoint has read. It maps action types
+// and surfaces by name, notes the differences on warn, and refuses data that the model would
+// misread.
+func fitToData(
+	ctx context.Context, opener backends.Opener, c *backends.Checkpoint, data *dataset.Dataset, warn io.Writer,
+) (*fitted, error) {
+	what, m := c.Job.What, data.Meta()
+	f := &fitted{c, c.State.Params, m.CutMS}
+	if m.IsData(what.DataDigest) {
+		return f, nil
+	}
+	now, err := data.Inputs(ctx, what)
+	if err != nil {
+		return nil, backends.WithStoreCode(err)
+	}
+	was, err := findInputs(ctx, opener, c)
+	var notes []string
+	switch {
+	case err != nil:
+	case was != nil:
+		f.trainedUntilMS = was.CutMS
+		f.params, notes, err = model.Adapt(what, f.params, was, now)
+	case !what.HasProgram():
+		err = compareShapes(c, m)
+		if now.Origin != what.DataDigest {
+			notes = []string{backends.UnknownInputs}
+		}
+	}
+	if err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("data set %s: %w", m.Name, err))
+	}
+	if !what.HasProgram() && now.Origin != what.DataDigest && (was == nil || was.Origin != now.Origin) {
+		notes = slices.Insert(notes, 0, fmt.Sprintf("the checkpoint was trained on data set %s, this is %s", what.DataDigest, m.Digest))
+	}
+	for _, note := range notes {
+		fmt.Fprintln(warn, "ringleader: note:", note)
+	}
+	return f, nil
+}
+
+// findInputs returns what the model of a checkpoint has read, or nil if that is not known.
+func findInputs(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (*dataset.Inputs, error) {
+	if c.Manifest == nil || len(c.Manifest.Inputs) == 0 {
+		return opener.RecoverInputs(ctx, c.Job.What), nil
+	}
+	return dataset.ParseInputs(c.Manifest.Inputs)
+}
+
+// compareShapes is all that can be checked of a checkpoint without inputs.
+func compareShapes(c *backends.Checkpoint, m dataset.Meta) error {
+	network, err := model.NewTrainable(c.Job.What, m)
+	if err != nil {
+		return err
+	}
+	for i, t := range network.Tensors() {
+		if i < len(c.State.Params) && !slices.Equal(c.State.Params[i].Shape, t.Shape) {
+			return fmt.Errorf("it has other item vectors or columns than data set %s, on which the model was trained: "+
+				"tensor %s would have the shape %v, and has %v; its action types are %q",
+				c.Job.What.DataDigest, t.Name, t.Shape, c.State.Params[i].Shape, m.Types)
+		}
+	}
+	return nil
+}
