@@ -1,6 +1,6 @@
 # A Ringleader job. Relative paths start at the folder of this file; s3:// and file:// URLs also work.
 # Required are what.data and either what.steps or what.epochs. All other fields have defaults, which
-# the lines with a # in front show.
+# the lines with a # in front show. docs/job-file.md describes every field.
 name: retail
 
 # What determines the bits of the result. With any other value here, this is another job with another digest.
@@ -11,7 +11,7 @@ what:
   seed: 1
   steps: 300                   # optimizer updates, or:
   # epochs: 3                  # passes over the data
-  # shards: 24                 # fixed partitions of the users; a job has at most one worker for each shard
+  # shards: 24                 # micro-batches of a step; set it to the largest number of workers that you will use
   # users_per_shard: 4         # users of each shard in a step
 
   model:
