@@ -38,7 +38,7 @@ func (f *Fault) Error() string {
 func (f *Fault) Unwrap() error { return f.Err }
 
 func (f *Fault) describeFault() string {
-	if f.Err == nil {
+	if f.Err == nil || f.How == HowCut {
 		return f.How
 	}
 	return f.How + ": " + f.Err.Error()

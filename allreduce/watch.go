@@ -141,7 +141,7 @@ func (g *Group) linkFault(n *neighbour, err error) *Fault {
 		}
 		return f
 	}
-	return newCulpritFault(n, "link broke", err)
+	return newLinkFault(n, err)
 }
 
 func newHangFault(n *neighbour, how string) *Fault {

@@ -24,10 +24,6 @@ type outcome struct {
 // rpcPrefix is what gRPC puts before the text of an error. Users read how a generation ended.
 var rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
-// closedLink matches the errors of a link whose other end has gone without a word. Which one a
-// member sees is a matter of chance, and it may have only the text, from its neighbour.
-var closedLink = regexp.MustCompile(`link broke: .*(EOF|context canceled|connection reset by peer|broken pipe)$`)
-
 // explainEnd describes the end of the generation by its error, which is nil after a planned end.
 func (g *generation) explainEnd(err error) outcome {
 	o := outcome{Holding: &rpcpb.Holding{
@@ -65,8 +61,8 @@ func (g *generation) explainEnd(err error) outcome {
 		o.Culprit, o.Hung = g.assign.Members[fault.Culprit].WorkerId, fault.Hung
 		if fault.Culprit == g.rank && fault.Err != nil {
 			o.How = rpcPrefix.ReplaceAllString(fault.Err.Error(), "")
-		} else if closedLink.MatchString(o.How) {
-			o.How = "its process has ended, or its connection was cut"
+		} else if fault.How == allreduce.HowCut {
+			o.How = fault.How
 		}
 	}
 	return o

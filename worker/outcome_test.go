@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -23,6 +24,18 @@ func TestFullDiskIsTheWorkersFault(t *testing.T) {
 	} {
 		if out := g.explainEnd(g.blameSelf(test.err)); out.Reason != test.want || out.Culprit != "w" {
 			t.Errorf("%v: reason %v of worker %q, want %v of w", test.err, out.Reason, out.Culprit, test.want)
+		}
+	}
+}
+
+// TestCutLinkHasOneSentence: the neighbour of a lost member has the error of the link, and the other
+// members have what the neighbour passes on.
+func TestCutLinkHasOneSentence(t *testing.T) {
+	g := &generation{ctx: t.Context(), size: 2, assign: &rpcpb.Assign{Members: []*rpcpb.Member{{WorkerId: "a"}, {WorkerId: "b"}}}}
+	seen := &allreduce.Fault{Culprit: 1, HasCulprit: true, How: allreduce.HowCut, Err: syscall.ECONNRESET}
+	for _, err := range []error{seen, allreduce.UnmarshalCause(allreduce.MarshalCause(seen))} {
+		if out := g.explainEnd(fmt.Errorf("step 3: %w", err)); out.How != allreduce.HowCut || out.Culprit != "b" {
+			t.Errorf("%v: worker %q: %s", err, out.Culprit, out.How)
 		}
 	}
 }
