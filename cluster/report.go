@@ -6,11 +6,11 @@ import (
 	"io"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -129,8 +129,8 @@ func (r *Report) Print(w io.Writer) error {
 		fmt.Fprintf(w, "final loss    %.6f\n", r.FinalLoss)
 	}
 	for _, e := range slices.Backward(r.job.GetEvents()) {
-		if text, found := strings.CutPrefix(e.Text, fmt.Sprintf("evaluation at step %d: ", r.Steps)); found {
-			fmt.Fprintf(w, "evaluation    %s\n", text)
+		if d := history.OfEvent(e.Detail, e.Text); d.Kind == history.KindEvaluation && d.Step == int64(r.Steps) {
+			fmt.Fprintf(w, "evaluation    %s\n", d.Result)
 			break
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -108,10 +109,10 @@ const maxContradictions = 3
 func (l *leadership) onContradiction(j *logpb.Job, m *rpcpb.PartsWritten, text string) error {
 	g := l.partsOf(j)
 	if g.contradictions++; g.contradictions >= maxContradictions {
-		return l.failJob(j.Id, m.Generation, text)
+		return l.failJob(j.Id, m.Generation, history.Failed(text))
 	}
 	l.abandonCheckpoint(j, m.Step, text)
-	return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d dropped: %s", m.Step, text))
+	return l.noteOnce(j.Id, history.CheckpointDropped(m.Step, text))
 }
 
 // abandonCheckpoint forgets the parts of a checkpoint, and tells the members.
@@ -181,10 +182,10 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	}
 	g.forgetUpTo(cp.Step)
 	if errors.Is(refused, state.ErrConflict) {
-		return l.failJob(j.Id, m.Generation, refused.Error())
+		return l.failJob(j.Id, m.Generation, history.Failed(refused.Error()))
 	}
 	if refused != nil {
-		return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d is not committed: %v", cp.Step, refused))
+		return l.noteOnce(j.Id, history.CheckpointNotCommitted(cp.Step, refused))
 	}
 	g.contradictions = 0
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
@@ -213,9 +214,6 @@ func newCommitted(job string, c *logpb.Checkpoint, retire []string) *rpcpb.Attac
 	}}}
 }
 
-// finalCheckpointPrefix begins the event which says that the final checkpoint cannot be stored yet.
-const finalCheckpointPrefix = "final checkpoint"
-
 // onCheckpointFailed skips a checkpoint that a member could not write. Training continues. The
 // final checkpoint is not skipped: the worker tries again.
 func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed) error {
@@ -230,27 +228,24 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-		return l.noteOnce(j.Id, fmt.Sprintf("%s at step %d: worker %s tries again: %s",
-			finalCheckpointPrefix, m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, history.FinalUnstored(m.Step, sess.id, m.Error))
 	}
 	l.abandonCheckpoint(j, m.Step, m.Error)
 	if j.Wish == logpb.JobAction_JOB_ACTION_PAUSE {
-		return l.noteOnce(j.Id, fmt.Sprintf(
-			"the pause waits for a checkpoint; step %d could not be stored: worker %s: %s",
-			m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, history.PauseUnstored(m.Step, sess.id, m.Error))
 	}
-	return l.noteOnce(j.Id, fmt.Sprintf("checkpoint at step %d skipped: worker %s: %s", m.Step, sess.id, m.Error))
+	return l.noteOnce(j.Id, history.CheckpointSkipped(m.Step, sess.id, m.Error))
 }
 
 // onEvaluated records the score, which retention uses to choose the checkpoints to keep.
 func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	l.partsOf(j).evaluated[m.Step] = true
-	text := state.BoundText(fmt.Sprintf("evaluation at step %d: %s", m.Step, m.Text))
+	line := history.Evaluation(m.Step, state.BoundText(m.Text))
 	if m.Score == nil {
-		return l.noteOnce(m.JobId, text)
+		return l.noteOnce(m.JobId, line)
 	}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
-		JobId: m.JobId, Step: m.Step, Text: text, Score: *m.Score,
+		JobId: m.JobId, Step: m.Step, Text: state.BoundText(line.Text), Score: *m.Score, Detail: line.ToLog(),
 	}}})
 }
 
@@ -266,11 +261,11 @@ func (l *leadership) onCheckpointUnusable(sess *session, m *rpcpb.CheckpointUnus
 		return state.CheckpointURL(j, c) == m.ResumeUrl
 	})
 	if !ours {
-		return l.failJob(j.Id, m.Generation, fmt.Sprintf("worker %s cannot load %s: %s", sess.id, m.ResumeUrl, m.Error))
+		return l.failJob(j.Id, m.Generation, history.FailedToResume(sess.id, m.ResumeUrl, m.Error))
 	}
 	refused := &logpb.CheckpointRefused{
 		JobId: j.Id, Generation: m.Generation, Directory: dir,
-		Error: state.BoundText(fmt.Sprintf("worker %s: %s", sess.id, m.Error)),
+		Error: state.BoundText(history.OfWorker(sess.id, m.Error)),
 	}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: refused}})
 }

@@ -2,9 +2,9 @@ package coordinator
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -22,14 +22,26 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 		}
 	}
 	for _, e := range j.Events {
-		i.Events = append(i.Events, &rpcpb.Event{Number: e.Number, TimeMs: e.TimeMs, Text: e.Text})
+		i.Events = append(i.Events, &rpcpb.Event{
+			Number: e.Number, TimeMs: e.TimeMs, Text: e.Text, Detail: describeDetail(history.OfEvent(e.Detail, e.Text)),
+		})
 	}
 	return i
 }
 
 func describeGeneration(g *logpb.Generation) *rpcpb.GenerationInfo {
-	return &rpcpb.GenerationInfo{
+	i := &rpcpb.GenerationInfo{
 		Number: g.Number, FirstStep: g.ResumeStep, Reason: g.Reason, CreatedMs: g.CreatedMs, Members: memberIDs(g),
+	}
+	for _, cause := range history.CausesOf(g.Causes, g.Reason) {
+		i.Causes = append(i.Causes, describeDetail(cause))
+	}
+	return i
+}
+
+func describeDetail(d history.Detail) *rpcpb.Detail {
+	return &rpcpb.Detail{
+		Kind: d.Kind, Cause: d.Cause, Worker: d.Worker, Job: d.Job, Step: d.Step, Generation: d.Generation, Result: d.Result,
 	}
 }
 
@@ -51,25 +63,14 @@ func describeCheckpoint(c *logpb.Checkpoint) *rpcpb.CheckpointInfo {
 func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	p := l.public.Load()
 	i := &rpcpb.JobInfo{
-		Id: j.Id, Name: j.Demand.Name, State: shownState(j), Reason: j.Reason, JobDigest: j.Demand.JobDigest,
+		Id: j.Id, Name: j.Demand.Name, State: shownState(j), JobDigest: j.Demand.JobDigest,
 		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
 		Owner: j.Owner, Key: j.Key,
 		MaxWorkers: j.Demand.MaxWorkers,
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
-	if n := len(j.Events); n > 0 && j.State == logpb.JobState_JOB_STATE_FINISHING &&
-		strings.HasPrefix(j.Events[n-1].Text, finalCheckpointPrefix) {
-		i.Reason = j.Events[n-1].Text
-	}
-	if note := p.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {
-		i.Reason = note
-	}
-	switch j.Wish {
-	case logpb.JobAction_JOB_ACTION_PAUSE:
-		i.Reason = cmp.Or(j.WishReason, "pause requested") + ", with a checkpoint after the step: " + i.Reason
-	case logpb.JobAction_JOB_ACTION_CANCEL:
-		i.Reason = "cancel requested, after the step: " + i.Reason
-	}
+	reason := p.explainState(j)
+	i.Reason, i.ReasonDetail = reason.Text, describeDetail(reason.Detail)
 	if g := state.Current(j); g != nil {
 		i.Generations = append(i.Generations, describeGeneration(g))
 	}
@@ -79,10 +80,31 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	return i
 }
 
+// explainState says why a job is in its state, or what it waits for.
+func (k *knowledge) explainState(j *logpb.Job) history.Line {
+	reason := history.Line{Detail: history.OfReason(j), Text: j.Reason}
+	if n := len(j.Events); n > 0 && j.State == logpb.JobState_JOB_STATE_FINISHING {
+		last := j.Events[n-1]
+		if d := history.OfEvent(last.Detail, last.Text); d.Cause == history.CauseFinal {
+			reason = history.Line{Detail: d, Text: last.Text}
+		}
+	}
+	if note := k.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {
+		reason.Text, reason.Kind = note, history.KindWaiting
+	}
+	switch j.Wish {
+	case logpb.JobAction_JOB_ACTION_PAUSE:
+		return history.Pausing(j.WishReason, reason)
+	case logpb.JobAction_JOB_ACTION_CANCEL:
+		return history.Cancelling(reason)
+	}
+	return reason
+}
+
 // newestProgress returns the newer of the leader's progress and the progress mark in the log.
 func newestProgress(j *logpb.Job, fine *rpcpb.Progress) *rpcpb.Progress {
 	m := j.Mark
-	if m == nil || fine != nil && fine.Generation >= m.Generation {
+	if m.GetGeneration() == 0 || fine != nil && fine.Generation >= m.Generation {
 		return fine
 	}
 	return &rpcpb.Progress{

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -155,8 +155,8 @@ func (l *leadership) runTerm() (again bool, err error) {
 // have another state of these jobs.
 func (l *leadership) failBrokenJobs() error {
 	for j := range l.c.fsm.View().Jobs() {
-		if strings.HasPrefix(j.Reason, state.Broken) {
-			if err := l.failJob(j.Id, 0, j.Reason); err != nil {
+		if state.IsBroken(j) {
+			if err := l.failJob(j.Id, 0, history.Line{Detail: history.OfReason(j), Text: j.Reason}); err != nil {
 				return err
 			}
 		}
@@ -343,9 +343,9 @@ func (l *leadership) recordCommand(cmd *logpb.Command) error {
 	return err
 }
 
-func (l *leadership) failJob(job string, generation uint64, text string) error {
+func (l *leadership) failJob(job string, generation uint64, why history.Line) error {
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{
-		JobId: job, Generation: generation, Error: state.BoundText(text),
+		JobId: job, Generation: generation, Error: state.BoundText(why.Text), Detail: why.ToLog(),
 	}}})
 }
 
@@ -353,14 +353,14 @@ func (l *leadership) failJob(job string, generation uint64, text string) error {
 // large gang report the same fault in turn.
 const noteWindow = 64
 
-// noteOnce adds a text to a job's history, unless the text is among the newest events. The history
+// noteOnce adds a line to a job's history, unless its text is among the newest events. The history
 // is bounded, and repeated reports of a lasting fault would displace all other events.
-func (l *leadership) noteOnce(job, text string) error {
-	text = state.BoundText(text)
+func (l *leadership) noteOnce(job string, line history.Line) error {
+	text := state.BoundText(line.Text)
 	if state.HasRecentEvent(l.c.fsm.View().Job(job), noteWindow, text) {
 		return nil
 	}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{
-		JobId: job, Text: text,
+		JobId: job, Text: text, Detail: line.ToLog(),
 	}}})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -19,7 +20,7 @@ func (l *leadership) onPinned(sess *session, m *rpcpb.Prepared) error {
 	}
 	pinned, err := completeJob(j, m)
 	if err != nil {
-		return l.failJob(j.Id, 0, err.Error())
+		return l.failJob(j.Id, 0, history.Failed(err.Error()))
 	}
 	pinned.WorkerId = sess.id
 	_, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_DataPinned{DataPinned: pinned}})
@@ -29,7 +30,7 @@ func (l *leadership) onPinned(sess *session, m *rpcpb.Prepared) error {
 	if errors.Is(refused, state.ErrStale) {
 		return l.onPinned(sess, m) // a person has changed the job in this moment
 	}
-	return l.failJob(j.Id, 0, refused.Error())
+	return l.failJob(j.Id, 0, history.Failed(refused.Error()))
 }
 
 func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {

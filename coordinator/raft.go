@@ -52,6 +52,7 @@ func (c *Coordinator) propose(cmd *logpb.Command) (applied, error) {
 	if cmd.TimeMs == 0 {
 		cmd.TimeMs = c.cfg.Now().UnixMilli()
 	}
+	cmd.Typed = true
 	entry, err := state.Encode(cmd)
 	if err != nil {
 		return applied{}, err

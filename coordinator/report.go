@@ -1,12 +1,11 @@
 package coordinator
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -103,7 +102,7 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 	}
 	if j := l.c.fsm.View().Job(m.JobId); m.Error != "" && j != nil && !state.Ended(j) {
 		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
-		return l.noteOnce(m.JobId, fmt.Sprintf("worker %s cannot get ready to join: %s", sess.id, m.Error))
+		return l.noteOnce(m.JobId, history.WorkerUnable(sess.id, m.Error))
 	}
 	return nil
 }
@@ -113,10 +112,10 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 func (l *leadership) onJobFailed(sess *session, m *rpcpb.JobFailed) error {
 	switch {
 	case l.jobOfMember(m.JobId, m.Generation, sess.id) == nil:
-	case strings.HasPrefix(m.Error, "read canonical job: "):
+	case history.IsUnreadableJob(m.Error):
 		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
 	default:
-		return l.failJob(m.JobId, m.Generation, fmt.Sprintf("worker %s: %s", sess.id, m.Error))
+		return l.failJob(m.JobId, m.Generation, history.FailedOnWorker(sess.id, m.Error))
 	}
 	return nil
 }

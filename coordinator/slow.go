@@ -1,11 +1,11 @@
 package coordinator
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -50,12 +50,11 @@ func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
 			is.opposite = now
 		case now.Sub(is.opposite) >= slowTime:
 			is = pace{slow: !is.slow}
-			text := fmt.Sprintf("worker %s is as fast as the others again at step %d", m.WorkerId, p.Step)
+			line := history.WorkerFast(m.WorkerId, p.Step)
 			if is.slow {
-				text = fmt.Sprintf("worker %s on %s is slow at step %d: %.3g s a shard, others %.3g s",
-					m.WorkerId, l.c.fsm.View().Worker(m.WorkerId).GetHost(), p.Step, own, usual)
+				line = history.WorkerSlow(m.WorkerId, l.c.fsm.View().Worker(m.WorkerId).GetHost(), p.Step, own, usual)
 			}
-			if err := l.noteOnce(j.Id, text); err != nil {
+			if err := l.noteOnce(j.Id, line); err != nil {
 				return err
 			}
 		}

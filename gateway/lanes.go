@@ -3,7 +3,6 @@ package gateway
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -49,9 +48,9 @@ func drawLanes(j *api.Job, now time.Time) *lanes {
 	rows := map[string]int{}
 	paces := describePaces(j)
 	for n, g := range j.Generations {
-		until, next := end, ""
+		until, next := end, api.Generation{}
 		if n+1 < len(j.Generations) {
-			until, next = j.Generations[n+1].Created, j.Generations[n+1].Reason
+			until, next = j.Generations[n+1].Created, j.Generations[n+1]
 		}
 		for rank, id := range g.Members {
 			if _, known := rows[id]; !known {
@@ -65,9 +64,9 @@ func drawLanes(j *api.Job, now time.Time) *lanes {
 					id, rank, g.Number, g.FirstStep, g.Reason), n%2 == 1,
 			})
 			if isBlamed(next, id) {
-				row.Lost = append(row.Lost, laneSpan{X: coordinate(x + width - 4), Width: "5", Text: next})
+				row.Lost = append(row.Lost, laneSpan{X: coordinate(x + width - 4), Width: "5", Text: next.Reason})
 			}
-			if next == "" && rank < len(paces) && j.Ended.IsZero() {
+			if n+1 == len(j.Generations) && rank < len(paces) && j.Ended.IsZero() {
 				row.Pace = paces[rank]
 			}
 		}
@@ -98,16 +97,12 @@ func describePaces(j *api.Job) (paces []string) {
 	return paces
 }
 
-// isFault reports whether the reason of a generation or the text of an event tells of a fault.
-func isFault(reason string) bool {
-	return slices.ContainsFunc([]string{
-		" lost: ", " lost;", "cannot ", "failed", "is not ready", "different states", "reports worker",
-	}, func(s string) bool { return strings.Contains(reason, s) })
+// followsFault reports whether a generation began because of a fault.
+func followsFault(g api.Generation) bool {
+	return slices.ContainsFunc(g.Causes, func(c api.Cause) bool { return c.Fault })
 }
 
-// isBlamed reports whether the reason of the next generation names the worker as lost or unable.
-func isBlamed(reason, worker string) bool {
-	return slices.ContainsFunc([]string{" lost", " cannot ", " is not ready"}, func(s string) bool {
-		return strings.Contains(reason, "worker "+worker+s)
-	})
+// isBlamed reports whether a generation began because of a fault of the worker.
+func isBlamed(g api.Generation, worker string) bool {
+	return slices.ContainsFunc(g.Causes, func(c api.Cause) bool { return c.Fault && c.Worker == worker })
 }

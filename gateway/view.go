@@ -99,7 +99,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 		v.Left = formatDuration(j.Ended.Sub(j.Submitted))
 	}
 	for _, e := range slices.Backward(j.Events[max(0, len(j.Events)-shownEvents):]) {
-		v.History = append(v.History, historyLine{e, isFault(e.Text)})
+		v.History = append(v.History, historyLine{e, e.Fault})
 	}
 	v.Checkpoints = slices.Clone(j.Checkpoints)
 	slices.Reverse(v.Checkpoints)
@@ -120,7 +120,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 func markGenerations(j *api.Job) (marks []stepMark) {
 	for i, g := range j.Generations {
 		if i > 0 || g.FirstStep > 0 {
-			marks = append(marks, stepMark{g.FirstStep, g.Reason, isFault(g.Reason)})
+			marks = append(marks, stepMark{g.FirstStep, g.Reason, followsFault(g)})
 		}
 	}
 	return marks

@@ -324,6 +324,7 @@ func (a *agent) registration() *rpcpb.Register {
 		NumericsClass:  a.cfg.Device.Class(),
 		SplitsSegments: true,
 		Version:        a.cfg.Program,
+		NoPrograms:     a.cfg.NoPrograms,
 		Label:          a.cfg.Labels.Map(),
 		Holding:        a.currentHolding(),
 	}

@@ -131,7 +131,7 @@ const maxCacheGiB = 1 << 30 // an exbibyte
 func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	confined := opener
 	confined.Allowed, confined.Programs, confined.ProgramUser, confined.ProgramDevice = w.allow, w.programs, w.programUser(), w.device.Name
-	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, Libraries: libraryVersions(), Program: version, Log: newDaemonLog()}
+	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: newDaemonLog()}
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -37,42 +39,48 @@ func (s *State) Apply(index uint64, cmd *logpb.Command) (Result, error) {
 	return r, nil
 }
 
+// stamp is what an entry says about the events that it adds.
+type stamp struct {
+	ms    int64
+	typed bool // the events get their fields
+}
+
 func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
-	ms := cmd.GetTimeMs()
+	at := stamp{cmd.GetTimeMs(), cmd.GetTyped()}
 	switch c := cmd.GetCommand().(type) {
 	case *logpb.Command_JobSubmitted:
-		return s.submitJob(index, ms, c.JobSubmitted)
+		return s.submitJob(index, at, c.JobSubmitted)
 	case *logpb.Command_JobControlled:
 		return s.editJob(c.JobControlled.JobId, func(j *logpb.Job, r *Result) error {
-			return controlJob(j, r, ms, c.JobControlled)
+			return controlJob(j, r, at, c.JobControlled)
 		})
 	case *logpb.Command_DataPinned:
-		return s.editJob(c.DataPinned.JobId, func(j *logpb.Job, r *Result) error { return s.pinData(j, r, ms, c.DataPinned) })
+		return s.editJob(c.DataPinned.JobId, func(j *logpb.Job, r *Result) error { return s.pinData(j, r, at, c.DataPinned) })
 	case *logpb.Command_JobRetried:
 		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error {
-			return s.retryJob(j, r, ms, c.JobRetried.Person)
+			return s.retryJob(j, r, at, c.JobRetried.Person)
 		})
 	case *logpb.Command_JobChanged:
-		return s.editJob(c.JobChanged.JobId, func(j *logpb.Job, _ *Result) error { return s.changeJob(j, ms, c.JobChanged) })
+		return s.editJob(c.JobChanged.JobId, func(j *logpb.Job, _ *Result) error { return s.changeJob(j, at, c.JobChanged) })
 	case *logpb.Command_QueueChanged:
 		return s.changeQueue(c.QueueChanged)
 	case *logpb.Command_TokenRevoked:
-		return s.revokeToken(ms, c.TokenRevoked)
+		return s.revokeToken(at.ms, c.TokenRevoked)
 	case *logpb.Command_WorkerRegistered:
 		return s.registerWorker(c.WorkerRegistered.Worker)
 	case *logpb.Command_WorkerGone:
 		return s.forgetWorker(c.WorkerGone.WorkerId)
 	case *logpb.Command_GenerationCreated:
 		return s.editJob(c.GenerationCreated.JobId, func(j *logpb.Job, r *Result) error {
-			return s.createGeneration(j, index, ms, c.GenerationCreated.Generation)
+			return s.createGeneration(j, index, at, c.GenerationCreated.Generation)
 		})
 	case *logpb.Command_CheckpointCommitted:
 		return s.editJob(c.CheckpointCommitted.JobId, func(j *logpb.Job, r *Result) error {
-			return commitCheckpoint(j, r, ms, c.CheckpointCommitted)
+			return commitCheckpoint(j, r, at, c.CheckpointCommitted)
 		})
 	case *logpb.Command_CheckpointRefused:
 		return s.editJob(c.CheckpointRefused.JobId, func(j *logpb.Job, r *Result) error {
-			return refuseCheckpoint(j, r, ms, c.CheckpointRefused)
+			return refuseCheckpoint(j, r, at, c.CheckpointRefused)
 		})
 	case *logpb.Command_ProgressMarked:
 		return s.editJob(c.ProgressMarked.JobId, func(j *logpb.Job, _ *Result) error {
@@ -80,23 +88,23 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		})
 	case *logpb.Command_JobFinishing:
 		return s.editJob(c.JobFinishing.JobId, func(j *logpb.Job, r *Result) error {
-			return markFinishing(j, r, ms, c.JobFinishing.Generation)
+			return markFinishing(j, r, at, c.JobFinishing.Generation)
 		})
 	case *logpb.Command_JobFinished:
-		return s.editJob(c.JobFinished.JobId, func(j *logpb.Job, _ *Result) error { return finishJob(j, ms, c.JobFinished) })
+		return s.editJob(c.JobFinished.JobId, func(j *logpb.Job, _ *Result) error { return finishJob(j, at, c.JobFinished) })
 	case *logpb.Command_JobFailed:
-		return s.editJob(c.JobFailed.JobId, func(j *logpb.Job, r *Result) error { return failJob(j, r, ms, c.JobFailed) })
+		return s.editJob(c.JobFailed.JobId, func(j *logpb.Job, r *Result) error { return failJob(j, r, at, c.JobFailed) })
 	case *logpb.Command_JobEvaluated:
 		return s.editJob(c.JobEvaluated.JobId, func(j *logpb.Job, _ *Result) error {
-			return recordScore(j, ms, c.JobEvaluated)
+			return recordScore(j, at, c.JobEvaluated)
 		})
 	case *logpb.Command_StatesDiffered:
 		return s.editJob(c.StatesDiffered.JobId, func(j *logpb.Job, r *Result) error {
-			return s.recordDispute(j, r, ms, c.StatesDiffered.Dispute)
+			return s.recordDispute(j, r, at, c.StatesDiffered.Dispute)
 		})
 	case *logpb.Command_JobNoted:
 		return s.editJob(c.JobNoted.JobId, func(j *logpb.Job, _ *Result) error {
-			addEvent(j, ms, c.JobNoted.Text)
+			addEvent(j, at, lineOf(c.JobNoted.Detail, c.JobNoted.Text))
 			return nil
 		})
 	}
@@ -125,14 +133,14 @@ func (s *State) editJob(id string, change func(*logpb.Job, *Result) error) (Resu
 	return r, nil
 }
 
-func (s *State) submitJob(index uint64, ms int64, c *logpb.JobSubmitted) (Result, error) {
+func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result, error) {
 	if old := s.view.JobByKey(c.Key); old != nil {
 		if !repeatsRequest(old, c) && (!hasSpec(old, c.Spec) || !resumesAs(old, c)) {
 			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",
 				c.Key, ErrExists, old.Id)
 		}
 		if c.Retry {
-			return s.editJob(old.Id, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, ms, c.Owner) })
+			return s.editJob(old.Id, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, at, c.Owner) })
 		}
 		return Result{Job: old, Duplicate: true}, nil
 	}
@@ -142,10 +150,10 @@ func (s *State) submitJob(index uint64, ms int64, c *logpb.JobSubmitted) (Result
 	j := &logpb.Job{
 		Id: c.JobId, Key: c.Key, Spec: c.Spec, Demand: proto.CloneOf(c.Demand), ResumeUrl: c.ResumeUrl,
 		ResumeStep:     c.ResumeStep,
-		SubmittedIndex: index, SubmittedMs: ms, State: logpb.JobState_JOB_STATE_QUEUED, Reason: "queued",
+		SubmittedIndex: index, SubmittedMs: at.ms, State: logpb.JobState_JOB_STATE_QUEUED, Reason: "queued",
 		Owner: BoundText(c.Owner), Earlier: lastN(c.Earlier, MaxCheckpoints),
 	}
-	addEvent(j, ms, "submitted"+byPerson(c.Owner))
+	addEvent(j, at, history.Submitted(c.Owner))
 	s.archiveOldJobs()
 	s.forgetOldJobs()
 	s.view.putJob(nil, j)
@@ -218,13 +226,38 @@ func (s *State) forgetWorker(id string) (Result, error) {
 	return Result{}, nil
 }
 
-// addEvent adds a line to the job's history.
-func addEvent(j *logpb.Job, ms int64, text string) {
+func lineOf(d *logpb.Detail, text string) history.Line {
+	return history.Line{Detail: history.Read(d), Text: text}
+}
+
+// addEvent adds a line to the job's history. A line about no step gets the newest step in the log.
+func addEvent(j *logpb.Job, at stamp, l history.Line) {
 	number := uint64(1)
 	if n := len(j.Events); n > 0 {
 		number = j.Events[n-1].Number + 1
 	}
-	j.Events = lastN(append(j.Events, &logpb.Event{Number: number, TimeMs: ms, Text: BoundText(text)}), MaxEvents)
+	e := &logpb.Event{Number: number, TimeMs: at.ms, Text: BoundText(l.Text)}
+	if at.typed {
+		l.Generation, l.Step, l.Result = Current(j).GetNumber(), cmp.Or(l.Step, loggedStep(j)), BoundText(l.Result)
+		e.Detail = l.ToLog()
+	}
+	j.Events = lastN(append(j.Events, e), MaxEvents)
+}
+
+// loggedStep returns the newest step of the job's present generation that the log has.
+func loggedStep(j *logpb.Job) int64 {
+	g := Current(j)
+	if g == nil {
+		return j.ResumeStep
+	}
+	step := g.ResumeStep
+	if j.Mark.GetGeneration() == g.Number {
+		step = max(step, j.Mark.Step)
+	}
+	if c := NewestCheckpoint(j); c.GetGeneration() == g.Number {
+		step = max(step, c.Step)
+	}
+	return step
 }
 
 // HasRecentEvent reports whether one of the newest n events of the job's history has this text.

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -18,7 +19,7 @@ func CurrentSpec(j *logpb.Job) []byte {
 
 // changeJob replaces "how" of a job. What decides the bits, the shards and the store stay: gangs
 // and checkpoints depend on them.
-func (s *State) changeJob(j *logpb.Job, ms int64, c *logpb.JobChanged) error {
+func (s *State) changeJob(j *logpb.Job, at stamp, c *logpb.JobChanged) error {
 	d := c.GetDemand()
 	switch {
 	case Ended(j):
@@ -36,6 +37,6 @@ func (s *State) changeJob(j *logpb.Job, ms int64, c *logpb.JobChanged) error {
 			ErrInvalid, d.MinWorkers, d.MaxWorkers, d.Shards, len(c.Spec))
 	}
 	j.ChangedSpec, j.Demand, j.Changes = c.Spec, proto.CloneOf(d), j.Changes+1
-	addEvent(j, ms, "changed"+byPerson(c.Person)+": "+c.Text)
+	addEvent(j, at, history.Changed(c.Person, c.Text))
 	return nil
 }

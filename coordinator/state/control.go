@@ -1,59 +1,54 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // changeState changes the state of a job and adds the reason to its history.
-func changeState(j *logpb.Job, ms int64, to logpb.JobState, reason string) {
-	j.State, j.Reason, j.Wish, j.WishReason = to, BoundText(reason), logpb.JobAction_JOB_ACTION_UNSPECIFIED, ""
+func changeState(j *logpb.Job, at stamp, to logpb.JobState, reason history.Line) {
+	j.State, j.Reason, j.Wish, j.WishReason = to, BoundText(reason.Text), logpb.JobAction_JOB_ACTION_UNSPECIFIED, ""
 	if Ended(j) {
-		j.EndedMs = max(ms, 1)
+		j.EndedMs = max(at.ms, 1)
 	}
 	if to == logpb.JobState_JOB_STATE_FAILED {
-		reason = "failed: " + reason
+		reason = history.AsFailure(reason)
 	}
-	addEvent(j, ms, reason)
+	addEvent(j, at, reason)
 }
 
 // controlJob pauses, resumes or cancels a job. A running gang cannot stop at once: the job records
 // the action as a wish, and the leader carries it out with the gang.
-func controlJob(j *logpb.Job, r *Result, ms int64, c *logpb.JobControlled) error {
-	by := byPerson(c.Person)
+func controlJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error {
 	switch c.Action {
 	case logpb.JobAction_JOB_ACTION_PAUSE:
-		return pauseJob(j, r, ms, by, c.Why)
+		return pauseJob(j, r, at, c)
 	case logpb.JobAction_JOB_ACTION_RESUME:
-		return resumeJob(j, r, ms, by)
+		return resumeJob(j, r, at, c.Person)
 	case logpb.JobAction_JOB_ACTION_CANCEL:
-		return cancelJob(j, r, ms, by)
+		return cancelJob(j, r, at, c.Person)
 	}
 	return fmt.Errorf("%w: action %d, want pause, resume or cancel", ErrInvalid, c.Action)
 }
 
-// byPerson ends the text of an event. Commands of earlier versions name no person.
-func byPerson(name string) string {
-	if name == "" {
-		return ""
+// pauseJob pauses a job, because a person asks for it or at its time limit.
+func pauseJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error {
+	if c.TrainedMs > j.Mark.GetTrainedMs() {
+		j.Mark = cmp.Or(j.Mark, &logpb.Mark{})
+		j.Mark.TrainedMs = c.TrainedMs
 	}
-	return " by " + name
-}
-
-// pauseJob pauses a job. why is empty if a person asks for it.
-func pauseJob(j *logpb.Job, r *Result, ms int64, by, why string) error {
 	switch {
-	case j.State == logpb.JobState_JOB_STATE_QUEUED && why != "":
-		changeState(j, ms, logpb.JobState_JOB_STATE_PAUSED, "paused: "+why)
 	case j.State == logpb.JobState_JOB_STATE_QUEUED:
-		changeState(j, ms, logpb.JobState_JOB_STATE_PAUSED, "paused"+by+" before it ran")
+		changeState(j, at, logpb.JobState_JOB_STATE_PAUSED, history.PausedInQueue(c.Person, c.Why))
 	case j.State == logpb.JobState_JOB_STATE_PAUSED, j.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
 		r.Duplicate = true
 	case j.State == logpb.JobState_JOB_STATE_RUNNING && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED:
-		j.Wish, j.WishReason = logpb.JobAction_JOB_ACTION_PAUSE, BoundText(why)
-		if why == "" {
-			addEvent(j, ms, "pause requested"+by)
+		j.Wish, j.WishReason = logpb.JobAction_JOB_ACTION_PAUSE, BoundText(c.Why)
+		if c.Why == "" {
+			addEvent(j, at, history.PauseRequested(c.Person))
 		}
 	default:
 		return fmt.Errorf("pause: %w: it is %s", ErrState, describeState(j))
@@ -61,13 +56,13 @@ func pauseJob(j *logpb.Job, r *Result, ms int64, by, why string) error {
 	return nil
 }
 
-func resumeJob(j *logpb.Job, r *Result, ms int64, by string) error {
+func resumeJob(j *logpb.Job, r *Result, at stamp, person string) error {
 	switch {
 	case j.State == logpb.JobState_JOB_STATE_PAUSED:
-		changeState(j, ms, logpb.JobState_JOB_STATE_QUEUED, "resumed"+by)
+		changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Resumed(person))
 	case j.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
 		j.Wish, j.WishReason = logpb.JobAction_JOB_ACTION_UNSPECIFIED, ""
-		addEvent(j, ms, "pause withdrawn"+by)
+		addEvent(j, at, history.PauseWithdrawn(person))
 	case !Ended(j) && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED:
 		r.Duplicate = true
 	default:
@@ -76,15 +71,15 @@ func resumeJob(j *logpb.Job, r *Result, ms int64, by string) error {
 	return nil
 }
 
-func cancelJob(j *logpb.Job, r *Result, ms int64, by string) error {
+func cancelJob(j *logpb.Job, r *Result, at stamp, person string) error {
 	switch {
 	case j.State == logpb.JobState_JOB_STATE_CANCELLED, j.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
 		r.Duplicate = true
 	case Live(j):
 		j.Wish, j.WishReason = logpb.JobAction_JOB_ACTION_CANCEL, ""
-		addEvent(j, ms, "cancel requested"+by)
+		addEvent(j, at, history.CancelRequested(person))
 	case !Ended(j):
-		changeState(j, ms, logpb.JobState_JOB_STATE_CANCELLED, "cancelled"+by+" while it had no workers")
+		changeState(j, at, logpb.JobState_JOB_STATE_CANCELLED, history.CancelledInQueue(person))
 	default:
 		return fmt.Errorf("cancel: %w: it is %s", ErrState, describeState(j))
 	}
@@ -98,7 +93,7 @@ func describeState(j *logpb.Job) string {
 	return StateName(j.State)
 }
 
-func markFinishing(j *logpb.Job, r *Result, ms int64, generation uint64) error {
+func markFinishing(j *logpb.Job, r *Result, at stamp, generation uint64) error {
 	if err := requireCurrent(j, generation); err != nil {
 		return err
 	}
@@ -107,13 +102,13 @@ func markFinishing(j *logpb.Job, r *Result, ms int64, generation uint64) error {
 		return nil
 	}
 	wish, why := j.Wish, j.WishReason
-	changeState(j, ms, logpb.JobState_JOB_STATE_FINISHING, "the last step is done; storing the final checkpoint")
+	changeState(j, at, logpb.JobState_JOB_STATE_FINISHING, history.Finishing())
 	j.Wish, j.WishReason = wish, why
 	return nil
 }
 
 // finishJob pauses or cancels a live job, which needs a wish of a person, or queues the job again.
-func finishJob(j *logpb.Job, ms int64, c *logpb.JobFinished) error {
+func finishJob(j *logpb.Job, at stamp, c *logpb.JobFinished) error {
 	want := logpb.JobAction_JOB_ACTION_UNSPECIFIED
 	switch c.State {
 	case logpb.JobState_JOB_STATE_QUEUED:
@@ -128,11 +123,11 @@ func finishJob(j *logpb.Job, ms int64, c *logpb.JobFinished) error {
 		return fmt.Errorf("finish as %s: %w: it is %s and there is no such request",
 			StateName(c.State), ErrState, describeState(j))
 	}
-	changeState(j, ms, c.State, c.Reason)
+	changeState(j, at, c.State, lineOf(c.Detail, c.Reason))
 	return nil
 }
 
-func failJob(j *logpb.Job, r *Result, ms int64, c *logpb.JobFailed) error {
+func failJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobFailed) error {
 	if Ended(j) {
 		if j.State == logpb.JobState_JOB_STATE_FAILED {
 			r.Duplicate = true
@@ -145,7 +140,7 @@ func failJob(j *logpb.Job, r *Result, ms int64, c *logpb.JobFailed) error {
 			return err
 		}
 	}
-	changeState(j, ms, logpb.JobState_JOB_STATE_FAILED, c.Error)
+	changeState(j, at, logpb.JobState_JOB_STATE_FAILED, lineOf(c.Detail, c.Error))
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -12,7 +13,7 @@ import (
 // no member was found to be wrong. The job then goes back to its newest checkpoint and repeats the
 // step. A random fault does not recur at the same step, so a second dispute between members of one
 // numerics class means that they compute different results, and fails the job.
-func (s *State) recordDispute(j *logpb.Job, r *Result, ms int64, d *logpb.Dispute) error {
+func (s *State) recordDispute(j *logpb.Job, r *Result, at stamp, d *logpb.Dispute) error {
 	if err := requireCurrent(j, d.GetGeneration()); err != nil {
 		return err
 	}
@@ -25,19 +26,17 @@ func (s *State) recordDispute(j *logpb.Job, r *Result, ms int64, d *logpb.Disput
 	}
 	d = proto.CloneOf(d)
 	a, b, class := s.findDifference(Current(j), d.Digests)
-	who := func(rank int) string {
-		return fmt.Sprintf("worker %s had %s", Current(j).Members[rank].WorkerId, d.Digests[rank])
-	}
-	d.NumericsClass, d.Text = class, BoundText(who(a)+", "+who(b))
+	members := Current(j).Members
+	d.NumericsClass = class
+	d.Text = BoundText(history.Digests(members[a].WorkerId, d.Digests[a], members[b].WorkerId, d.Digests[b]))
 	first := earlierDispute(j.Disputes, d)
 	j.Disputes = lastN(append(j.Disputes, d), MaxDisputes)
 	if first == nil {
-		addEvent(j, ms, fmt.Sprintf("members disagree about the state at step %d, and it is unknown which state is right: %s",
-			d.Step, d.Text))
+		addEvent(j, at, history.Dispute(d.Step, d.Text))
 		return nil
 	}
-	changeState(j, ms, logpb.JobState_JOB_STATE_FAILED, fmt.Sprintf("members of numerics class %q disagree about the state at step %d a second time: %s; in generation %d %s",
-		class, d.Step, d.Text, first.Generation, first.Text))
+	changeState(j, at, logpb.JobState_JOB_STATE_FAILED,
+		history.FailedByDispute(class, d.Step, d.Text, first.Generation, first.Text))
 	return nil
 }
 

@@ -5,22 +5,23 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // createGeneration makes a gang the job's current generation. It accepts all members or none.
-func (s *State) createGeneration(j *logpb.Job, index uint64, ms int64, g *logpb.Generation) error {
+func (s *State) createGeneration(j *logpb.Job, index uint64, at stamp, g *logpb.Generation) error {
 	if err := s.checkGang(j, g); err != nil {
 		return fmt.Errorf("generation %d: %w", g.GetNumber(), err)
 	}
 	g = proto.CloneOf(g)
-	g.Index, g.CreatedMs, g.Reason = index, ms, BoundText(g.Reason)
+	g.Index, g.CreatedMs, g.Reason = index, at.ms, BoundText(g.Reason)
 	if !j.Demand.Mixed {
 		j.NumericsClass = g.NumericsClass
 	}
 	j.Generations = lastN(append(j.Generations, g), MaxGenerations)
 	j.State, j.Reason = logpb.JobState_JOB_STATE_RUNNING, g.Reason
-	addEvent(j, ms, fmt.Sprintf("generation %d: %s", g.Number, g.Reason))
+	addEvent(j, at, history.Generation(g.Number, g.ResumeStep, history.CausesOf(g.Causes, g.Reason), g.Reason))
 	return nil
 }
 

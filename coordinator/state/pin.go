@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -17,7 +18,7 @@ import (
 func WaitsForPin(j *logpb.Job) bool { return j.Demand.GetUnpinned() && !Ended(j) }
 
 // pinData completes a job. The report of a second worker changes nothing.
-func (s *State) pinData(j *logpb.Job, r *Result, ms int64, c *logpb.DataPinned) error {
+func (s *State) pinData(j *logpb.Job, r *Result, at stamp, c *logpb.DataPinned) error {
 	if !WaitsForPin(j) {
 		r.Duplicate = true
 		return nil
@@ -40,7 +41,7 @@ func (s *State) pinData(j *logpb.Job, r *Result, ms int64, c *logpb.DataPinned) 
 	sum := sha256.Sum256(j.Spec)
 	j.Request = &logpb.Request{SpecSha256: sum[:], ResumeUrl: j.ResumeUrl}
 	j.Spec, j.ChangedSpec, j.Demand, j.ResumeUrl, j.ResumeStep = c.Spec, nil, proto.CloneOf(d), c.ResumeUrl, c.ResumeStep
-	addEvent(j, ms, fmt.Sprintf("worker %s has read the data: the job digest is %s", c.WorkerId, d.JobDigest))
+	addEvent(j, at, history.DataRead(c.WorkerId, d.JobDigest))
 	return nil
 }
 

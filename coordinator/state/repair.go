@@ -2,8 +2,8 @@ package state
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -32,13 +32,18 @@ func newView(snap *logpb.Snapshot) View {
 }
 
 // Broken begins the reason of a job that failed because its stored state violated an invariant.
-const Broken = "the coordinators' record of this job is inconsistent"
+const Broken = history.BrokenRecord
+
+// IsBroken reports whether the job has failed because its stored state violated an invariant.
+func IsBroken(j *logpb.Job) bool {
+	return j.State == logpb.JobState_JOB_STATE_FAILED && history.OfReason(j).Cause == history.CauseBrokenRecord
+}
 
 // newBrokenJob returns a failed job in the place of one that violates an invariant.
 func newBrokenJob(j *logpb.Job, cause error) *logpb.Job {
-	reason := fmt.Sprintf("%s: %v", Broken, cause)
+	resumeURL := ""
 	if c := NewestCheckpoint(j); c != nil {
-		reason = fmt.Sprintf("%s: resume from %s; %v", Broken, CheckpointURL(j, c), cause)
+		resumeURL = CheckpointURL(j, c)
 	}
 	failed := &logpb.Job{
 		Id: j.Id, Key: j.Key, Spec: j.Spec, Demand: j.Demand, ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
@@ -47,6 +52,6 @@ func newBrokenJob(j *logpb.Job, cause error) *logpb.Job {
 	if failed.Demand == nil {
 		failed.Demand = &logpb.Demand{}
 	}
-	changeState(failed, j.SubmittedMs, logpb.JobState_JOB_STATE_FAILED, reason)
+	changeState(failed, stamp{j.SubmittedMs, true}, logpb.JobState_JOB_STATE_FAILED, history.FailedByRecord(resumeURL, cause))
 	return failed
 }

@@ -85,18 +85,18 @@ func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 
 // recordScore stores a score with the checkpoint of its step, or until that checkpoint is
 // committed.
-func recordScore(j *logpb.Job, ms int64, e *logpb.JobEvaluated) error {
+func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	if math.IsNaN(e.Score) || e.Step < 0 {
 		return fmt.Errorf("evaluate step %d: %w: the score is %g", e.Step, ErrInvalid, e.Score)
 	}
-	addEvent(j, ms, e.Text)
-	if at, found := checkpointAt(j, e.Step); found {
-		j.Checkpoints[at].Score = &e.Score
+	addEvent(j, at, lineOf(e.Detail, e.Text))
+	if i, found := checkpointAt(j, e.Step); found {
+		j.Checkpoints[i].Score = &e.Score
 		return nil
 	}
 	takeScore(j, e.Step)
-	at, _ := scoreAt(j, e.Step)
-	j.Scores = lastN(slices.Insert(j.Scores, at, &logpb.Score{Step: e.Step, Score: e.Score}), MaxScores)
+	i, _ := scoreAt(j, e.Step)
+	j.Scores = lastN(slices.Insert(j.Scores, i, &logpb.Score{Step: e.Step, Score: e.Score}), MaxScores)
 	return nil
 }
 

@@ -5,21 +5,22 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // retryJob queues a failed or cancelled job again, or withdraws a cancellation that is not done.
 // Any other job may still succeed or has succeeded, so a repeated retry has no effect.
-func (s *State) retryJob(j *logpb.Job, r *Result, ms int64, person string) error {
+func (s *State) retryJob(j *logpb.Job, r *Result, at stamp, person string) error {
 	switch {
 	case j.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
 		j.Wish = logpb.JobAction_JOB_ACTION_UNSPECIFIED
-		addEvent(j, ms, "cancel withdrawn"+byPerson(person))
+		addEvent(j, at, history.CancelWithdrawn(person))
 		return nil
 	case j.State != logpb.JobState_JOB_STATE_FAILED && j.State != logpb.JobState_JOB_STATE_CANCELLED:
 		r.Duplicate = true
 		return nil
-	case IsArchived(j) || strings.HasPrefix(j.Reason, Broken):
+	case IsArchived(j) || IsBroken(j):
 		return fmt.Errorf("retry: %w: the record of its checkpoints is gone; submit its file under another key, with --resume %s", ErrState, j.Demand.Store)
 	}
 	if !s.view.hasQueue(j.Demand.Queue) {
@@ -29,7 +30,7 @@ func (s *State) retryJob(j *logpb.Job, r *Result, ms int64, person string) error
 		return fmt.Errorf("retry: %w", err)
 	}
 	j.EndedMs, j.Disputes = 0, nil // the second dispute about a step would fail the job again
-	changeState(j, ms, logpb.JobState_JOB_STATE_QUEUED, "retried"+byPerson(person))
+	changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Retried(person))
 	return nil
 }
 

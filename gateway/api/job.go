@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -19,13 +20,15 @@ type Job struct {
 	// Owner is the person who submitted the job.
 	Owner string `json:"owner"`
 	// queued, running, paused, finishing, succeeded, failed, cancelled
-	State     string    `json:"state"`
-	Reason    string    `json:"reason"`
-	JobDigest string    `json:"job_digest"`
-	Step      int64     `json:"step"`
-	Steps     int64     `json:"steps"` // 0: not known yet, because the job counts epochs
-	Submitted time.Time `json:"submitted"`
-	Ended     time.Time `json:"ended,omitzero"`
+	State  string `json:"state"`
+	Reason string `json:"reason"`
+	// ReasonDetail is missing if the coordinators are of an earlier version.
+	ReasonDetail Detail    `json:"reason_detail,omitzero"`
+	JobDigest    string    `json:"job_digest"`
+	Step         int64     `json:"step"`
+	Steps        int64     `json:"steps"` // 0: not known yet, because the job counts epochs
+	Submitted    time.Time `json:"submitted"`
+	Ended        time.Time `json:"ended,omitzero"`
 	// Progress is that of the newest generation. It is missing until the first step.
 	Progress    *Progress       `json:"progress,omitempty"`
 	Generations []Generation    `json:"generations"` // a list of jobs has only the newest
@@ -61,6 +64,7 @@ type Generation struct {
 	FirstStep int64     `json:"first_step"`
 	Reason    string    `json:"reason"`
 	Created   time.Time `json:"created"`
+	Causes    []Cause   `json:"causes,omitempty"` // what Reason says
 }
 
 // Checkpoint is a stored state of a job.
@@ -78,6 +82,7 @@ type Event struct {
 	Time   time.Time `json:"time"`
 	Text   string    `json:"text"`
 	Number uint64    `json:"number"` // counts the events of the job from 1
+	Detail
 }
 
 // DescribeJob converts the description that coordinators send.
@@ -87,6 +92,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
 		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
 	}
+	o.ReasonDetail = describeDetail(history.Read(j.ReasonDetail))
 	if j.EndedMs != 0 {
 		o.Ended = timeOfMillis(j.EndedMs)
 	}
@@ -100,7 +106,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 	for _, g := range j.Generations {
 		o.Generations = append(o.Generations, Generation{
 			Number: g.Number, Members: g.Members, FirstStep: g.FirstStep, Reason: g.Reason,
-			Created: timeOfMillis(g.CreatedMs),
+			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g),
 		})
 	}
 	for _, c := range j.Checkpoints {
@@ -110,7 +116,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		})
 	}
 	for _, e := range j.Events {
-		o.Events = append(o.Events, Event{timeOfMillis(e.TimeMs), e.Text, e.Number})
+		o.Events = append(o.Events, Event{timeOfMillis(e.TimeMs), e.Text, e.Number, describeDetail(history.OfEvent(e.Detail, e.Text))})
 	}
 	return o
 }

@@ -145,6 +145,8 @@ func (JobAction) EnumDescriptor() ([]byte, []int) {
 type Command struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TimeMs int64                  `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // the proposing leader's clock, Unix milliseconds
+	// The events that the command adds get a Detail. Entries of earlier versions do not set the field.
+	Typed bool `protobuf:"varint,2,opt,name=typed,proto3" json:"typed,omitempty"`
 	// Types that are valid to be assigned to Command:
 	//
 	//	*Command_JobSubmitted
@@ -206,6 +208,13 @@ func (x *Command) GetTimeMs() int64 {
 		return x.TimeMs
 	}
 	return 0
+}
+
+func (x *Command) GetTyped() bool {
+	if x != nil {
+		return x.Typed
+	}
+	return false
 }
 
 func (x *Command) GetCommand() isCommand_Command {
@@ -669,6 +678,7 @@ type Demand struct {
 	TimeLimitMs   int64             `protobuf:"varint,20,opt,name=time_limit_ms,json=timeLimitMs,proto3" json:"time_limit_ms,omitempty"`                                         // of training, after which the job is paused; 0: none
 	Queue         string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
 	Where         map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
+	Program       bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +867,13 @@ func (x *Demand) GetWhere() map[string]string {
 	return nil
 }
 
+func (x *Demand) GetProgram() bool {
+	if x != nil {
+		return x.Program
+	}
+	return false
+}
+
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
 // that prepared the job has reported the digest of the data and the checkpoint to resume from.
 type DataPinned struct {
@@ -956,8 +973,9 @@ type JobControlled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Action        JobAction              `protobuf:"varint,2,opt,name=action,proto3,enum=ringleader.log.v1.JobAction" json:"action,omitempty"`
-	Person        string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"` // who asks
-	Why           string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`       // of a pause that no person asks for
+	Person        string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`                         // who asks
+	Why           string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`                               // of a pause that no person asks for
+	TrainedMs     int64                  `protobuf:"varint,5,opt,name=trained_ms,json=trainedMs,proto3" json:"trained_ms,omitempty"` // with why: how long the job has had workers. It advances the job's mark
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1018,6 +1036,13 @@ func (x *JobControlled) GetWhy() string {
 		return x.Why
 	}
 	return ""
+}
+
+func (x *JobControlled) GetTrainedMs() int64 {
+	if x != nil {
+		return x.TrainedMs
+	}
+	return 0
 }
 
 // JobChanged replaces "how" of a job that has not ended. It is refused if another change came first.
@@ -1740,6 +1765,7 @@ type JobFinished struct {
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	State         JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=ringleader.log.v1.JobState" json:"state,omitempty"`
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1795,12 +1821,20 @@ func (x *JobFinished) GetReason() string {
 	return ""
 }
 
+func (x *JobFinished) GetDetail() *Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return nil
+}
+
 // JobFailed means that no worker can continue the job.
 type JobFailed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"` // refused if older than the current one; 0: the leader has failed the job
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1856,11 +1890,19 @@ func (x *JobFailed) GetError() string {
 	return ""
 }
 
+func (x *JobFailed) GetDetail() *Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return nil
+}
+
 // JobNoted adds an event to the job's history.
 type JobNoted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	Detail        *Detail                `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1909,6 +1951,13 @@ func (x *JobNoted) GetText() string {
 	return ""
 }
 
+func (x *JobNoted) GetDetail() *Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return nil
+}
+
 // JobEvaluated records the score of a step's state. Higher is better.
 type JobEvaluated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1916,6 +1965,7 @@ type JobEvaluated struct {
 	Step          int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Score         float64                `protobuf:"fixed64,4,opt,name=score,proto3" json:"score,omitempty"`
+	Detail        *Detail                `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1976,6 +2026,13 @@ func (x *JobEvaluated) GetScore() float64 {
 		return x.Score
 	}
 	return 0
+}
+
+func (x *JobEvaluated) GetDetail() *Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return nil
 }
 
 // StatesDiffered means that members of the current generation held different states of one step,
@@ -2614,8 +2671,9 @@ type Generation struct {
 	StoreOnly bool `protobuf:"varint,12,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`
 	RingClear bool `protobuf:"varint,13,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"` // gradients between machines travel without encryption
 	// When the gang last gave up workers for another job, or took workers back; 0: never.
-	ResizedMs     int64 `protobuf:"varint,14,opt,name=resized_ms,json=resizedMs,proto3" json:"resized_ms,omitempty"`
-	SplitSegments bool  `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments: all members know it
+	ResizedMs     int64     `protobuf:"varint,14,opt,name=resized_ms,json=resizedMs,proto3" json:"resized_ms,omitempty"`
+	SplitSegments bool      `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments: all members know it
+	Causes        []*Detail `protobuf:"bytes,16,rep,name=causes,proto3" json:"causes,omitempty"`                                     // what the reason says; earlier versions set none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2753,6 +2811,13 @@ func (x *Generation) GetSplitSegments() bool {
 		return x.SplitSegments
 	}
 	return false
+}
+
+func (x *Generation) GetCauses() []*Detail {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
 }
 
 // Member is a worker's place in a generation.
@@ -3224,6 +3289,7 @@ type Event struct {
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"` // absent if an earlier version has written or applied the entry
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3279,13 +3345,114 @@ func (x *Event) GetText() string {
 	return ""
 }
 
+func (x *Event) GetDetail() *Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return nil
+}
+
+// Detail says in fields what a sentence says to people. docs/jobs.md lists the kinds and causes.
+type Detail struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`            // may be empty
+	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`          // that the sentence is about, or empty
+	Job           string                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`                // another job that the sentence is about, or empty
+	Step          int64                  `protobuf:"varint,5,opt,name=step,proto3" json:"step,omitempty"`             // that the sentence is about, or else the newest one that the log had
+	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of the job at that time; 0: it had none yet
+	Result        string                 `protobuf:"bytes,7,opt,name=result,proto3" json:"result,omitempty"`          // of an evaluation, as the worker words it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Detail) Reset() {
+	*x = Detail{}
+	mi := &file_logpb_log_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Detail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Detail) ProtoMessage() {}
+
+func (x *Detail) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Detail.ProtoReflect.Descriptor instead.
+func (*Detail) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *Detail) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Detail) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Detail) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Detail) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *Detail) GetStep() int64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *Detail) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Detail) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
 var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\"\xa3\v\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\"\xb9\v\n" +
 	"\aCommand\x12\x17\n" +
-	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12F\n" +
+	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
+	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
 	"\rjob_submitted\x18\n" +
 	" \x01(\v2\x1f.ringleader.log.v1.JobSubmittedH\x00R\fjobSubmitted\x12I\n" +
 	"\x0ejob_controlled\x18\v \x01(\v2 .ringleader.log.v1.JobControlledH\x00R\rjobControlled\x12R\n" +
@@ -3327,7 +3494,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"sole_store\x18\n" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
-	"\x05retry\x18\v \x01(\bR\x05retry\"\xd4\x05\n" +
+	"\x05retry\x18\v \x01(\bR\x05retry\"\xee\x05\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3356,7 +3523,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\bpausable\x18\x13 \x01(\bR\bpausable\x12\"\n" +
 	"\rtime_limit_ms\x18\x14 \x01(\x03R\vtimeLimitMs\x12\x14\n" +
 	"\x05queue\x18\x15 \x01(\tR\x05queue\x12:\n" +
-	"\x05where\x18\x16 \x03(\v2$.ringleader.log.v1.Demand.WhereEntryR\x05where\x1a8\n" +
+	"\x05where\x18\x16 \x03(\v2$.ringleader.log.v1.Demand.WhereEntryR\x05where\x12\x18\n" +
+	"\aprogram\x18\x17 \x01(\bR\aprogram\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3371,12 +3539,14 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vresume_step\x18\x05 \x01(\x03R\n" +
 	"resumeStep\x12\x1b\n" +
 	"\tworker_id\x18\x06 \x01(\tR\bworkerId\x12\x18\n" +
-	"\achanges\x18\a \x01(\x05R\achanges\"\x86\x01\n" +
+	"\achanges\x18\a \x01(\x05R\achanges\"\xa5\x01\n" +
 	"\rJobControlled\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1c.ringleader.log.v1.JobActionR\x06action\x12\x16\n" +
 	"\x06person\x18\x03 \x01(\tR\x06person\x12\x10\n" +
-	"\x03why\x18\x04 \x01(\tR\x03why\"\xb0\x01\n" +
+	"\x03why\x18\x04 \x01(\tR\x03why\x12\x1d\n" +
+	"\n" +
+	"trained_ms\x18\x05 \x01(\x03R\ttrainedMs\"\xb0\x01\n" +
 	"\n" +
 	"JobChanged\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
@@ -3434,25 +3604,29 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"o\n" +
+	"generation\"\xa2\x01\n" +
 	"\vJobFinished\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x121\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1b.ringleader.log.v1.JobStateR\x05state\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"X\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x121\n" +
+	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\x8b\x01\n" +
 	"\tJobFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"5\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x121\n" +
+	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"h\n" +
 	"\bJobNoted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"c\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x121\n" +
+	"\x06detail\x18\x03 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\x96\x01\n" +
 	"\fJobEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
-	"\x05score\x18\x04 \x01(\x01R\x05score\"]\n" +
+	"\x05score\x18\x04 \x01(\x01R\x05score\x121\n" +
+	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"]\n" +
 	"\x0eStatesDiffered\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
 	"\adispute\x18\x02 \x01(\v2\x1a.ringleader.log.v1.DisputeR\adispute\"k\n" +
@@ -3517,7 +3691,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xe4\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\x97\x04\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
@@ -3541,7 +3715,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"ring_clear\x18\r \x01(\bR\tringClear\x12\x1d\n" +
 	"\n" +
 	"resized_ms\x18\x0e \x01(\x03R\tresizedMs\x12%\n" +
-	"\x0esplit_segments\x18\x0f \x01(\bR\rsplitSegments\"y\n" +
+	"\x0esplit_segments\x18\x0f \x01(\bR\rsplitSegments\x121\n" +
+	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\"y\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3586,11 +3761,22 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
 	"trained_ms\x18\a \x01(\x03R\ttrainedMs\x12\x14\n" +
-	"\x05steps\x18\b \x01(\x03R\x05steps\"L\n" +
+	"\x05steps\x18\b \x01(\x03R\x05steps\"\x7f\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text*\xc9\x01\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x121\n" +
+	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\xa8\x01\n" +
+	"\x06Detail\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x10\n" +
+	"\x03job\x18\x04 \x01(\tR\x03job\x12\x12\n" +
+	"\x04step\x18\x05 \x01(\x03R\x04step\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x06 \x01(\x04R\n" +
+	"generation\x12\x16\n" +
+	"\x06result\x18\a \x01(\tR\x06result*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +
@@ -3619,7 +3805,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -3658,8 +3844,9 @@ var file_logpb_log_proto_goTypes = []any{
 	(*Retired)(nil),             // 34: ringleader.log.v1.Retired
 	(*Mark)(nil),                // 35: ringleader.log.v1.Mark
 	(*Event)(nil),               // 36: ringleader.log.v1.Event
-	nil,                         // 37: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 38: ringleader.log.v1.Worker.LabelEntry
+	(*Detail)(nil),              // 37: ringleader.log.v1.Detail
+	nil,                         // 38: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 39: ringleader.log.v1.Worker.LabelEntry
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3683,7 +3870,7 @@ var file_logpb_log_proto_depIdxs = []int32{
 	8,  // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
 	4,  // 19: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
 	31, // 20: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	37, // 21: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	38, // 21: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
 	4,  // 22: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
 	1,  // 23: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
 	4,  // 24: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
@@ -3694,30 +3881,36 @@ var file_logpb_log_proto_depIdxs = []int32{
 	31, // 29: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
 	35, // 30: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
 	0,  // 31: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	32, // 32: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	26, // 33: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	28, // 34: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	24, // 35: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	9,  // 36: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	4,  // 37: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 38: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 39: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	35, // 40: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	29, // 41: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	31, // 42: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	34, // 43: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	36, // 44: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	33, // 45: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	32, // 46: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	31, // 47: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	27, // 48: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	38, // 49: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	30, // 50: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	37, // 32: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	37, // 33: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	37, // 34: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	37, // 35: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	32, // 36: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	26, // 37: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	28, // 38: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	24, // 39: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	9,  // 40: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	4,  // 41: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 42: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 43: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	35, // 44: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	29, // 45: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	31, // 46: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	34, // 47: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	36, // 48: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	33, // 49: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	32, // 50: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	31, // 51: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	27, // 52: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	39, // 53: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	30, // 54: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	37, // 55: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	37, // 56: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3753,7 +3946,7 @@ func file_logpb_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

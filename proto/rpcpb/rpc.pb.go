@@ -1298,6 +1298,7 @@ type Register struct {
 	SplitsSegments bool                   `protobuf:"varint,10,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // the worker knows Assign.split_segments and Assign.ring_clear
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program; earlier versions send none
+	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program; earlier versions do not say
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1400,6 +1401,13 @@ func (x *Register) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *Register) GetNoPrograms() bool {
+	if x != nil {
+		return x.NoPrograms
+	}
+	return false
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -3512,7 +3520,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedH\x00R\tevaluated\x129\n" +
 	"\bprepared\x18\f \x01(\v2\x1b.ringleader.rpc.v1.PreparedH\x00R\bprepared\x126\n" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholdingB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xc5\x03\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xe6\x03\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3524,7 +3532,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0fsplits_segments\x18\n" +
 	" \x01(\bR\x0esplitsSegments\x12<\n" +
 	"\x05label\x18\v \x03(\v2&.ringleader.rpc.v1.Register.LabelEntryR\x05label\x12\x18\n" +
-	"\aversion\x18\f \x01(\tR\aversion\x1a8\n" +
+	"\aversion\x18\f \x01(\tR\aversion\x12\x1f\n" +
+	"\vno_programs\x18\r \x01(\bR\n" +
+	"noPrograms\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
