@@ -28,8 +28,8 @@ func TestFullDiskIsTheWorkersFault(t *testing.T) {
 	}
 }
 
-// TestCutLinkHasOneSentence: the neighbour of a lost member has the error of the link, and the other
-// members have what the neighbour passes on.
+// TestCutLinkHasOneSentence: the neighbour of a lost member has the error of the link, and the
+// other members have what the neighbour passes on.
 func TestCutLinkHasOneSentence(t *testing.T) {
 	g := &generation{ctx: t.Context(), size: 2, assign: &rpcpb.Assign{Members: []*rpcpb.Member{{WorkerId: "a"}, {WorkerId: "b"}}}}
 	seen := &allreduce.Fault{Culprit: 1, HasCulprit: true, How: allreduce.HowCut, Err: syscall.ECONNRESET}

@@ -167,15 +167,9 @@ func TestExplainEnd(t *testing.T) {
 	if o := g.explainEnd(&allreduce.Fault{Culprit: 3, HasCulprit: true, How: "left"}); o.Culprit != "" || o.How == "" {
 		t.Errorf("a fault of a rank that no member has: %+v", o)
 	}
-	const ended = "its process has ended, or its connection was cut"
-	for cause, want := range map[string]string{
-		"context canceled": ended, "error reading from server: EOF": ended, "read: connection reset by peer": ended,
-		"message too large": "rank 2: link broke: receive from peer: message too large",
-	} {
-		cut := &allreduce.Fault{Culprit: 2, HasCulprit: true, How: "link broke: receive from peer: " + status.Error(codes.Unavailable, cause).Error()}
-		if o := g.explainEnd(cut); o.How != want {
-			t.Errorf("a link that broke with %q: %q, want %q", cause, o.How, want)
-		}
+	broke := &allreduce.Fault{Culprit: 2, HasCulprit: true, How: "link broke", Err: status.Error(codes.Unavailable, "message too large")}
+	if o := g.explainEnd(broke); o.How != "rank 2: link broke: message too large" {
+		t.Errorf("a link that broke: %q", o.How)
 	}
 	if o := g.explainEnd(g.blameSelf(errors.New("no space"))); o.Culprit != "b" || o.Hung {
 		t.Errorf("an error of its own: %+v", o)

@@ -72,8 +72,9 @@ var mlflowStatuses = map[string]mlflow.Status{
 	"succeeded": mlflow.Finished, "failed": mlflow.Failed, "cancelled": mlflow.Killed,
 }
 
-// findRunStatus returns the status of a run in MLflow. The coordinators know the state of a job, and
-// the directory of a local run has it. Of a mere store it is only known whether it has the last step.
+// findRunStatus returns the status of a run in MLflow. The coordinators know the state of a job,
+// and the directory of a local run has it. Of a mere store it is only known whether it has the last
+// step.
 func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (status mlflow.Status, err error) {
 	if _, missing := os.Stat(s.Run); missing != nil && !strings.Contains(s.Run, "://") {
 		err := flags.withClient(func(cl *client.Client) error {
@@ -90,7 +91,7 @@ func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (s
 		}
 	}
 	var last int64
-	_, _ = fmt.Sscan(fmt.Sprint(s.What["what.steps"]), &last) // stays 0 for a job that counts epochs
+	_, _ = fmt.Sscan(fmt.Sprint(s.What["what.steps"]), &last) // 0 for epochs
 	for _, c := range s.Curves {
 		last = max(last, int64(c.Steps[len(c.Steps)-1]))
 	}

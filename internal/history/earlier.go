@@ -133,8 +133,9 @@ func parseCauses(reason string) (causes []Detail, step int64) {
 	return causes, step
 }
 
-// WasPausedAt reports whether the reason of an earlier version says that the job has paused at a time
-// limit. atLimit is a result of TimeLimit. A person's name may stand in the middle of a reason.
+// WasPausedAt reports whether the reason of an earlier version says that the job has paused at a
+// time limit. atLimit is a result of TimeLimit. A person's name may stand in the middle of a
+// reason.
 func WasPausedAt(reason, atLimit string) bool {
 	return strings.HasSuffix(reason, atLimit) || strings.HasPrefix(reason, "paused: "+atLimit)
 }

@@ -190,8 +190,8 @@ func TimeLimit(limit time.Duration) string {
 	return fmt.Sprintf("it has had workers for how.time_limit, %v", limit)
 }
 
-// PausedUnstored says that a job pauses without a new checkpoint. step is that of its newest one, if
-// it has one.
+// PausedUnstored says that a job pauses without a new checkpoint. step is that of its newest one,
+// if it has one.
 func PausedUnstored(step int64, stored bool, atLimit string) Line {
 	rest := "there is no checkpoint, it will begin again"
 	if stored {

@@ -100,8 +100,8 @@ func CancelWithdrawn(person string) Line {
 	return Line{Detail{Kind: KindCancelWithdrawn}, "cancel withdrawn" + byPerson(person)}
 }
 
-// pausedAt returns the fields of a pause. atLimit is a result of TimeLimit, or empty if a person has
-// asked for the pause.
+// pausedAt returns the fields of a pause. atLimit is a result of TimeLimit, or empty if a person
+// has asked for the pause.
 func pausedAt(step int64, atLimit string) Detail {
 	if atLimit == "" {
 		return Detail{Kind: KindPaused, Step: step}
@@ -132,8 +132,8 @@ func Retried(person string) Line {
 	return Line{Detail{Kind: KindQueued, Cause: CauseRetried}, "retried" + byPerson(person)}
 }
 
-// Stored says that a gang has stored its state and ended. taker is the job that gets its workers, or
-// empty.
+// Stored says that a gang has stored its state and ended. taker is the job that gets its workers,
+// or empty.
 func Stored(step int64, taker string) Line {
 	l := Line{Detail{Kind: KindQueued, Cause: CauseStored, Step: step, Job: taker}, fmt.Sprintf("stored at step %d and queued again", step)}
 	if taker != "" {

@@ -57,8 +57,8 @@ const (
 	maxMessage = 300
 )
 
-// call sends a request and reads the answer. answer may be nil. A request of url.Values is the query
-// of a GET, any other is the JSON of a POST.
+// call sends a request and reads the answer. answer may be nil. A request of url.Values is the
+// query of a GET, any other is the JSON of a POST.
 func (s Server) call(ctx context.Context, name string, request, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
