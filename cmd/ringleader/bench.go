@@ -149,9 +149,8 @@ func benchAllreduce() *cobra.Command {
 		Long: `
 Each member of the ring is a process that makes training steps with one lane and
 a given gradient. The measured time begins with the finished gradient, and ends
-before the update. It covers all that a job does meanwhile: the conversion, the
-ring, the hash of the parameters, the checks, the mean and its norm. Each result
-is compared with the true sum.
+before the update: it covers the conversion, the ring, the checks, the mean and
+its norm. Each result is compared with the true sum.
 
 The codec float32 is a baseline that no job can choose: the ring alone, on
 floats, whose sum depends on the number of members.

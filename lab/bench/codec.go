@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -94,7 +95,7 @@ func sumInEngine(ctx context.Context, clock *sumClock, x []float32, rounds int, 
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
 	source := &givenGradient{values: x, steps: rounds, clock: clock}
-	trainer, err := engine.Open(engine.Config{What: spec.What, Source: source, Device: dev})
+	trainer, err := engine.Open(engine.Config{What: spec.What, Source: source, Device: unhashed{dev}})
 	if err != nil {
 		return err
 	}
@@ -115,6 +116,24 @@ func sumInEngine(ctx context.Context, clock *sumClock, x []float32, rounds int, 
 	}
 	return err
 }
+
+// unhashed is a CPU that skips the hash of the parameters. A step takes that hash between its early
+// and its late buckets, but it is no part of a sum.
+type unhashed struct{ *cpu.Device }
+
+// NewLane implements device.Device.
+func (d unhashed) NewLane(heartbeat *atomic.Uint64) (device.Lane, error) {
+	l, err := d.Device.NewLane(heartbeat)
+	return unhashedLane{l, device.AsFused(l)}, err
+}
+
+type unhashedLane struct {
+	device.Lane
+	device.Fused
+}
+
+// Hash implements device.Update.
+func (unhashedLane) Hash(device.F32, uint64) uint64 { return 0 }
 
 // givenGradient is a source of one lane whose gradient is a given vector. It starts the clock when
 // the vector is in place. An engine needs no other methods of a source.

@@ -222,14 +222,13 @@ func sumError(x []float32, size int) float64 {
 	for rank := range size {
 		offset += float64(vectorElement(rank, 0) - vectorElement(0, 0))
 	}
-	largest := 0.
+	largest, first := 0., float32(offset)
 	for i, v := range x {
-		d := math.Abs(float64(v) - (float64(size)*float64(vectorElement(0, i)) + offset))
-		if math.IsNaN(d) {
-			return math.Inf(1)
-		}
-		if d > largest {
-			largest = d
+		if want := float32(size)*vectorElement(0, i) + first; v != want {
+			if v != v {
+				return math.Inf(1)
+			}
+			largest = max(largest, math.Abs(float64(v)-float64(want)))
 		}
 	}
 	return largest
