@@ -42,13 +42,6 @@ type controlBlock struct {
 	places [window]place // set by the writing end
 }
 
-// counter fills a whole cache line, so that the two ends do not slow each other down.
-type counter struct {
-	n         atomic.Uint64
-	peerWaits atomic.Uint32 // 1 if the peer sleeps until the counter changes
-	_         [64 - 12]byte
-}
-
 const (
 	nonceBytes   = 16
 	controlBytes = 64 << 10 // a multiple of every common page size

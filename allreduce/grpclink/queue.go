@@ -2,14 +2,12 @@ package grpclink
 
 import (
 	"context"
-	"runtime"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 )
 
 // frameQueue is one end's view of the frames in shared memory. Sending and receiving need no system
-// call while both ends are busy. An end that has waited longer than spinRounds sleeps, and the peer
-// wakes it with a message on the stream.
+// call while both ends are busy. counter.go says how an end sleeps and is woken.
 type frameQueue struct {
 	*sharedMemory
 	position uint64          // number of frames that this end has sent, or has finished reading
@@ -27,10 +25,6 @@ func newFrameQueue(m *sharedMemory) *frameQueue {
 	}
 	return &frameQueue{sharedMemory: m, region: new(peerRegion)}
 }
-
-// spinRounds is how often an end checks a counter before it sleeps. This takes about 20
-// microseconds, roughly the cost of a wake-up.
-const spinRounds = 100
 
 // hasFreeSlot reports whether a slot is free for the next frame.
 func (q *frameQueue) hasFreeSlot() bool { return q.position-q.taken.n.Load() < window }
@@ -102,37 +96,4 @@ func (q *frameQueue) readFrame() error {
 	}
 	q.frame.Payload = append(q.frame.Payload[:0], payload)
 	return err
-}
-
-// publishCounter stores a new counter value and wakes the peer if it waits for this counter.
-func (l *link) publishCounter(c *counter, n uint64) {
-	c.n.Store(n)
-	if c.peerWaits.Load() != 0 && c.peerWaits.Swap(0) != 0 {
-		// If the write fails, the stream has ended and readMessages gets the error.
-		_ = l.writeMessage(wakeupMessage)
-	}
-}
-
-// awaitCounter blocks until ready returns true, which depends on c, a counter of the peer.
-// peerWaits is set before the last check of ready, so that no wake-up is lost.
-func (l *link) awaitCounter(ctx context.Context, c *counter, ready func() bool) error {
-	for range spinRounds {
-		if ready() {
-			return nil
-		}
-		runtime.Gosched()
-	}
-	for {
-		c.peerWaits.Store(1)
-		if ready() {
-			return nil
-		}
-		select {
-		case <-l.wakeups:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-l.done:
-			return l.Err()
-		}
-	}
 }
