@@ -95,6 +95,45 @@ func TestCUDAMixed(t *testing.T) {
 	mustRun(t, "checkpoint", "verify", store)
 }
 
+// TestCUDACopies: a worker with 4 lanes copies one vector of words from its GPU in a step, and one
+// to it. The difference between two runs leaves out the first state and the checkpoint.
+func TestCUDACopies(t *testing.T) {
+	requireCUDA(t)
+	name, order, _ := strings.Cut(requireEmulation(t, "copies=counted"), "=")
+	t.Setenv(name, order)
+	var parameters float64
+	countCopies := func(steps int) (copied [2]float64) {
+		settings := append(slices.Clone(cudaSettings), "what.shards=8",
+			"what.model.item_hidden=2048", "how.workers.min=2", "how.verify.every=0")
+		dir, r := runLocal(t, writeJob(t, steps), setFlags(settings, "--workers", "2", "--lanes", "4")...)
+		logs, _ := filepath.Glob(filepath.Join(dir, "logs", "*")) // the pattern is valid
+		for _, file := range logs {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m := regexp.MustCompile(`copied (\d+) bytes from the device and (\d+) to it`).FindSubmatch(text); m != nil {
+				for i := range copied {
+					n, _ := strconv.ParseFloat(string(m[i+1]), 64) // digits
+					copied[i] += n
+				}
+			}
+		}
+		shown := regexp.MustCompile(`parameters +(\d+)`).FindStringSubmatch(mustRun(t, "checkpoint", "show", r.Checkpoint))
+		parameters, _ = strconv.ParseFloat(shown[1], 64) // digits
+		return copied
+	}
+	short, long := countCopies(1), countCopies(3)
+	for i, direction := range []string{"from", "to"} {
+		const workers, steps, wordBytes = 2, 2, 8
+		vectors := (long[i] - short[i]) / workers / steps / (wordBytes * parameters)
+		t.Logf("%.3f vectors of %.0f words %s the GPU", vectors, parameters, direction)
+		if vectors < .99 || vectors > 1.05 {
+			t.Errorf("a step copies %.3f vectors %s the GPU, want about 1", vectors, direction)
+		}
+	}
+}
+
 // TestCUDAMemory: the error for a job that is too large names the requested memory, the free
 // memory, and the fields to lower.
 func TestCUDAMemory(t *testing.T) {

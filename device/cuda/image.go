@@ -32,7 +32,12 @@ var kernelNames = map[string][]string{
 	"time":      {"encode_time", "encode_time_backward"},
 	"update": {"to_fixed", "from_fixed", "raise_exponents", "to_blocks16", "to_blocks32", "from_blocks16", "from_blocks32",
 		"squared_norm", "add_pairs", "adamw", "momentum", "hash", "sum_words"},
+	integerImage: {"add_words"},
 }
+
+// integerImage has kernels that only add integers. No compiler can change their bits, so the image
+// is no part of the numerics class.
+const integerImage = "words"
 
 // imageSuffix returns the end of the names of the images for a GPU with this compute capability.
 // Machine code runs on all GPUs with the same major number and at least the same minor number.
@@ -64,7 +69,9 @@ func (d *gpu) loadKernels() error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(h, "%s %d\n%s", name, len(image), image)
+		if name != integerImage {
+			fmt.Fprintf(h, "%s %d\n%s", name, len(image), image)
+		}
 		if err := d.loadImage(name, string(image)); err != nil {
 			return err
 		}

@@ -49,7 +49,33 @@ func (d *gpu) FreeHost(memory []byte) {
 	_ = d.withContext(func() error { return cu.MemFreeHost(start) })
 }
 
-// isPinned reports whether MallocHost returned the memory or a larger part around it.
+var _ device.HostPinner = (*gpu)(nil)
+
+// PinHost implements device.HostPinner.
+func (d *gpu) PinHost(memory []byte) (unpin func(), err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	start := unsafe.Pointer(&memory[0])
+	err = d.withContext(func() error {
+		if code := C.cuMemHostRegister(start, C.size_t(len(memory)), 0); code != C.CUDA_SUCCESS {
+			return fmt.Errorf("error %d of the driver", int(code))
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s: pin %d bytes of host memory: %w", d.name, len(memory), err)
+	}
+	d.pinned[start] = len(memory)
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.pinned, start)
+		// Sync reports a lost device.
+		_ = d.withContext(func() error { C.cuMemHostUnregister(start); return nil })
+	}, nil
+}
+
+// isPinned reports whether the memory lies within memory of MallocHost or PinHost.
 func (d *gpu) isPinned(memory unsafe.Pointer, bytes int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -72,6 +72,16 @@ func (l *lane) SumWords(sum device.I64, words uintptr, n, bytes int) {
 	o.launchKernel("sum_words", hashGrid(n), 256, sum, words, n, bytes)
 }
 
+var _ device.WordAdder = (*lane)(nil)
+
+// AddWords implements device.WordAdder.
+func (l *lane) AddWords(dst, src uintptr, n, bytes int) {
+	o := l.beginOp("AddWords")
+	o.WordVector(dst, n, bytes)
+	o.WordVector(src, n, bytes)
+	o.launchKernel("add_words", vectorGrid(n), 256, dst, src, n, bytes)
+}
+
 // normBlock is the number of elements of a leaf of exact.SquaredNorm's tree.
 const normBlock = 4096
 

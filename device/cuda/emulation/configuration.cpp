@@ -25,6 +25,7 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "blocks=reversed") return c.blocks_reversed = true;
   if (setting == "threads=reversed") return c.threads_reversed = true;
   if (setting == "sums=whole") return c.whole_sums = true;
+  if (setting == "copies=counted") return c.counts_copies = true;
   if (setting == "work=late") return c.late = true;
   if (name == "memory" && number(value, 1 << 20, &n)) return c.memory = static_cast<size_t>(n) << 20, true;
   if (name == "devices" && number(value, 16, &n)) return c.devices = static_cast<int>(n), true;

@@ -9,12 +9,13 @@
 // 	capability=N.M      compute capability (default 9.0)
 // 	sums=whole          cuBLASLt selects algorithms that do not split sums
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
+// 	copies=counted      report the bytes that were copied from and to the device when a context ends
 #pragma once
 #include <cstddef>
 
 namespace emulation {
 struct Configuration {
-  bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false;
+  bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false;
   size_t memory = size_t(4096) << 20;
   int devices = 1, major = 9, minor = 0;
   long fail = 0; // 0: never

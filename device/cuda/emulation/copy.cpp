@@ -61,6 +61,19 @@ CUresult CUDAAPI cuMemFreeHost(void *address) {
   return release(reinterpret_cast<uintptr_t>(address), true) ? result : CUDA_ERROR_INVALID_VALUE;
 }
 
+CUresult CUDAAPI cuMemHostRegister(void *address, size_t bytes, unsigned) {
+  Call call;
+  if (call.refused) return call.refused;
+  return pin(call.context, reinterpret_cast<uintptr_t>(address), bytes) ? CUDA_SUCCESS : CUDA_ERROR_HOST_MEMORY_ALREADY_REGISTERED;
+}
+
+CUresult CUDAAPI cuMemHostUnregister(void *address) {
+  Call call;
+  if (!call.context) return CUDA_ERROR_INVALID_CONTEXT;
+  CUresult result = finish_all(call.context);
+  return unpin(reinterpret_cast<uintptr_t>(address)) ? result : CUDA_ERROR_HOST_MEMORY_NOT_REGISTERED;
+}
+
 static CUresult copy_now(void *to, const void *from, size_t bytes) {
   std::memmove(to, from, bytes);
   return CUDA_SUCCESS;
@@ -72,6 +85,7 @@ CUresult CUDAAPI cuMemcpyHtoDAsync(CUdeviceptr to, const void *from, size_t byte
   Call call;
   if (call.refused) return call.refused;
   if (!within(to, bytes, "copy to the device")) return CUDA_ERROR_INVALID_VALUE;
+  count_copy(bytes, true);
   if (pinned(from)) {
     if (!within(reinterpret_cast<uintptr_t>(from), bytes, "copy to the device")) return CUDA_ERROR_INVALID_VALUE;
     return submit(call.context, stream, [=] { return copy_now(pointer(to), from, bytes); });
@@ -85,6 +99,7 @@ CUresult CUDAAPI cuMemcpyDtoHAsync(void *to, CUdeviceptr from, size_t bytes, CUs
   Call call;
   if (call.refused) return call.refused;
   if (!within(from, bytes, "copy from the device")) return CUDA_ERROR_INVALID_VALUE;
+  count_copy(bytes, false);
   bool late = pinned(to);
   if (late && !within(reinterpret_cast<uintptr_t>(to), bytes, "copy from the device")) return CUDA_ERROR_INVALID_VALUE;
   CUresult result = submit(call.context, stream, [=] { return copy_now(to, pointer(from), bytes); });

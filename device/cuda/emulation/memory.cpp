@@ -6,6 +6,7 @@
 #include <map>
 #include <sys/mman.h>
 
+#include "configuration.h"
 #include "fault.h"
 
 namespace emulation {
@@ -67,7 +68,7 @@ static bool release(Allocation &a) {
 
 bool release(uintptr_t address, bool host) {
   auto found = allocations.find(address);
-  if (found == allocations.end() || found->second.freed || found->second.host != host) {
+  if (found == allocations.end() || found->second.freed || found->second.host != host || found->second.registered) {
     report("free of %p: %s", reinterpret_cast<void *>(address), describe(address));
     return false;
   }
@@ -90,6 +91,22 @@ bool pinned(const void *address) {
   auto a = holding(reinterpret_cast<uintptr_t>(address));
   return a && a->host && !a->freed && reinterpret_cast<uintptr_t>(address) < a->address + a->bytes;
 }
+
+bool pin(void *owner, uintptr_t address, size_t bytes) {
+  if (pinned(reinterpret_cast<void *>(address))) return report("pinning of %s", describe(address)), false;
+  allocations[address] = {address, bytes, owner, true, false, true};
+  return true;
+}
+
+bool unpin(uintptr_t address) {
+  auto found = allocations.find(address);
+  if (found == allocations.end() || !found->second.registered) return report("unpinning of %s", describe(address)), false;
+  allocations.erase(found);
+  return true;
+}
+
+static size_t copied[2]; // from and to the device
+void count_copy(size_t bytes, bool to_device) { copied[to_device] += bytes; }
 
 const char *describe(uintptr_t address) {
   static char text[160];
@@ -115,9 +132,11 @@ int drop_all(void *owner) {
   for (auto &[address, a] : allocations)
     if (!a.freed && a.owner == owner) {
       report("leak: %zu bytes of %s memory were never freed", a.bytes, a.host ? "pinned host" : "device");
-      release(a);
+      if (a.registered) a.freed = true;
+      else release(a);
       n++;
     }
+  if (configuration().counts_copies) report("copied %zu bytes from the device and %zu to it", copied[0], copied[1]);
   in_use.erase(owner);
   return n;
 }

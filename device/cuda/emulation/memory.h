@@ -12,6 +12,7 @@ struct Allocation {
   size_t bytes;
   void *owner;      // context
   bool host, freed; // host: page-locked host memory
+  bool registered = false; // the program owns the memory: see pin
 };
 
 // allocate returns 0 if there is not enough memory. The bytes are initialised to 0xff: NaN, or -1.
@@ -26,6 +27,12 @@ const Allocation *holding(uintptr_t address);
 // within reports whether a range is within one live allocation, and writes a report if it is not.
 bool within(uintptr_t address, size_t bytes, const char *what);
 bool pinned(const void *address);
+// pin registers host memory of the program as page-locked, and unpin ends that. They report an
+// error and return false if the memory is already pinned, or is not.
+bool pin(void *owner, uintptr_t address, size_t bytes);
+bool unpin(uintptr_t address);
+// count_copy counts the bytes of a copy between host and device: see configuration.h.
+void count_copy(size_t bytes, bool to_device);
 // describe returns a description of an address for a report.
 const char *describe(uintptr_t address);
 
