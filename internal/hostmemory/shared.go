@@ -89,8 +89,10 @@ func populatePages(memory []byte) {
 	large := true
 	for part := range slices.Chunk(memory, hugePage) {
 		part[0] = 0
-		if large = large && len(part) == hugePage && unix.Madvise(part, unix.MADV_COLLAPSE) == nil; !large {
-			_ = unix.Madvise(part, unix.MADV_POPULATE_WRITE) // before Linux 5.14, the first step waits
+		large = large && len(part) == hugePage && unix.Madvise(part, unix.MADV_COLLAPSE) == nil
+		if !large {
+			// Before Linux 5.14, the first step waits.
+			_ = unix.Madvise(part, unix.MADV_POPULATE_WRITE)
 		}
 	}
 }
