@@ -31,7 +31,7 @@ func NewOptimizer(settings job.Optimizer, ts []Tensor) (*Optimizer, error) {
 }
 
 // State is what an update changes. The buffers have an element for each parameter. Only Adam and
-// AdamW change Moment2 and the powers; for the others Moment2 must be 0.
+// AdamW change Moment2 and the powers; for the others Moment2 must be 0, or empty.
 type State struct {
 	Params, Moment1, Moment2 device.F32
 	Beta1Power, Beta2Power   float64 // running products beta^t in float64; 1 at step 0
@@ -61,7 +61,11 @@ func (o *Optimizer) Update(
 }
 
 func (o *Optimizer) checkLengths(s *State, grad device.F32) error {
-	for _, b := range []device.F32{s.Params, s.Moment1, s.Moment2, grad} {
+	buffers := []device.F32{s.Params, s.Moment1, grad}
+	if o.settings.IsAdam() || s.Moment2.N > 0 {
+		buffers = append(buffers, s.Moment2)
+	}
+	for _, b := range buffers {
 		if b.N != o.size {
 			return fmt.Errorf("update parameters: a buffer of %d elements, want %d", b.N, o.size)
 		}

@@ -67,7 +67,7 @@ func (e *Engine) hashState() stateHash {
 
 func (e *Engine) hashMoments() uint64 {
 	n := uint64(e.size)
-	return e.hashVector(e.m1, n) + e.hashVector(e.m2, 2*n)
+	return e.hashVector(e.m1, n) + e.hashVector(e.m2, 2*n) + e.missingHash
 }
 
 // finishDigest makes the digest of a state from the hashes of its words and the present step,

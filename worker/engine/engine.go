@@ -42,6 +42,7 @@ type Engine struct {
 	scalars        checkpoints.Scalars
 	step           ringleader.Step // completed steps, or NoState
 	written        stateHash       // of the state, taken when the state was written
+	missingHash    uint64          // of the zeros that stand for an empty m2
 	read           stateHash       // of the state, taken by the last Digest or FullDigest
 	watchMemory    bool            // see WatchMemory
 	hashSums       device.U64      // of what an update writes: see training.State
@@ -108,7 +109,7 @@ func (e *Engine) reserveState() (err error) {
 	if e.params, err = e.allocVector(); err != nil {
 		return fmt.Errorf("reserve state of %d parameters: %w", n, err)
 	}
-	for _, vector := range []*device.F32{&e.m1, &e.m2} {
+	for _, vector := range e.momentsInMemory() {
 		if *vector, err = device.Alloc[float32](e.dev, n); err != nil {
 			return fmt.Errorf("reserve state of %d parameters: %w", n, err)
 		}
@@ -148,6 +149,7 @@ func (e *Engine) openLanes(cfg *Config) (err error) {
 			e.helpers = append(e.helpers, l)
 		}
 	}
+	e.hashMissingMoment()
 	return nil
 }
 

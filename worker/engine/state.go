@@ -62,7 +62,9 @@ func (e *Engine) LoadState(st *checkpoints.State) error {
 			lo, hi := t.Offset, t.Offset+t.Len()
 			device.Upload(ops, e.params.Slice(lo, hi), st.Params[i].Data)
 			device.Upload(ops, e.m1.Slice(lo, hi), st.Moment1[i].Data)
-			device.Upload(ops, e.m2.Slice(lo, hi), st.Moment2[i].Data)
+			if e.m2.N > 0 {
+				device.Upload(ops, e.m2.Slice(lo, hi), st.Moment2[i].Data)
+			}
 		}
 		return nil
 	})
@@ -124,14 +126,13 @@ const copyElements = 1 << 24
 // has cut old from a vector of this size. The caller holds mu.
 func (e *Engine) copyVector(from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
 	var flat []float32
-	if len(old) > 0 && cap(old[0].Data) >= from.N {
-		flat = old[0].Data[:from.N]
+	if len(old) > 0 && cap(old[0].Data) >= e.size {
+		flat = old[0].Data[:e.size]
 	} else {
-		flat = make([]float32, from.N)
+		flat = make([]float32, e.size)
 	}
-	for lo := 0; lo < from.N; lo += copyElements {
-		hi := min(lo+copyElements, from.N)
-		device.Download(e.copier, flat[lo:hi], from.Slice(lo, hi))
+	for lo := 0; lo < e.size; lo += copyElements {
+		e.downloadPart(flat[lo:min(lo+copyElements, e.size)], from, lo)
 	}
 	return e.namedTensors(flat)
 }

@@ -55,7 +55,7 @@ func (e *Engine) ReadWords(step ringleader.Step, first int, into []float32) erro
 	for i, v := range []device.F32{e.params, e.m1, e.m2} {
 		lo, hi := max(first, i*n), min(first+len(into), (i+1)*n)
 		if lo < hi {
-			device.Download(e.copier, into[lo-first:hi-first], v.Slice(lo-i*n, hi-i*n))
+			e.downloadPart(into[lo-first:hi-first], v, lo-i*n)
 		}
 	}
 	for i, word := range e.exponents.words(false) {
@@ -114,7 +114,7 @@ func (e *Engine) placeBytes(at int, data []byte) {
 	e.step = NoState
 	n := 4 * e.size
 	for i, v := range []device.F32{e.params, e.m1, e.m2} {
-		lo, hi := max(at, i*n), min(at+len(data), (i+1)*n)
+		lo, hi := max(at, i*n), min(at+len(data), i*n+v.Bytes())
 		if lo < hi {
 			e.copier.Upload(v.Addr+uintptr(lo-i*n), unsafe.Pointer(&data[lo-at]), hi-lo)
 		}
