@@ -11,6 +11,8 @@
 //	items.parquet                 row i = item i: id, text, interest
 //	item_vectors.safetensors      tensor "vectors", items x dimension, float32 or float16
 //	item_popularity.safetensors   tensor "vectors", items x 1; see Dataset.Popularity
+//	item_recent.safetensors       optional, tensor "vectors", items x 3; see Vectors.Recent
+//	growth/                       optional, what later days need; see Growth
 //	requests/part-*.parquet       optional, one row per ranking request: user, time_ms, chunk, and
 //	                              the lists item, surface, labels, counters, user_vectors
 //	requests/NAME.safetensors     optional, item vectors that belong to the user vectors NAME
@@ -70,13 +72,14 @@ type Meta struct {
 	// what the import has found and chosen, for people
 	Import []string `json:"import,omitempty"`
 
-	// Origin is the digest of the import from which this data set has grown, see Grow. The vectors
-	// of the first Fitted items are those of that import. An import has neither field.
+	// Origin is the digest of the import from which this data set has grown, see importer.Add. The
+	// vectors of the first Fitted items are those of that import. An import has neither field.
 	Origin string `json:"origin,omitempty"`
 	Fitted int    `json:"fitted_items,omitempty"`
 
 	// The remaining fields are no part of the digest, and earlier versions did not write them.
-	Space Space `json:"space,omitempty"` // of the item vectors; Seal computes it for an import
+	Space  Space   `json:"space,omitempty"` // of the item vectors; Seal computes it for an import
+	Growth *Growth `json:"growth,omitempty"`
 }
 
 // File is one file of the data set.

@@ -63,6 +63,12 @@ func (d *Dataset) Describe() string {
 	line("source", "%s", strings.Join(m.Source, ", "))
 	line("users", "%d: %d for training, %d held out (%g), of which %d can be evaluated", m.Users, m.Users-s.Heldout, s.Heldout, m.Holdout, s.Evaluable)
 	line("items", "%d, vectors of %d: %s", m.Items, m.VectorDim, m.Vectors)
+	if m.Origin != "" {
+		line("origin", "%s: %d items were added since this import", m.Origin, m.Items-m.Fitted)
+	}
+	if g := m.Growth; g != nil && g.LateActions > 0 {
+		line("late", "%d more actions are on items outside the catalogue", g.LateActions)
+	}
 	line("actions", "%d, %s", m.Actions, s.describeTypes(m))
 	line("time", "%s to %s", formatTime(m.FirstMS), formatTime(m.LastMS))
 	line("cut", "%s: %d actions up to it, %d positives after", formatTime(m.CutMS), s.BeforeCut, s.PosAfterCut)

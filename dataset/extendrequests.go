@@ -102,7 +102,7 @@ func (d *Dataset) rewriteRequests(ctx context.Context, dir string, r Ranking, ve
 // copyFiles copies the files that do not change. Item vectors of other representations are files of
 // requests, too.
 func copyFiles(ctx context.Context, from, to string, m *Meta) error {
-	files := append([]File(nil), m.Files...)
+	files := slices.Concat(m.Files, m.growthFiles())
 	for _, v := range m.Ranking.Users {
 		if v.Items != nil {
 			files = append(files, v.Items.file())

@@ -5,6 +5,7 @@ import (
 	"crypto/md5" //nolint:gosec // not for security
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -68,6 +69,25 @@ func (m *Meta) heldoutLimit() uint64 {
 // CompareUsers compares two ids by the order of users in this data set.
 func (m *Meta) CompareUsers(a, b string) int {
 	return cmp.Or(cmp.Compare(m.HashUser(a), m.HashUser(b)), strings.Compare(a, b))
+}
+
+// HoldsOut tells whether a user is held out from training in this data set.
+func (m *Meta) HoldsOut(id string) bool { return m.HashUser(id) < m.heldoutLimit() }
+
+// SortUsers returns users in the order of this data set.
+func (m *Meta) SortUsers(users []Sequence) []Sequence {
+	hashes, order := make([]uint64, len(users)), make([]int, len(users))
+	for u := range users {
+		hashes[u], order[u] = m.HashUser(users[u].ID), u
+	}
+	slices.SortFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(hashes[a], hashes[b]), strings.Compare(users[a].ID, users[b].ID))
+	})
+	sorted := make([]Sequence, len(users))
+	for k, u := range order {
+		sorted[k] = users[u]
+	}
+	return sorted
 }
 
 // heldoutIDV1 tells whether data sets of version 1 held out a user.

@@ -45,7 +45,13 @@ func (d *Dataset) openVectors(ctx context.Context) (err error) {
 			})
 		})
 	}}.open(ctx)
-	return err
+	if err != nil || !d.meta.hasRecent() {
+		return err
+	}
+	return d.meta.withItemMatrix(ctx, d.src, RecentName, DegreeColumns, d.cacheDir, func(recent Vectors) error {
+		d.recent = recent.flatten()
+		return nil
+	})
 }
 
 // loadTexts fetches, decodes and maps the texts of the items, if they are not loaded yet.

@@ -22,8 +22,10 @@ const (
 	VectorsName = "item_vectors.safetensors"
 	// Seal writes this file.
 	PopularityName = "item_popularity.safetensors"
-	SequencesDir   = "sequences"
-	RequestsDir    = "requests"
+	// Only a data set that has grown may have this file.
+	RecentName   = "item_recent.safetensors"
+	SequencesDir = "sequences"
+	RequestsDir  = "requests"
 )
 
 // Version is the version of the layout that this package reads and writes.
@@ -48,14 +50,15 @@ func (m *Meta) EvalEndMS() int64 { return m.CutMS + daysToMS(m.EvalDays) }
 func daysToMS(d float64) int64 { return int64(math.Round(d * dayMS)) }
 
 // ComputeDigest returns the correct value of Digest: the SHA-256 of the document's other fields, as
-// 64 hex digits. Name, Source and Import are left out, because they do not describe the content. Of
-// the files, only the content counts: the digest does not depend on their number and encoding.
+// 64 hex digits. Name, Source, Import, Space and Growth are left out, because no training reads
+// them. Of the files, only the content counts: the digest does not depend on their number and
+// encoding.
 func (m Meta) ComputeDigest() (string, error) {
 	m.Digest, m.Name, m.Source, m.Import = "", "", nil, nil
-	m.Space = ""
+	m.Space, m.Growth = "", nil
 	files := []File{{Name: SequencesDir, Content: addContents(m.sequenceFiles())}}
 	for _, f := range m.Files {
-		if slices.Contains(itemFiles, f.Name) {
+		if isItemFile(f.Name) {
 			files = append(files, File{Name: f.Name, Content: f.Content})
 		}
 	}
@@ -71,6 +74,8 @@ func (m Meta) ComputeDigest() (string, error) {
 
 // itemFiles have a row for each item.
 var itemFiles = []string{ItemsName, VectorsName, PopularityName}
+
+func isItemFile(name string) bool { return name == RecentName || slices.Contains(itemFiles, name) }
 
 // ReadMeta reads and validates dataset.json.
 func ReadMeta(ctx context.Context, src Source) (Meta, error) {
@@ -153,6 +158,15 @@ func (m *Meta) Validate() error {
 			"because the model learns to predict positives")
 	case m.VectorDim < 1 || m.VectorDim > 1<<16:
 		return fmt.Errorf("vector_dim %d: want 1 to %d", m.VectorDim, 1<<16)
+	case m.Fitted < 0 || m.Fitted > m.Items || (m.Fitted == 0) != (m.Origin == ""):
+		return fmt.Errorf("fitted_items %d: want 1 to %d with an origin, and none without", m.Fitted, m.Items)
+	case m.hasRecent() && m.VectorDim < DegreeColumns:
+		return fmt.Errorf("vector_dim %d: want at least %d with %s", m.VectorDim, DegreeColumns, RecentName)
+	}
+	if m.Growth != nil {
+		if err := m.Growth.validate(); err != nil {
+			return err
+		}
 	}
 	if err := m.validateFiles(); err != nil {
 		return err
@@ -173,7 +187,7 @@ func (m *Meta) validateFiles() error {
 	have := map[string]bool{}
 	users, actions := 0, int64(0)
 	for _, f := range m.Files {
-		if !slices.Contains(itemFiles, f.Name) && !isSequenceFile(f.Name) {
+		if !isItemFile(f.Name) && !isSequenceFile(f.Name) {
 			return fmt.Errorf("files: %q: want %s/part-*.parquet, %s",
 				f.Name, SequencesDir, strings.Join(itemFiles, " or "))
 		}
@@ -199,7 +213,7 @@ func (m *Meta) validateFiles() error {
 			return fmt.Errorf("files: %s is missing", name)
 		}
 	}
-	if len(m.Files) == len(itemFiles) {
+	if len(m.sequenceFiles()) == 0 {
 		return fmt.Errorf("files: %s/part-*.parquet is missing", SequencesDir)
 	}
 	if users != m.Users || actions != m.Actions {
@@ -232,6 +246,9 @@ func (m *Meta) sequenceFiles() []File {
 	slices.SortFunc(parts, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
 	return parts
 }
+
+// hasRecent tells whether candidates have other columns of popularity than histories.
+func (m *Meta) hasRecent() bool { return m.findFile(RecentName).SHA256 != "" }
 
 // findFile returns the description of a file. If the file is not listed, which Validate refuses,
 // reading the file fails.

@@ -25,8 +25,9 @@ type Dataset struct {
 	loading  sync.Mutex                  // held while files are loaded
 	sequence []atomic.Pointer[sequences] // by file; nil before the file is loaded
 
-	vectors *mapping // and popularity of the items
-	texts   *mapping // of the items; nil before they are loaded
+	vectors *mapping  // and popularity of the items
+	recent  []float32 // see Vectors.Recent
+	texts   *mapping  // of the items; nil before they are loaded
 
 	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
 }
@@ -194,7 +195,9 @@ func (d *Dataset) itemTexts() *texts {
 
 // Vectors returns the items' content vectors.
 func (d *Dataset) Vectors() Vectors {
-	return newVectors(d.meta.Items, d.meta.VectorDim, d.vectors.sections[0])
+	v := newVectors(d.meta.Items, d.meta.VectorDim, d.vectors.sections[0])
+	v.Recent = d.recent
+	return v
 }
 
 // Popularity returns, by item, the probability that a random one of the items of a random trainable

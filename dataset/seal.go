@@ -94,7 +94,11 @@ func describeFolder(ctx context.Context, dir string, m Meta) (Meta, error) {
 		return m, err
 	}
 	m.Files = append(m.Files, items)
-	for _, name := range []string{VectorsName, PopularityName} {
+	names := []string{VectorsName, PopularityName}
+	if _, err := os.Stat(filepath.Join(dir, RecentName)); err == nil {
+		names = append(names, RecentName)
+	}
+	for _, name := range names {
 		f, err := describeFile(dir, name)
 		if err != nil {
 			return m, err

@@ -143,7 +143,12 @@ func Check(ctx context.Context, src Source) []error {
 		return errors.Join(s.compare(&meta), comparePopularity(popularity.flatten(), s.popularityMatrix()))
 	})
 	badVectors := meta.withItemMatrix(ctx, src, VectorsName, meta.VectorDim, "", func(Vectors) error { return nil })
-	for _, err := range []error{badSums, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta)} {
+	if badVectors == nil && meta.hasRecent() {
+		badVectors = meta.withItemMatrix(ctx, src, RecentName, DegreeColumns, "", func(Vectors) error { return nil })
+	}
+	for _, err := range []error{
+		badSums, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta), checkGrowth(ctx, src, &meta),
+	} {
 		if err != nil {
 			s.problems = append(s.problems, err)
 		}

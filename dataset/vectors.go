@@ -21,6 +21,10 @@ type Vectors struct {
 	Rows, Cols int
 	Data       []float32
 	Half       []uint16
+	// Recent has the present popularity of the items, Rows x DegreeColumns, or is nil. It replaces
+	// the last columns of a candidate. In a history they stay, so that a user without a new action
+	// keeps the embedding.
+	Recent []float32
 }
 
 // Row returns the row of item i in Data.
@@ -38,6 +42,16 @@ func (v Vectors) ReadRow(i int, scratch []float32) []float32 {
 	return scratch[:v.Cols]
 }
 
+// ReadCandidate is ReadRow for an item that is scored. It may write to scratch in either precision.
+func (v Vectors) ReadCandidate(i int, scratch []float32) []float32 {
+	row := v.ReadRow(i, scratch)
+	if v.Recent == nil {
+		return row
+	}
+	row = append(scratch[:0], row[:v.Cols-DegreeColumns]...)
+	return append(row, v.Recent[i*DegreeColumns:][:DegreeColumns]...)
+}
+
 // flatten returns a copy of the numbers in single precision, row by row.
 func (v Vectors) flatten() []float32 {
 	all, scratch := make([]float32, 0, v.Rows*v.Cols), make([]float32, v.Cols)
@@ -49,6 +63,9 @@ func (v Vectors) flatten() []float32 {
 
 // inHalfPrecision returns the vectors in half precision if that changes no number, and otherwise v.
 func (v Vectors) inHalfPrecision() Vectors {
+	if v.Half != nil {
+		return v
+	}
 	half := make([]uint16, 0, len(v.Data))
 	for _, x := range v.Data {
 		h := safetensors.ToHalf(x)

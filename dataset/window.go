@@ -10,6 +10,18 @@ func countUntil(times []int64, ms int64) int {
 	return sort.Search(len(times), func(i int) bool { return times[i] > ms })
 }
 
+// Slice returns the actions from..to-1 in the same memory. Appending to them copies them.
+func (q Sequence) Slice(from, to int) Sequence {
+	q.Item, q.TimeMS, q.Action = q.Item[from:to:to], q.TimeMS[from:to:to], q.Action[from:to:to]
+	if q.Surface != nil {
+		q.Surface = q.Surface[from:to:to]
+	}
+	if q.Duration != nil {
+		q.Duration = q.Duration[from:to:to]
+	}
+	return q
+}
+
 // validEnds appends the indices of the actions at which a training window may end, newest first.
 // Such an action is the last one of its time, and a positive follows within the horizon. times and
 // actions end at the cut.

@@ -94,7 +94,7 @@ func (w *Writer) makeRoom(n int64) (err error) {
 		w.part = nil
 	}
 	if w.part == nil {
-		name := filepath.Join(w.dir, SequencesDir, fmt.Sprintf("part-%05d.parquet", w.parts))
+		name := filepath.Join(w.dir, filepath.FromSlash(partName(w.parts)))
 		if w.part, err = newTableWriter(name, w.sequenceColumns()); err != nil {
 			return err
 		}
@@ -104,6 +104,8 @@ func (w *Writer) makeRoom(n int64) (err error) {
 	w.inPart += n
 	return nil
 }
+
+func partName(part int) string { return fmt.Sprintf("%s/part-%05d.parquet", SequencesDir, part) }
 
 func (w *Writer) sequenceColumns() parquet.Group {
 	index := parquet.List(parquet.Leaf(parquet.Int32Type))
@@ -137,6 +139,9 @@ func (w *Writer) Item(id, text, interest string) error {
 // Vectors writes the items' vectors. Call it once. origin says where the vectors come from.
 func (w *Writer) Vectors(v Vectors, origin string) error {
 	err := writeVectorsFile(filepath.Join(w.dir, VectorsName), v.inHalfPrecision())
+	if err == nil && v.Recent != nil {
+		err = writeVectorsFile(filepath.Join(w.dir, RecentName), Vectors{Rows: v.Rows, Cols: DegreeColumns, Data: v.Recent})
+	}
 	w.meta.Vectors, w.vectorsOK = origin, err == nil
 	return err
 }

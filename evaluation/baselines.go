@@ -32,13 +32,9 @@ const (
 
 // newBaselines builds the baselines from the actions of the training users up to the cut. Only
 // tifu_knn reads earlier actions of held-out users as well, to choose its setting.
-func newBaselines(ctx context.Context, o *Options, p *population) (map[string]scorer, error) {
+func newBaselines(ctx context.Context, o *Options, p *population, related *scoring.Related) (map[string]scorer, error) {
 	t := collectTraining(o.Data, p.meta.CutMS)
 	tie := scaleCounts(t.countSince(28), tieScale)
-	related, err := scoring.FitRelated(o.Data, p.meta.CutMS)
-	if err != nil {
-		return nil, err
-	}
 	tifu, err := newTIFUKNN(ctx, o, p, t)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,9 @@ import (
 
 func newScorers(t *testing.T, d *dataset.Dataset, p *population) map[string]scorer {
 	t.Helper()
-	bs, err := newBaselines(t.Context(), &Options{Data: d, Protocol: Window, MinHistory: 3, Threads: 1}, p)
+	related, err := scoring.FitRelated(d, p.meta.CutMS)
+	check(t, err)
+	bs, err := newBaselines(t.Context(), &Options{Data: d, Protocol: Window, MinHistory: 3, Threads: 1}, p, related)
 	check(t, err)
 	if got := slices.Sorted(maps.Keys(bs)); !slices.Equal(got, slices.Sorted(slices.Values(baselineNames))) {
 		t.Errorf("baselines %v, the table has %v", got, baselineNames)

@@ -52,9 +52,11 @@
 //
 // The model's score is the product of the two towers plus the terms of package scoring. The terms
 // have one set of weights for all items and one for new items. Each set has the best recall on its
-// own targets in the validation window, which is the window before the cut. Held-out users choose
-// them: the model has seen the targets of the training users in that window, so its scores of these
-// users look too good. The baseline TIFU-KNN chooses its setting in the same way. The other
+// own targets, on days that the towers were not trained on: towers that know the days make trends
+// look useless. For a model that was trained up to the cut, these are the days of the evaluation
+// window, and the training users choose. So the targets of the evaluated users have no part in it,
+// but the three weights know the time. Without Options.TrainedUntilMS, held-out users choose on the
+// window before the cut. The baseline TIFU-KNN always chooses its setting in that way. The other
 // baselines have no setting that depends on the data.
 //
 // The same inputs give the same report, byte for byte, on any number of threads.
@@ -101,6 +103,11 @@ type Options struct {
 	CoverageUsers int
 	// TowersOnly leaves out the terms of package scoring.
 	TowersOnly bool
+	// Terms are the weights that are stored with the model. nil: they are chosen.
+	Terms *scoring.Terms
+	// TrainedUntilMS is the time of the last action that the training may have seen. The terms are
+	// chosen on later days, if there are enough. 0: they are chosen on the window before the cut.
+	TrainedUntilMS int64
 	// PerUser adds the recall of every user to the report, for each staleness.
 	PerUser bool
 }
@@ -119,7 +126,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := openEmbedder(ctx, &o)
+	e, err := openEmbedder(ctx, &o, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +143,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	r := newReport(&o)
 	r.Notes, r.Result = e.Notes, p.summarizeRanking(model)
+	if o.Protocol == Window && o.TrainedUntilMS > p.meta.CutMS {
+		r.Notes = append(r.Notes, "the model was trained on actions after the cut, so its figures are too high")
+	}
 	if e.terms != nil {
-		r.Protocol += withTerms
+		r.Protocol += withTerms + e.chosenOn
 	}
 	if !o.SkipBaselines {
 		if r.Baselines, err = evaluateBaselines(ctx, &o, p, model); err != nil {
@@ -185,6 +195,10 @@ func preparePopulation(o *Options) (*population, error) {
 	if p.evaluated > 0 {
 		return p, nil
 	}
+	if o.Protocol == Window && p.meta.CutMS == p.meta.LastMS {
+		return nil, fmt.Errorf("data set %s has no user to evaluate, because its cut is its last action: "+
+			"want one from `ringleader data add` or `import` with --eval-days", p.meta.Name)
+	}
 	when := fmt.Sprintf("up to the cut and a positive in the %g days after it", p.meta.EvalDays)
 	if o.Protocol == LastItem {
 		when = "before the last positive"
@@ -223,7 +237,11 @@ func (o *Options) setDefaults() error {
 
 // evaluateBaselines evaluates the baselines, and compares them with the model unless model is nil.
 func evaluateBaselines(ctx context.Context, o *Options, p *population, model *ranking) (map[string]Result, error) {
-	baselines, err := newBaselines(ctx, o, p)
+	related, err := scoring.FitRelated(o.Data, p.meta.CutMS)
+	if err != nil {
+		return nil, err
+	}
+	baselines, err := newBaselines(ctx, o, p, related)
 	if err != nil {
 		return nil, err
 	}

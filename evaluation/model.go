@@ -19,12 +19,14 @@ type embedder struct {
 	// alone.
 	terms     *scoring.Terms
 	catalogue *scoring.Catalogue
+	chosenOn  string // where the terms come from, for the report
 }
 
-// openEmbedder loads the model and embeds the catalogue. The embedder must be closed.
-func openEmbedder(ctx context.Context, o *Options) (*embedder, error) {
+// openEmbedder loads the model and embeds the catalogue as of a time; 0 is the cut. The embedder
+// must be closed.
+func openEmbedder(ctx context.Context, o *Options, asOfMS int64) (*embedder, error) {
 	towers, err := model.OpenTowers(ctx, model.TowerOptions{
-		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device,
+		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: asOfMS,
 	})
 	if err != nil {
 		return nil, err

@@ -88,7 +88,7 @@ func TestEmbeddings(t *testing.T) {
 	if len(p.members) <= usersAtATime {
 		t.Fatalf("only %d members", len(p.members))
 	}
-	open, err := openEmbedder(t.Context(), &o)
+	open, err := openEmbedder(t.Context(), &o, 0)
 	check(t, err)
 	defer func() { check(t, open.Close()) }()
 	e, err := open.embedMembers(t.Context(), p.members)

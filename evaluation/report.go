@@ -85,6 +85,8 @@ type Report struct {
 	Result
 	// terms of the model's score, as chosen on all users; nil if the towers score alone
 	Terms *scoring.Terms `json:"terms,omitempty"`
+	// nil if no positive is left out, or if the data set does not keep its late actions
+	Late *LateItems `json:"late_items,omitempty"`
 	// features that are off because the data set lacks a column
 	Notes     []string          `json:"notes,omitempty"`
 	Baselines map[string]Result `json:"baselines,omitempty"`
@@ -102,8 +104,11 @@ const (
 	protocol        = "among the 10 best items of the whole catalogue, averaged over users; equal scores count by expected rank. Intervals are 95 % bootstrap intervals over users. " +
 		"\"New only\" leaves out all items that the user had before. HR@10 is the fraction of users with at least one new target among the 10 best items; NDCG@10 also counts " +
 		"the places of the targets. A lead is clear if its interval excludes 0."
-	// The next two sentences are only true for data sets that are large enough to choose terms.
-	withTerms   = " The model's score adds terms for items that follow on those of the user, and for popular items; their weights were chosen on earlier targets."
+	// The next sentences are only true for data sets that are large enough to choose terms.
+	withTerms   = " The model's score adds terms for items that follow on those of the user, and for popular items; their weights "
+	onEarlier   = "were chosen on earlier targets."
+	onOthers    = "were chosen on the targets of the training users in the same window."
+	withModel   = "are stored with the model."
 	towersAlone = " The row " + towersName + " is without these terms."
 )
 

@@ -96,7 +96,7 @@ func TestStalenessAgainstReference(t *testing.T) {
 	o := newUntrainedOptions(t, d)
 	p, err := preparePopulation(&o)
 	check(t, err)
-	e, err := openEmbedder(t.Context(), &o)
+	e, err := openEmbedder(t.Context(), &o, 0)
 	check(t, err)
 	defer func() { check(t, e.Close()) }()
 	recalls := map[float64]bool{}

@@ -16,15 +16,18 @@ var (
 	trendGrid   = []float64{0, .02, .05, .1, .2, .4}
 )
 
-// ChooseTerms chooses the terms of the score for serving. It returns nil if the data set has too
-// few held-out users with actions in the window before the cut. It reads Data, Job, Params, Device,
-// MinHistory and Threads from the options.
+// ChooseTerms returns the terms of the score for serving, as Run chooses them. It returns nil if
+// the data set has too few users for that. It reads Data, Job, Params, Device, OpenTowers, Terms,
+// TrainedUntilMS, MinHistory and Threads from the options.
 func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
 	defer wrapError(&err, "choose terms")
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	e, err := openEmbedder(ctx, &o)
+	if t, _, err = chooseUnseen(ctx, &o); t != nil || err != nil {
+		return t, err
+	}
+	e, err := openEmbedder(ctx, &o, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -34,10 +37,45 @@ func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
 
 // setTerms chooses the terms of the embedder's scores.
 func (e *embedder) setTerms(ctx context.Context, o *Options) (err error) {
-	if e.terms, err = e.chooseTerms(ctx, o); e.terms != nil {
+	if e.terms, e.chosenOn, err = chooseUnseen(ctx, o); e.terms == nil && err == nil {
+		e.chosenOn = onEarlier
+		e.terms, err = e.chooseTerms(ctx, o)
+	}
+	if e.terms != nil && err == nil {
 		e.catalogue, err = scoring.NewCatalogue(o.Data, o.Data.Meta().CutMS)
 	}
 	return err
+}
+
+// chooseUnseen returns the stored terms, or chooses them on days after the training: on those up to
+// the cut, or else on those of the training users after it. It returns nil if neither have enough
+// users.
+func chooseUnseen(ctx context.Context, o *Options) (t *scoring.Terms, chosenOn string, err error) {
+	m := o.Data.Meta()
+	if o.Terms != nil || o.TrainedUntilMS == 0 || o.Protocol != Window {
+		return o.Terms, withModel, nil
+	}
+	for _, w := range []struct {
+		fromMS, untilMS int64
+		firstUser       int
+		name            string
+	}{
+		{max(o.TrainedUntilMS, m.CutMS-(m.EvalEndMS()-m.CutMS)), m.CutMS, 0, onEarlier},
+		{max(o.TrainedUntilMS, m.CutMS), m.EvalEndMS(), m.HeldoutUsers, onOthers},
+	} {
+		if w.fromMS >= w.untilMS {
+			continue
+		}
+		days, err := openDays(o, o.Data, w.fromMS, w.untilMS, w.firstUser)
+		if err != nil {
+			return nil, "", err
+		}
+		scores, err := days.ScoreTerms(ctx, *o)
+		if t := BestTerms([]TermScores{scores}); t != nil || err != nil {
+			return t, w.name, err
+		}
+	}
+	return nil, "", nil
 }
 
 // chooseTerms chooses the terms on the validation users. The terms for all items have the highest

@@ -54,7 +54,7 @@ func TestNewItemsHaveTheirOwnTerms(t *testing.T) {
 	o := newUntrainedOptions(t, d)
 	p, err := preparePopulation(&o)
 	check(t, err)
-	e, err := openEmbedder(t.Context(), &o)
+	e, err := openEmbedder(t.Context(), &o, 0)
 	check(t, err)
 	defer func() { check(t, e.Close()) }()
 	catalogue, err := scoring.NewCatalogue(d, d.Meta().CutMS)

@@ -120,7 +120,7 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 	}
 	w.Optimizer.setDefaultsOfName(open)
 	if w.Start.From != "" && open("what.optimizer.lr") {
-		w.Optimizer.LR *= startRate
+		w.Optimizer.LR *= StartRate
 	}
 	if w.Task == TaskRank || w.HasProgram() {
 		return // the other fields describe the model of embeddings

@@ -12,9 +12,9 @@ type Start struct {
 	State string `yaml:"state" json:"state"`
 }
 
-// startRate multiplies the default learning rate of a job that starts from a checkpoint.
+// StartRate multiplies the default learning rate of a job that starts from a checkpoint.
 // docs/quality.md compares it with other rates.
-const startRate = .25
+const StartRate = .25
 
 // DrawSeed returns the seed for the order of the examples. A job that starts from a checkpoint
 // mixes in that state. Otherwise a short job that runs every day would draw the same users each

@@ -100,6 +100,7 @@ func (r *Runner) embedItemRange(params device.F32, lo, hi int, out []float32) er
 	for item := lo; item < hi; item++ {
 		r.items.rowOf(int32(item))
 	}
+	r.items.endCandidates(r.vectors)
 	err := r.arena.fitBuffers(func() {
 		m.vectors, m.items = r.arena.takeMatrix(n, s.vector), r.arena.takeTower(n, s.itemHidden, s.dim, false)
 		m.scored = m.vectors

@@ -43,10 +43,10 @@ func (m *laneMemory) Close() {
 	m.constants = device.F64{}
 }
 
-// uploadRows copies the vectors of some items to the device. The device never has the vectors of
-// the whole catalogue, which may be larger than its memory. The vectors are multiplied by sqrt(V):
-// the columns of unit vectors then have unit variance.
-func (m *laneMemory) uploadRows(to device.Mat, vectors dataset.Vectors, items []int32) {
+// uploadRows copies the vectors of some items to the device; the first ones are candidates. The
+// device never has the vectors of the whole catalogue, which may be larger than its memory. The
+// vectors are multiplied by sqrt(V): the columns of unit vectors then have unit variance.
+func (m *laneMemory) uploadRows(to device.Mat, vectors dataset.Vectors, items []int32, candidates int) {
 	rows := device.View(m.arena.dev, to.Data)
 	if rows == nil {
 		m.vectorRows = slices.Grow(m.vectorRows[:0], to.Data.N)[:to.Data.N]
@@ -56,7 +56,11 @@ func (m *laneMemory) uploadRows(to device.Mat, vectors dataset.Vectors, items []
 	m.vectorRow = slices.Grow(m.vectorRow[:0], to.Cols)[:to.Cols]
 	for i, item := range items {
 		row := rows[i*to.Stride:][:to.Cols]
-		for c, x := range vectors.ReadRow(int(item), m.vectorRow) {
+		read := dataset.Vectors.ReadRow
+		if i < candidates {
+			read = dataset.Vectors.ReadCandidate
+		}
+		for c, x := range read(vectors, int(item), m.vectorRow) {
 			row[c] = scale * x
 		}
 	}

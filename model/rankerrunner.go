@@ -106,9 +106,9 @@ func (p *rankPass) computeLogits(ctx context.Context, b *dataset.RequestBatch) e
 	}
 	uploadAll(p.on, p.in.transfers())
 	items := p.in.items.item
-	p.uploadRows(p.act.vectors, p.catalogue.vectors, items)
+	p.uploadRows(p.act.vectors, p.catalogue.vectors, items, 0)
 	if p.m.sizes.user > 0 {
-		p.uploadRows(p.act.space, p.catalogue.space, items[:p.in.candidates])
+		p.uploadRows(p.act.space, p.catalogue.space, items[:p.in.candidates], 0)
 	}
 	if p.m.what.Tower == job.TowerMean {
 		device.Upload(p.on, p.act.tower.shares.Data, p.in.shares(b, p.act.tower.shares))

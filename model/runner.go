@@ -95,6 +95,7 @@ func (r *Runner) Gradient(
 	}
 	r.items.reset()
 	in.candidates.collectItems(&r.items, b, in.targets.item, r.logQ, mode)
+	r.items.endCandidates(r.vectors)
 	r.tokens.readUsers(b, 0, len(b.User), &r.m.features, &r.items)
 	if err := r.uploadInput(true); err != nil {
 		return training.Result{}, fmt.Errorf("compute gradient: %w", err)

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,9 @@ type TowerOptions struct {
 	Device    device.Device
 	Host      device.Device // a CPU that computes a part of each user's input; may be nil
 	Placement Placement     // the part of Host
+	// AsOfMS is the time as of which candidates have their popularity, see Dataset.VectorsAt. 0:
+	// the cut.
+	AsOfMS int64
 }
 
 // TowerSet has the towers of a trained network, of this package or of a program.
@@ -71,7 +75,7 @@ func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	if err != nil {
 		return nil, err
 	}
-	first, err := m.NewEmbedder(o.Device, o.Params, o.Data.Vectors())
+	first, err := m.NewEmbedder(o.Device, o.Params, o.Data.VectorsAt(cmp.Or(o.AsOfMS, o.Data.Meta().CutMS)))
 	if err != nil {
 		return nil, err
 	}

@@ -55,15 +55,12 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 	if err != nil {
 		return nil, err
 	}
-	data, closeData, err := opener.OpenAllData(ctx, o.Data)
+	opened, err := openPresent(ctx, opener, o.Data, o.AsOf, !c.Job.What.HasProgram())
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, closeData()) }()
-	asOf, err := parseAsOf(o.AsOf, data.Meta())
-	if err != nil {
-		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--as-of %w", err))
-	}
+	defer func() { err = errors.Join(err, opened.close()) }()
+	data, asOf := opened.Dataset, opened.asOfMS
 	f, err := fitToData(ctx, opener, c, data, warn)
 	if err != nil {
 		return nil, err
@@ -89,7 +86,7 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 		Program: o.Program, Now: time.Now, Note: show.Note, Progress: showEmbedded(show),
 	}
 	if !o.TowersOnly {
-		if err := addTerms(ctx, &options); err != nil {
+		if err := addTerms(ctx, opener, f, opened.sample, &options, warn); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +101,7 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 		defer options.From.Close()
 	}
 	report, err := serving.Run(ctx, options)
-	if errors.Is(err, serving.ErrOther) || errors.Is(err, checkpoints.ErrCorrupt) {
+	if errors.Is(err, serving.ErrOther) || errors.Is(err, serving.ErrShrinks) || errors.Is(err, checkpoints.ErrCorrupt) {
 		err = fmt.Errorf("%w (--full)", err)
 	}
 	if err != nil {
@@ -128,14 +125,9 @@ func loadEmbeddingModel(ctx context.Context, opener backends.Opener, checkpointU
 	return c, nil
 }
 
-// addTerms chooses the terms of the score on a sample of the users.
-func addTerms(ctx context.Context, o *serving.Options) (err error) {
-	sample, err := o.Data.OpenSample(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, sample.Close()) }()
-	o.Terms, err = evaluation.ChooseTerms(ctx, evaluation.Options{Data: sample, Job: o.Job, Params: o.Params, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads})
+// addTerms adds the terms of the score, and what they know about items.
+func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) (err error) {
+	o.Terms, err = f.chooseTerms(ctx, opener, evaluation.Options{Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads}, warn)
 	if err != nil {
 		return err
 	}
@@ -156,10 +148,13 @@ func showEmbedded(show *progress.Display) func(serving.Progress) {
 	}
 }
 
+// asOfEnd is the value of --as-of for the last action.
+const asOfEnd = "end"
+
 // parseAsOf returns the time of --as-of in unix milliseconds.
 func parseAsOf(text string, m dataset.Meta) (int64, error) {
 	switch text {
-	case "end":
+	case asOfEnd:
 		return m.LastMS, nil
 	case "cut":
 		return m.CutMS, nil

@@ -17,6 +17,8 @@ type EvaluateOptions struct {
 	Staleness  []evaluation.Staleness
 	Protocol   evaluation.Protocol
 	TowersOnly bool // no terms for repeats, related items and trends
+	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
+	TermsBeforeCut bool
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
@@ -53,6 +55,45 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 		return nil, err
 	}
 	defer closeProgram()
-	return evaluation.Run(ctx, evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
-		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly})
+	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly}
+	if !o.TermsBeforeCut {
+		if err := f.addStoredTerms(ctx, opener, &options); err != nil {
+			return nil, err
+		}
+	}
+	report, err := evaluation.Run(ctx, options)
+	if err != nil || report.Targets != evaluation.Window {
+		return report, err
+	}
+	late, err := evaluateLate(ctx, opener, c, options, sample.Meta().HeldoutUsers < data.Meta().HeldoutUsers)
+	report.AddLate(late)
+	return report, err
+}
+
+// evaluateLate describes the items that came after the cut of o.Data, or returns nil if no held-out
+// user chose one.
+func evaluateLate(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, o evaluation.Options, sampled bool) (_ *evaluation.LateItems, err error) {
+	log, err := o.Data.ReadLate(ctx)
+	if err != nil {
+		return nil, backends.WithStoreCode(err)
+	}
+	m, late := o.Data.Meta(), evaluation.CountLate(o.Data, log, sampled)
+	if late == nil || c.Job.What.HasProgram() {
+		return late, nil
+	}
+	whole, closeWhole, err := openWhole(ctx, o.Data, m.CutMS)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, closeWhole()) }()
+	f, err := fitToData(ctx, opener, c, whole, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	if err := whole.LoadAll(ctx); err != nil {
+		return nil, err
+	}
+	o.Data, o.Params = whole, f.params
+	return late, late.Measure(ctx, o, m.Items)
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 	"github.com/ringleader-dev/ringleader/internal/weblisten"
 	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/scoring"
 	"github.com/ringleader-dev/ringleader/serving/server"
 )
 
@@ -38,7 +37,7 @@ type ServeOptions struct {
 	Queue      int
 	Deadline   time.Duration
 	Drain      time.Duration // in which the server still answers new requests after SIGTERM
-	Reload     time.Duration // between two looks for a newer checkpoint; 0: never
+	Reload     time.Duration // between two looks for other data and checkpoints; 0: never
 	Device     backends.DeviceOptions
 	Placement  string // part of the network that runs on the CPU beside a GPU, see model.Placement
 
@@ -53,19 +52,8 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 		return err
 	}
 	defer l.Close() // closed by server.Serve, unless an error comes first
-	data, closeData, err := opener.OpenAllData(ctx, o.Data)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, closeData()) }()
-	sample, err := data.OpenSample(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, sample.Close()) }()
-	asOf, err := parseAsOf(o.AsOf, data.Meta())
-	if err != nil {
-		return exitcode.With(exitcode.Usage, fmt.Errorf("--as-of %w", err))
+	if o.Ranker == "" && o.RankBy != "" {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: want none without --ranker", o.RankBy))
 	}
 	dev, err := backends.OpenDevice(o.Device)
 	if err != nil {
@@ -79,41 +67,31 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	if host != nil {
 		defer func() { err = errors.Join(err, host.Close()) }()
 	}
-	options := server.Options{Data: data, Device: dev, Host: host, Placement: placement, AsOfMS: asOf, ReloadEvery: o.Reload, Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log}
-	models := &modelSource{opener: opener, flag: "checkpoint", runURL: o.Checkpoint, data: data, towersOnly: o.TowersOnly, sample: sample, device: dev, warn: warn}
-	defer models.close()
-	if err := o.addModel(ctx, &options, models); err != nil {
+	e := &editions{opener: opener, options: &o, device: dev, warn: warn}
+	if err := e.openFirst(ctx); err != nil {
 		return err
 	}
-	if err := o.addRanker(ctx, &options, &modelSource{opener: opener, flag: "ranker", runURL: o.Ranker, data: data, ranker: true, warn: warn}); err != nil {
-		return err
+	defer func() { err = errors.Join(err, e.current.close()) }()
+	first := e.current
+	options := server.Options{
+		Data: first.Data, AsOfMS: first.AsOfMS, Scoring: first.Scoring, Model: first.Model, Ranker: first.Ranker,
+		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload,
+		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log,
+	}
+	if o.Ranker != "" {
+		if options.RankBy, err = parseWeights(o.RankBy, first.Data.Meta().Ranking.Labels); err != nil {
+			return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: %w", o.RankBy, err))
+		}
+	}
+	if o.Reload > 0 {
+		options.NextEdition = e.loadNext
+		options.NextModel = func(ctx context.Context) (*server.Model, error) { return e.current.model.loadNext(ctx) }
+		options.NextRanker = func(ctx context.Context) (*server.Model, error) { return e.current.ranker.loadNext(ctx) }
 	}
 	// The lanes compute in C. A call of C occupies a processor of Go's scheduler for milliseconds,
 	// so the handlers of requests need processors of their own.
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + dev.Lanes())
 	return server.Serve(ctx, l, options, func() { ready(o.url) })
-}
-
-// addModel loads the model that finds items, if the server has one.
-func (o *ServeOptions) addModel(ctx context.Context, to *server.Options, models *modelSource) (err error) {
-	if o.Checkpoint == "" {
-		return nil
-	}
-	if !o.TowersOnly {
-		fmt.Fprintln(models.warn, "ringleader: choosing the terms of the score, which takes some seconds (--towers-only leaves them out)")
-	}
-	if to.Model, err = models.loadFirst(ctx); err != nil {
-		return err
-	}
-	if !o.TowersOnly {
-		if to.Scoring, err = scoring.NewCatalogue(models.sample, to.AsOfMS); err != nil {
-			return err
-		}
-	}
-	if o.Reload > 0 {
-		to.NextModel = models.loadNext
-	}
-	return nil
 }
 
 // openHost opens the CPU if it computes a part of the network beside a GPU.
@@ -130,27 +108,6 @@ func (o *ServeOptions) openHost(dev device.Device) (device.Device, model.Placeme
 	}
 	host, err := backends.OpenDevice(backends.DeviceOptions{Name: "cpu", Lanes: dev.Lanes()})
 	return host, p, err
-}
-
-// addRanker loads the ranking model, if the server has one.
-func (o *ServeOptions) addRanker(ctx context.Context, to *server.Options, models *modelSource) (err error) {
-	if o.Ranker == "" {
-		if o.RankBy != "" {
-			return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: want none without --ranker", o.RankBy))
-		}
-		return nil
-	}
-	r := to.Data.Meta().Ranking
-	if r == nil {
-		return exitcode.With(exitcode.Input, fmt.Errorf("--data %s: it has no ranking requests, from which the counters of --ranker come; import it with --requests", o.Data))
-	}
-	if to.RankBy, err = parseWeights(o.RankBy, r.Labels); err != nil {
-		return exitcode.With(exitcode.Usage, fmt.Errorf("--rank-by %s: %w", o.RankBy, err))
-	}
-	if to.Ranker, err = models.loadFirst(ctx); err == nil && o.Reload > 0 {
-		to.NextRanker = models.loadNext
-	}
-	return err
 }
 
 // parseWeights reads the weights of labels from LABEL=WEIGHT,... The default is the first label.

@@ -24,21 +24,26 @@ type modelSource struct {
 	runURL     string
 	ranker     bool // the run trains a ranking model
 	towersOnly bool
+	serving    bool             // the server answers requests already
 	data       *dataset.Dataset // of the server
 	sample     *dataset.Dataset // users on which the terms of the score are chosen
 	device     device.Device
 	warn       io.Writer
 
 	newest string // directory of the newest checkpoint when a model was loaded last
+	found  string // the same, when a checkpoint was read last
 	served *server.Model
 
 	program *program.Program // of the run's job; nil before the first model, and for other jobs
 }
 
 // loadNext returns the model of a newer checkpoint, or nil if the run has no newer one. A damaged
-// checkpoint is read only once.
+// checkpoint is read only once. s may be nil.
 func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
-	newest, err := s.findNewest(ctx)
+	if s == nil {
+		return nil, nil
+	}
+	newest, err := findNewest(ctx, s.opener, s.runURL)
 	if err != nil || newest == s.newest {
 		return nil, err
 	}
@@ -51,8 +56,8 @@ func (s *modelSource) loadNext(ctx context.Context) (*server.Model, error) {
 }
 
 // findNewest returns the directory of the newest checkpoint of the run.
-func (s *modelSource) findNewest(ctx context.Context) (string, error) {
-	store, dir, err := s.opener.OpenRun(ctx, s.runURL)
+func findNewest(ctx context.Context, opener backends.Opener, runURL string) (string, error) {
+	store, dir, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return "", err
 	}
@@ -69,23 +74,34 @@ func (s *modelSource) findNewest(ctx context.Context) (string, error) {
 			return c.Dir, nil
 		}
 	}
-	return "", backends.WithStoreCode(fmt.Errorf("run %s: %w", s.runURL, checkpoints.ErrNotExist))
+	return "", backends.WithStoreCode(fmt.Errorf("run %s: %w", runURL, checkpoints.ErrNotExist))
 }
 
 // loadFirst loads the newest good checkpoint.
 func (s *modelSource) loadFirst(ctx context.Context) (*server.Model, error) {
 	m, err := s.loadNewest(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("--%s %s: %w", s.flag, s.runURL, err)
+		return nil, s.nameFlag(err)
 	}
 	return m, nil
 }
 
-// loadNewest loads the newest good checkpoint. It notes whether the model was trained on other data
-// than those of the server, unless the model before it was trained on the same.
+func (s *modelSource) nameFlag(err error) error {
+	return fmt.Errorf("--%s %s: %w", s.flag, s.runURL, err)
+}
+
+// loadNewest loads the model of the newest good checkpoint.
 func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
-	newest, err := s.findNewest(ctx)
+	c, err := s.readNewest(ctx)
 	if err != nil {
+		return nil, err
+	}
+	return s.loadModel(ctx, c)
+}
+
+// readNewest reads the newest good checkpoint, and refuses one of the wrong kind.
+func (s *modelSource) readNewest(ctx context.Context) (_ *backends.Checkpoint, err error) {
+	if s.found, err = findNewest(ctx, s.opener, s.runURL); err != nil {
 		return nil, err
 	}
 	c, err := s.opener.LoadCheckpointWithJob(ctx, s.runURL, s.warn)
@@ -100,6 +116,12 @@ func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
 	} else if !isRanker && s.ranker {
 		return nil, exitcode.With(exitcode.Input, errors.New("the checkpoint has a model of users and items; want a ranking model (what.task: rank)"))
 	}
+	return c, nil
+}
+
+// loadModel prepares the checkpoint of readNewest for the data set. It notes differences between
+// the data sets, unless the model before it was trained on the same.
+func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*server.Model, error) {
 	warn := s.warn
 	if s.served != nil && s.served.Job.DataDigest == c.Job.What.DataDigest {
 		warn = io.Discard
@@ -118,11 +140,11 @@ func (s *modelSource) loadNewest(ctx context.Context) (*server.Model, error) {
 		m.OpenTowers = backends.TowersOf(s.program, m.Params)
 	}
 	if s.served == nil || m.State != s.served.State {
-		if err := s.chooseTerms(ctx, m); err != nil {
+		if err := s.chooseTerms(ctx, f, m, warn); err != nil {
 			return nil, err
 		}
 	}
-	s.newest, s.served = newest, m
+	s.newest, s.served = s.found, m
 	return m, nil
 }
 
@@ -135,15 +157,15 @@ func (s *modelSource) close() {
 
 // chooseTerms chooses the terms of the model's score, as evaluate does. For a newer model, it uses
 // one thread, because the server answers requests at the same time.
-func (s *modelSource) chooseTerms(ctx context.Context, m *server.Model) (err error) {
+func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Model, warn io.Writer) (err error) {
 	if s.towersOnly || s.ranker {
 		return nil
 	}
 	threads := 0
-	if s.served != nil {
+	if s.served != nil || s.serving {
 		threads = 1
 	}
-	m.Terms, err = evaluation.ChooseTerms(ctx, evaluation.Options{Data: s.sample, Job: m.Job, Params: m.Params, Device: s.device, OpenTowers: m.OpenTowers, Threads: threads})
+	m.Terms, err = f.chooseTerms(ctx, s.opener, evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers, Threads: threads}, warn)
 	if err == nil && m.Terms == nil {
 		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: the model's towers score alone")
 	}

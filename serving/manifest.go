@@ -186,10 +186,16 @@ func (m *Manifest) checkSameModel(id *Identity) error {
 		return fmt.Errorf("%w: dimension %d, this is %d", ErrOther, m.Dim, id.Dim)
 	case m.Numerics != id.Numerics:
 		return fmt.Errorf("%w: numerics class %s, this is %s", ErrOther, m.Numerics, id.Numerics)
-	case !slices.Equal(m.Actions, id.Actions):
+	case !agree(m.Actions, id.Actions):
 		return fmt.Errorf("%w: action types %q, this data set has %q", ErrOther, m.Actions, id.Actions)
-	case !slices.Equal(m.Surfaces, id.Surfaces):
+	case !agree(m.Surfaces, id.Surfaces):
 		return fmt.Errorf("%w: surfaces %q, this data set has %q", ErrOther, m.Surfaces, id.Surfaces)
 	}
 	return nil
+}
+
+// agree tells whether one vocabulary continues the other, so that no number has two meanings.
+func agree(a, b []string) bool {
+	n := min(len(a), len(b))
+	return slices.Equal(a[:n], b[:n]) && (n > 0 || len(a) == len(b))
 }

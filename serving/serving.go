@@ -163,7 +163,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 			formatTime(o.AsOfMS), formatTime(x.meta.FirstMS))
 	}
 	x.towers, err = model.OpenTowers(ctx, model.TowerOptions{
-		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device,
+		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: o.AsOfMS,
 	})
 	if err != nil {
 		return nil, err
@@ -183,6 +183,9 @@ func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-
 func (x *export) writeGeneration(ctx context.Context) error {
 	previous, err := x.openPrevious(ctx)
 	if err != nil {
+		return err
+	}
+	if err := x.checkSize(ctx); err != nil {
 		return err
 	}
 	m, err := x.findFinishedGeneration(ctx)

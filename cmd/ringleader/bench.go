@@ -16,7 +16,7 @@ func newBench() *cobra.Command {
 	return newGroup("bench", "Measure training steps, sums, checkpoints, recovery and servers on this machine", "",
 		"  ringleader bench step\n  ringleader bench train --data demo-run/data",
 		benchStep(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(), benchCheckpoint(),
-		benchRecovery(), benchSchedule(), benchServe(), benchPlacements())
+		benchRecovery(), benchReplay(), benchSchedule(), benchServe(), benchPlacements())
 }
 
 // addBenchFlags adds the flags of benchmarks that compute steps.

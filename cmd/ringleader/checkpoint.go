@@ -19,7 +19,7 @@ local", or the store of a job: a path, file:///PATH, or s3://BUCKET/PREFIX.
 
 For a run, the commands use the newest good checkpoint.`,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
-		checkpointList(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
+		checkpointList(), checkpointChooseTerms(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
 		checkpointImport())
 }
 

@@ -21,9 +21,9 @@ import (
 )
 
 func newData() *cobra.Command {
-	return newGroup("data", "Import, check and describe data sets", "",
+	return newGroup("data", "Import, extend, check and describe data sets", "",
 		"  ringleader data import log.csv --out shop --user customer --time ordered_at --item sku",
-		dataImport(), dataComplete(), dataCheck(), dataDescribe(), dataUpgrade(), dataAudit(), dataAddVectors())
+		dataImport(), dataAdd(), dataComplete(), dataCheck(), dataDescribe(), dataUpgrade(), dataAudit(), dataAddVectors())
 }
 
 func dataImport() *cobra.Command {
@@ -50,15 +50,12 @@ The same files and options always give the same bytes.`,
       --user column0 --item column1 --time column3 \
       --action "CASE WHEN column2 >= 7 THEN 'liked' ELSE 'rated' END" --positive liked`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if sqlFile != "" {
-				text, err := os.ReadFile(sqlFile)
-				if err != nil {
-					return exitcode.With(exitcode.Input, fmt.Errorf("--sql: want a file with a query: %w", err))
-				}
-				o.SQL = string(text)
+			if err := completeOptions(cmd, &o, args, sqlFile); err != nil {
+				return err
 			}
-			o.Sources, o.Now = args, time.Now()
-			o.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }
+			if cmd.Flags().Changed("eval-days") && o.EvalDays == 0 {
+				o.Log("note: --eval-days 0 is the default window; --cut end trains up to the last action")
+			}
 			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
@@ -70,6 +67,21 @@ The same files and options always give the same bytes.`,
 			return printMeta(cmd, o.Out, meta)
 		},
 	}
+	addLogFlags(cmd, &o, &sqlFile)
+	f := cmd.Flags()
+	f.StringVar(&o.Requests, "requests", "", "FILE: impressions for ranking, a row for each item shown: user, time, item, --labels, and optionally request, surface, chunk; or a .sql query for them")
+	f.StringSliceVar(&o.Labels, "labels", nil, "COLUMN,...: columns of --requests that say what the user did with the item")
+	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time (default: half of the time up to --rank-until)")
+	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
+	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
+	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated (default: 14, or a quarter of a log of less than 56 days)")
+	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
+	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose")
+	return cmd
+}
+
+// addLogFlags adds the flags that say how a log is read.
+func addLogFlags(cmd *cobra.Command, o *importer.Options, sqlFile *string) {
 	f := cmd.Flags()
 	f.StringVar(&o.Out, "out", "", "URL: new data set: a directory, or s3://BUCKET/PREFIX (required)")
 	f.StringVar(&o.Name, "name", "", "NAME: name of the data set (default: the last part of --out)")
@@ -82,7 +94,7 @@ The same files and options always give the same bytes.`,
 	f.StringVar(&o.Surface, "surface", "", "COLUMN: part of the product where the action happened")
 	f.StringSliceVar(&o.Positive, "positive", nil, "TYPE,...: types of action that the model learns to predict (required with --action)")
 	f.StringVar(&o.Where, "where", "", "CONDITION: import only the rows that meet this condition")
-	f.StringVar(&sqlFile, "sql", "", "FILE: query in place of the columns above; it reads src1, src2, ... and returns user, time, item, and optionally action, duration, surface")
+	f.StringVar(sqlFile, "sql", "", "FILE: query in place of the columns above; it reads src1, src2, ... and returns user, time, item, and optionally action, duration, surface")
 	f.BoolVar(&o.SkipBad, "skip-bad", false, "leave out broken lines and rows without a user, item or time, and count them")
 	f.StringVar(&o.CSV, "csv", "", "OPTIONS: options of DuckDB's CSV reader, for example delim='::', header=false")
 	f.StringVar(&o.ItemsCSV, "items-csv", "", "OPTIONS: as --csv, for --items and --vectors (default: --csv, if its delimiter is in the file)")
@@ -91,17 +103,22 @@ The same files and options always give the same bytes.`,
 	f.StringSliceVar(&o.ItemText, "item-text", nil, "COLUMN,...: texts in --items, from which item vectors are made")
 	f.StringVar(&o.Interest, "interest", "", "COLUMN: interest or category in --items")
 	f.StringVar(&o.Vectors, "vectors", "", "FILE: your own item vectors, in the columns id and vector (default: made from text and co-occurrence)")
-	f.StringVar(&o.Requests, "requests", "", "FILE: impressions for ranking, a row for each item shown: user, time, item, --labels, and optionally request, surface, chunk; or a .sql query for them")
-	f.StringSliceVar(&o.Labels, "labels", nil, "COLUMN,...: columns of --requests that say what the user did with the item")
-	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time (default: half of the time up to --rank-until)")
-	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
-	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: --eval-days before the last action)")
-	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated (default: 14, or a quarter of a log of less than 56 days)")
-	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
-	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose")
 	f.BoolVar(&o.AllowFuture, "allow-future", false, "accept times in the future")
 	f.StringVar(&o.Memory, "memory", "", "SIZE: limit on memory, for example 4GB (default: 80 % of the machine's)")
-	return cmd
+}
+
+// completeOptions sets the options that are no plain flags.
+func completeOptions(cmd *cobra.Command, o *importer.Options, sources []string, sqlFile string) error {
+	if sqlFile != "" {
+		text, err := os.ReadFile(sqlFile)
+		if err != nil {
+			return exitcode.With(exitcode.Input, fmt.Errorf("--sql: want a file with a query: %w", err))
+		}
+		o.SQL = string(text)
+	}
+	o.Sources, o.Now = sources, time.Now()
+	o.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }
+	return nil
 }
 
 // writeData calls write with the folder of a new data set, and the last part of out as its name. If

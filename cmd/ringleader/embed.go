@@ -43,7 +43,7 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 	f := cmd.Flags()
 	f.StringVar(&o.Out, "out", "", "URL: where to write: a directory, or s3://BUCKET/PREFIX (required)")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
-	f.BoolVar(&o.Full, "full", false, "compute all embeddings again; needed for a new model")
+	f.BoolVar(&o.Full, "full", false, "compute all embeddings again; needed for a new model, and for a data set with less than half of the users")
 	addTowersFlag(cmd, &o.TowersOnly)
 	addProgramsFlag(cmd)
 	f.StringVar(&o.From, "from", "", "URL: earlier embeddings of the same model (default: --out)")

@@ -32,8 +32,12 @@ TIFU-KNN, which mixes the user's own items with those of similar users.
 
 The model's score is the product of the two towers' vectors, plus terms for items
 that the user had before, for items that follow on them, and for items that are
-popular this week. The weights of the terms are chosen on the window before the cut.
---towers-only leaves the terms out.
+popular this week. Unless the model has stored weights for the terms, they are chosen
+on days that it was not trained on, and never on the evaluated targets. --towers-only
+leaves the terms out.
+
+Items that came after the cut are no targets. The report says how many positives
+that leaves out, and how well the model ranks these items among themselves.
 
 --protocol last-item predicts the last item of each held-out user from the actions
 before it. This is the protocol of most published tables for MovieLens; compare
@@ -77,6 +81,7 @@ first have a label, such as a click, beside popularity.`,
 	f.StringSliceVar(&staleness, "staleness", []string{"once"}, "WHEN,...: when users are embedded again: once (only at the cut), daily, realtime (after each action)")
 	f.StringVar(&protocol, "protocol", "window", "NAME: window (positives in the days after the cut) or last-item (the last positive of each user)")
 	addTowersFlag(cmd, &o.TowersOnly)
+	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "choose the weights of the terms on the window before the cut, so that the score knows nothing of later days")
 	addProgramsFlag(cmd)
 	addJSONFlag(cmd, &jsonFile)
 	f.StringVar(&htmlFile, "html", "", "FILE: write the report with plots to this file")

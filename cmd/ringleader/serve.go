@@ -21,7 +21,9 @@ reads the past of users from --data. A request can add newer actions.
 With --ranker, a ranking model sorts the items that the first model finds, or the
 candidates of the request. Without --checkpoint, each request must have candidates.
 
-When a run has a newer checkpoint, the server switches to it. No request is lost.
+When a run has a newer checkpoint, the server switches to it. --data, --checkpoint and
+--ranker may be symbolic links, or files with a path or URL: when they change, the
+server switches data and models together. No request is lost.
 
 Other machines can reach the server only with --tls-cert, --tls-key and
 --password-file.`,
@@ -42,7 +44,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
 	addTowersFlag(cmd, &o.TowersOnly)
 	addProgramsFlag(cmd)
-	f.DurationVar(&o.Reload, "reload", 10*time.Second, "DURATION: look for a newer checkpoint this often; 0: never")
+	f.DurationVar(&o.Reload, "reload", 10*time.Second, "DURATION: look for other data and newer checkpoints this often; 0: never")
 	f.IntVar(&o.Queue, "queue", 256, "N: waiting requests; further ones get status 429")
 	f.DurationVar(&o.Deadline, "deadline", time.Second, "DURATION: a request without an answer by then gets status 504")
 	f.DurationVar(&o.Drain, "drain", time.Second, "DURATION: after SIGTERM, answer new requests for this long, until clients and load balancers use other servers")

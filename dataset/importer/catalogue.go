@@ -21,6 +21,11 @@ func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 			m.EvalDays = max(math.Floor(days*24/4), 1) / 24 // whole hours
 		}
 	}
+	if o.Cut == CutAtEnd {
+		m.CutMS = last
+		db.decide(o, "cut", "%s (the last action), no evaluation", formatTime(last))
+		return nil
+	}
 	m.CutMS = last - int64(m.EvalDays*dayMS)
 	from := "the evaluation window before the last action"
 	if o.Cut != "" {
@@ -31,8 +36,8 @@ func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 	}
 	db.decide(o, "cut", "%s (%s), evaluation on %g days after it", formatTime(m.CutMS), from, m.EvalDays)
 	if m.CutMS < first || m.CutMS >= last {
-		return fmt.Errorf("cut %s: want a time from the first action, %s, to before the last action, %s, so that there are actions for training and for evaluation",
-			formatTime(m.CutMS), formatTime(first), formatTime(last))
+		return fmt.Errorf("cut %s: want a time from the first action, %s, to before the last action, %s, so that there are actions for training and for evaluation; or %s, to train on all",
+			formatTime(m.CutMS), formatTime(first), formatTime(last), CutAtEnd)
 	}
 	return nil
 }
@@ -40,6 +45,12 @@ func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 // defaultEvalDays is the evaluation window of logs of at least four times this length. Shorter logs
 // have a quarter of their length.
 const defaultEvalDays = 14
+
+// Limits of the vocabularies.
+const (
+	maxTypes    = 1000
+	maxSurfaces = 10000
+)
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
@@ -50,8 +61,8 @@ func (db *database) choosePositives(ctx context.Context, o *Options) ([]string, 
 		return nil, err
 	}
 	have := printable.Escape(strings.Join(types[:min(len(types), 50)], ", "))
-	if len(types) > 1000 {
-		return nil, fmt.Errorf("action: %d different values, such as %s: want at most 1000", len(types), have)
+	if len(types) > maxTypes {
+		return nil, fmt.Errorf("action: %d different values, such as %s: want at most %d", len(types), have, maxTypes)
 	}
 	positive := o.Positive
 	if len(positive) == 0 {
@@ -105,6 +116,9 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	}
 	if left == 0 {
 		return fmt.Errorf("no item has positive actions of at least %d users up to the cut %s", o.MinItemUsers, formatTime(m.CutMS))
+	}
+	if o.Cut == CutAtEnd {
+		m.CutMS = latest // later actions are on items without a positive one
 	}
 	if latest < m.CutMS {
 		return fmt.Errorf("cut %s: all actions after it are on items without positive actions of at least %d users before it: want a later time with the option cut, or fewer eval-days, so that the catalogue has the items of that time",
@@ -163,8 +177,8 @@ func (db *database) readVocabularies(ctx context.Context, o *Options, m *dataset
 		if m.Surfaces, err = db.queryTexts(ctx, "SELECT id FROM surfaces ORDER BY idx"); err != nil {
 			return err
 		}
-		if len(m.Surfaces) > 10000 {
-			return fmt.Errorf("surface: %d different values: want at most 10000", len(m.Surfaces))
+		if len(m.Surfaces) > maxSurfaces {
+			return fmt.Errorf("surface: %d different values: want at most %d", len(m.Surfaces), maxSurfaces)
 		}
 	}
 	return nil

@@ -94,7 +94,12 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 			return nil, err
 		}
 		t := timeColumn{name: c.name, isISO: isTime}
-		if isTime {
+		if typed != "" && !isTime && joining.MatchString(mentioned) {
+			if t.isDigits, err = db.hasLeadingZeros(ctx, relation, column); err != nil {
+				return nil, err
+			}
+		}
+		if isTime || t.isDigits {
 			added = append(added, presentSQL(column)+" AS "+quoteName(t.textName()))
 		} else if typed == "" {
 			var toMS string
@@ -106,7 +111,7 @@ func (db *database) createTypedView(ctx context.Context, name, relation string, 
 		if typed != "" {
 			replaced = append(replaced, typed+" AS "+column)
 		}
-		if isTime || typed == "" {
+		if isTime || t.isDigits || typed == "" {
 			times = append(times, t)
 		}
 	}
@@ -128,7 +133,7 @@ func (db *database) findType(ctx context.Context, relation, column string) (type
 	value := presentSQL(column)
 	types := []string{
 		"TRY_CAST(" + value + " AS BIGINT)",
-		"TRY_CAST(" + value + " AS DOUBLE)",
+		"TRY_CAST(" + db.decimalSQL(value) + " AS DOUBLE)",
 		"make_timestamp_ms(" + dateSQL(value, "%Y-%m-%d") + ")",
 		"CASE WHEN lower(" + column + ") IN ('true', 'false') THEN lower(" + column + ") = 'true' END",
 	}

@@ -26,12 +26,16 @@ type database struct {
 	read       int64             // rows of the sources
 	skipped    []string          // what the option skip-bad has left out, with counts
 	timeFormat string            // of the sources, or that of the option
+	csv        arguments         // the option
 	skipBad    bool              // the option
 	// expression for the times of the sources, if they are no column
 	timeExpression string
 	zonedLog       bool     // the expression returns times with a time zone
 	oddTimes       string   // accepted times that are probably errors
 	decisions      []string // for the user, see dataset.Meta.Import
+
+	options stored // of an import
+	adding  bool   // the sources are added to a data set
 
 	firstMS, lastMS int64 // of the table actions
 }
@@ -46,6 +50,7 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 		return nil, errors.Join(fmt.Errorf("start DuckDB: %w", err), pool.Close())
 	}
 	db := &database{pool: pool, conn: conn, dir: dir, headers: map[string]string{}, timeFormat: o.TimeFormat, skipBad: o.SkipBad}
+	db.csv, _ = parseArguments(o.CSV) // checkTexts has refused other texts
 	settings := []string{
 		"SET autoinstall_known_extensions = false", // an import must not fetch code
 		"SET autoload_known_extensions = false",

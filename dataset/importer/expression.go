@@ -17,8 +17,11 @@ import (
 // timeColumn is a text column whose values are times.
 type timeColumn struct {
 	name  string
-	isISO bool  // expressions see the column as timestamps, unless they join texts
-	err   error // why the values cannot be compared as times
+	isISO bool // expressions see the column as timestamps, unless they join texts
+	// isDigits marks numbers with zeros in front, such as the time of day 083000. Expressions see
+	// numbers, unless they join texts.
+	isDigits bool
+	err      error // why the values cannot be compared as times
 }
 
 // The typed view has these further columns for a time column.
@@ -29,13 +32,17 @@ func (c *timeColumn) timeName() string { return optionPrefix + "time " + c.name 
 type use int
 
 const (
-	useAny use = iota
-	useText
+	useAny    use = iota
+	useText       // joined as it is
+	useFormat     // printed with a format
 	useTime
 )
 
-// joiners are the functions that take times as text.
-var joiners = []string{"||", "concat", "concat_ws", "format", "printf"}
+// textUses are the functions that take times as text.
+var textUses = map[string]use{"||": useText, "concat": useText, "concat_ws": useText, "format": useFormat, "printf": useFormat}
+
+// joining matches expressions that may have a function of useText.
+var joining = regexp.MustCompile(`\|\||concat`)
 
 var isoDate = regexp.MustCompile(`^\s*[0-9]{4}-[0-9]{2}`)
 
@@ -44,9 +51,8 @@ func operandUse(node map[string]any) use {
 	kind, _ := node["type"].(string)
 	switch node["class"] {
 	case "FUNCTION":
-		if name, _ := node["function_name"].(string); slices.Contains(joiners, name) {
-			return useText
-		}
+		name, _ := node["function_name"].(string)
+		return textUses[name]
 	case "CAST":
 		to, _ := node["cast_type"].(map[string]any)
 		if id, _ := to["id"].(string); id == "DATE" || strings.HasPrefix(id, "TIMESTAMP") {
@@ -140,7 +146,8 @@ func (db *database) bindExpression(ctx context.Context, c *optionColumn, view st
 			i := slices.IndexFunc(times, func(t timeColumn) bool { return strings.EqualFold(t.name, name) })
 			switch {
 			case i < 0:
-			case times[i].isISO && as == useText:
+			case times[i].isDigits && as != useText:
+			case times[i].isDigits, times[i].isISO && (as == useText || as == useFormat):
 				return times[i].textName()
 			case !times[i].isISO && (as == useTime || all && as == useAny):
 				if times[i].err != nil {
@@ -165,5 +172,5 @@ func (db *database) bindExpression(ctx context.Context, c *optionColumn, view st
 			err = bindErr
 		}
 	}
-	return err
+	return db.adviseNumbers(ctx, err, c.text, view)
 }

@@ -14,7 +14,10 @@ import (
 // Import reads the sources and writes the folder of a data set. Readers see a complete data set or
 // none, also after a crash or a power cut. Errors name the option, the value, and what is allowed.
 func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
-	o, err = o.withDefaults()
+	given := storedOf(&o)
+	if o, err = o.withDefaults(); err == nil && len(o.Sources) == 0 {
+		err = errors.New("sources: want at least one file")
+	}
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
 	}
@@ -27,6 +30,7 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
 	}
+	db.options = given
 	meta, err = db.importAll(ctx, &o, out)
 	if err = errors.Join(err, db.close()); err != nil {
 		if ctx.Err() != nil {
@@ -39,39 +43,12 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 
 // importAll makes all steps, from the sources to the finished folder.
 func (db *database) importAll(ctx context.Context, o *Options, out *output) (dataset.Meta, error) {
-	m := dataset.Meta{Name: o.Name, Holdout: o.Holdout, EvalDays: o.EvalDays}
-	for _, s := range slices.Concat(o.Sources, []string{o.Items, o.Vectors, o.Requests}) {
-		if s != "" {
-			m.Source = append(m.Source, filepath.Base(s))
-		}
-	}
-	if err := db.loadSources(ctx, o); err != nil {
-		return m, err
-	}
-	var kind string
-	err := db.scanFiles(ctx, o, db.reads, func() (err error) {
-		kind, err = db.stageRows(ctx, o)
-		return err
-	})
-	if err != nil {
+	m := dataset.Meta{Name: o.Name, Holdout: o.Holdout, EvalDays: o.EvalDays, Source: listSources(o)}
+	if err := db.readSources(ctx, o); err != nil {
 		return m, err
 	}
 	m.Durations = o.Duration != "" // stageRows sets the option for a query
-	format, err := db.readTimes(ctx, o, kind, db.reads)
-	if err != nil {
-		return m, err
-	}
-	db.timeFormat = format
-	hour := "ms // 3600000 % 24"
-	if kind == "VARCHAR" && o.TimeFormat == "" {
-		hour = writtenHourSQL("t")
-	}
-	if err := db.findHalfDays(ctx, "timed", hour); err != nil {
-		return m, err
-	}
-	if err := db.convertRows(ctx, o, format, kind); err != nil {
-		return m, err
-	}
+	db.options.FoundFormat = db.timeFormat
 	if err := db.chooseCut(o, &m); err != nil {
 		return m, err
 	}
@@ -93,6 +70,42 @@ func (db *database) importAll(ctx context.Context, o *Options, out *output) (dat
 		return m, err
 	}
 	return db.writeFolder(ctx, o, m, items, out)
+}
+
+// listSources returns the names of the files that the options name.
+func listSources(o *Options) (names []string) {
+	for _, s := range slices.Concat(o.Sources, []string{o.Items, o.Vectors, o.Requests}) {
+		if s != "" {
+			names = append(names, filepath.Base(s))
+		}
+	}
+	return names
+}
+
+// readSources reads the rows of the sources into the tables of convertRows.
+func (db *database) readSources(ctx context.Context, o *Options) error {
+	if err := db.loadSources(ctx, o); err != nil {
+		return err
+	}
+	var kind string
+	err := db.scanFiles(ctx, o, db.reads, func() (err error) {
+		kind, err = db.stageRows(ctx, o)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if db.timeFormat, err = db.readTimes(ctx, o, kind, db.reads); err != nil {
+		return err
+	}
+	hour := "ms // 3600000 % 24"
+	if kind == "VARCHAR" && o.TimeFormat == "" {
+		hour = writtenHourSQL("t")
+	}
+	if err := db.findHalfDays(ctx, "timed", hour); err != nil {
+		return err
+	}
+	return db.convertRows(ctx, o, db.timeFormat, kind)
 }
 
 // writeFolder writes the files of the data set, and publishes them when they are complete.
@@ -161,6 +174,9 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 			return fmt.Errorf("write requests: %w", err)
 		}
 		w.SetRanking(r)
+	}
+	if err := db.writeGrowth(ctx, o, w, m, &space{vectors: v, words: history.Words}); err != nil {
+		return err
 	}
 	w.SetImport(db.decisions)
 	return w.Vectors(v, origin)

@@ -13,11 +13,7 @@ type item struct{ id, text, interest string }
 // readItems reads the items' texts. If an item has several rows, it takes the most frequent text,
 // and the first one by its bytes if several are equally frequent. An empty text comes last.
 func (db *database) readItems(ctx context.Context, o *Options) ([]item, error) {
-	if o.Items != "" || len(o.ItemText) > 0 || o.Interest != "" {
-		if err := db.describeItems(ctx, o); err != nil {
-			return nil, err
-		}
-	} else if err := db.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)"); err != nil {
+	if err := db.loadTexts(ctx, o); err != nil {
 		return nil, err
 	}
 	var out []item
@@ -25,6 +21,14 @@ func (db *database) readItems(ctx context.Context, o *Options) ([]item, error) {
 	err := db.queryRows(ctx, "SELECT items.id, coalesce(text, ''), coalesce(interest, '') FROM items LEFT JOIN described USING (id) ORDER BY idx",
 		[]any{&x.id, &x.text, &x.interest}, func() error { out = append(out, x); return nil })
 	return out, err
+}
+
+// loadTexts creates the table described, which is empty if the options name no texts.
+func (db *database) loadTexts(ctx context.Context, o *Options) error {
+	if o.Items != "" || len(o.ItemText) > 0 || o.Interest != "" {
+		return db.describeItems(ctx, o)
+	}
+	return db.exec(ctx, "CREATE TABLE described(id VARCHAR, text VARCHAR, interest VARCHAR)")
 }
 
 // describeItems creates the table described(id, text, interest, texts) with a row for each item of
@@ -54,6 +58,9 @@ func (db *database) describeItems(ctx context.Context, o *Options) error {
 	}
 	if err := db.joinAlike(ctx, o, "item", "table of items", "described", "id"); err != nil {
 		return err
+	}
+	if db.adding { // the table may have only the items of the day
+		return nil
 	}
 	if err := db.compareItems(ctx, o); err != nil || o.Interest == "" {
 		return err

@@ -81,7 +81,7 @@ type Options struct {
 	RankCut, RankUntil string
 
 	// Cut is the end of the training data: 2006-01-02, 2006-01-02 15:04:05 (UTC), RFC 3339 or unix
-	// seconds; empty: EvalDays before the last action
+	// seconds, or CutAtEnd; empty: EvalDays before the last action
 	Cut      string
 	EvalDays float64 // days after the cut that the evaluation uses; 0: 14, or less for a short log
 	Holdout  float64 // fraction of users that are held out from training
@@ -97,6 +97,9 @@ type Options struct {
 	Log func(line string) // receives lines about the data that were found and dropped; may be nil
 }
 
+// CutAtEnd is the value of Options.Cut with which a job trains up to the last action.
+const CutAtEnd = "end"
+
 // withDefaults fills in empty options, and checks what does not depend on the sources.
 func (o Options) withDefaults() (Options, error) {
 	if rest, ok := strings.CutPrefix(o.Out, "file://"); ok {
@@ -105,8 +108,6 @@ func (o Options) withDefaults() (Options, error) {
 	// A shell turns folder/* also into the name of Spark's mark of success.
 	o.Sources = slices.DeleteFunc(slices.Clone(o.Sources), func(s string) bool { return filepath.Base(s) == "_SUCCESS" })
 	switch {
-	case len(o.Sources) == 0:
-		return o, errors.New("sources: want at least one file")
 	case o.Out == "":
 		return o, errors.New("out: want a folder")
 	case strings.Contains(o.Out, "://"):
@@ -159,7 +160,7 @@ func (o *Options) checkTexts() error {
 		}
 	}
 	for _, t := range [][2]string{{"cut", o.Cut}, {"rank-cut", o.RankCut}, {"rank-until", o.RankUntil}} {
-		if _, err := ParseTime(cmp.Or(t[1], "0")); err != nil {
+		if _, err := ParseTime(cmp.Or(t[1], "0")); err != nil && t != [2]string{"cut", CutAtEnd} {
 			return fmt.Errorf("%s: %w", t[0], err)
 		}
 	}

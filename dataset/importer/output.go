@@ -26,7 +26,10 @@ const workName = ".import"
 
 // published lists the files and folders of a data set in the order in which they appear. Readers
 // look for dataset.MetaName first, so it comes last.
-var published = []string{dataset.SequencesDir, dataset.RequestsDir, dataset.ItemsName, dataset.VectorsName, dataset.PopularityName, dataset.MetaName}
+var published = slices.Concat([]string{dataset.SequencesDir, dataset.ItemsName, dataset.VectorsName, dataset.PopularityName}, optional, []string{dataset.MetaName})
+
+// optional lists those that a data set may lack.
+var optional = []string{dataset.RequestsDir, dataset.GrowthDir, dataset.RecentName}
 
 // openOutput creates the folder, or checks that an existing one is empty. It removes the files of
 // an import that was killed there.
@@ -82,8 +85,8 @@ func (o *output) dataDir() string { return filepath.Join(o.work.Path, "data") }
 func (o *output) publish() error {
 	for _, name := range published {
 		err := os.Rename(filepath.Join(o.dataDir(), name), filepath.Join(o.dir, name))
-		if name == dataset.RequestsDir && errors.Is(err, fs.ErrNotExist) {
-			continue // the data set has no requests
+		if slices.Contains(optional, name) && errors.Is(err, fs.ErrNotExist) {
+			continue
 		}
 		if err == nil {
 			err = atomicfile.SyncDir(o.dir)

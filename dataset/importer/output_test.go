@@ -111,8 +111,8 @@ func TestKilledImport(t *testing.T) {
 	}
 	imported(t, o)
 	entries, err := os.ReadDir(o.Out)
-	if err != nil || len(entries) != 5 {
-		t.Errorf("the folder has %v, %v; want the 5 files of a data set", entries, err)
+	if err != nil || len(entries) != 6 {
+		t.Errorf("the folder has %v, %v; want the 6 files of a data set", entries, err)
 	}
 	if _, err := importer.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "the folder is not empty") {
 		t.Errorf("import over a data set: %v", err)

@@ -64,6 +64,9 @@ func timeFaults(source, format, kind, wantTime string) []fault {
 	if format == "" {
 		want = "want a date, or a number of s, ms, us or ns since 1970 from 1980 on; the option time-format names another format, such as '%d.%m.%Y %H:%M'; for a day and a time in two columns: CAST(day AS DATE) || ' ' || clock"
 	}
+	if strings.Contains(source, "||") {
+		want += "; for a day and a time as numbers, such as 20240105 and 83000: day || lpad(CAST(clock AS INTEGER)::VARCHAR, 6, '0')"
+	}
 	return []fault{
 		{"time", "no time", "t", noTime, source, wantTime},
 		{"time", "a rounded number as time", "t", rounded, source, "spreadsheets write long numbers in this way: export the log again, with this column as text"},
@@ -219,8 +222,10 @@ func (db *database) describeRows(o *Options, duplicates int64) {
 	for _, r := range db.reads {
 		files += len(r.files)
 	}
-	db.decide(o, "rows", "%d read (files: %d); duplicates removed: %d; left out: %s", db.read, files, duplicates, cmp.Or(strings.Join(db.skipped, ", "), "none"))
+	db.decide(o, "rows", "%d read (files: %d); duplicates removed: %d; left out: %s", db.read, files, duplicates, db.describeSkipped())
 }
+
+func (db *database) describeSkipped() string { return cmp.Or(strings.Join(db.skipped, ", "), "none") }
 
 func describeFormat(format string) string {
 	if name, ok := map[string]string{

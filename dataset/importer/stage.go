@@ -9,6 +9,9 @@ import (
 // optionPrefix begins the names of columns that views add to those of the sources.
 const optionPrefix = "option "
 
+// onlyType is the type of all actions of a log without a column for it.
+const onlyType = "action"
+
 // optionColumn is an option that names a column or an expression.
 type optionColumn struct {
 	as, option, text string
@@ -29,7 +32,7 @@ func (db *database) stageRows(ctx context.Context, o *Options) (timeKind string,
 	}
 	return db.stageColumns(ctx, relation, &optionColumn{option: "where", text: o.Where, otherwise: "true"}, []*optionColumn{
 		{as: "u", option: "user", text: o.User, isID: true}, {as: "t", option: "time", text: o.Time}, {as: "i", option: "item", text: o.Item, isID: true},
-		{as: "a", option: "action", text: o.Action, otherwise: "'action'"}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
+		{as: "a", option: "action", text: o.Action, otherwise: quoteText(onlyType)}, {as: "d", option: "duration", text: o.Duration, otherwise: "'0'"},
 		{as: "s", option: "surface", text: o.Surface, otherwise: "''"},
 	})
 }
@@ -48,6 +51,9 @@ func (db *database) stageColumns(ctx context.Context, relation string, where *op
 		if c.option == "time" && (c.kind == "DATE" || strings.HasPrefix(c.kind, "TIMESTAMP")) {
 			value = c.expression
 			db.staged, timeKind = "VIEW", c.kind
+		}
+		if c.option == "duration" && c.kind == "VARCHAR" {
+			value = db.decimalSQL(value)
 		}
 		list = append(list, value+" AS "+c.as)
 	}
@@ -96,7 +102,7 @@ func (db *database) bindColumns(ctx context.Context, view string, columns []*opt
 			db.timeExpression, db.zonedLog = c.text, c.kind == "TIMESTAMP WITH TIME ZONE"
 		}
 		for _, t := range times {
-			if column := quoteName(t.name); c.option == "time" && strings.Contains(strings.ToLower(c.text), strings.ToLower(t.name)) {
+			if column := quoteName(t.name); c.option == "time" && !t.isDigits && strings.Contains(strings.ToLower(c.text), strings.ToLower(t.name)) {
 				if err := db.findHalfDays(ctx, relation, writtenHourSQL(column)); err != nil {
 					return err
 				}

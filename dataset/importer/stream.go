@@ -15,9 +15,10 @@ const (
 	typeShift = 22 // there are at most 1000 types
 )
 
-// sortActions replaces the table actions by two tables. users(idx, id, n) has the users with n > 0
-// actions on items of the catalogue, in the order of dataset.CompareUsers. sorted(u, t, code) has
-// these actions, and d if there are durations.
+// sortActions replaces the table actions by three tables. late has the rows on items outside the
+// catalogue. users(idx, id, n) has the users with n > 0 actions on items of the catalogue, in the
+// order of dataset.CompareUsers. sorted(u, t, code) has these actions, and d if there are
+// durations.
 func (db *database) sortActions(ctx context.Context, m *dataset.Meta) error {
 	columns := "users.idx AS u, t, code"
 	if m.Durations {
@@ -25,9 +26,10 @@ func (db *database) sortActions(ctx context.Context, m *dataset.Meta) error {
 	}
 	return db.exec(ctx,
 		`CREATE TABLE outside AS SELECT DISTINCT i FROM uses ANTI JOIN items ON items.id = i`,
+		`CREATE TABLE late AS FROM actions SEMI JOIN outside USING (i)`,
 		`CREATE TABLE users AS SELECT CAST(row_number() OVER (ORDER BY substr(md5(u), 1, 16), u) - 1 AS INTEGER) AS idx,
 			u AS id, n - coalesce(lost, 0) AS n FROM visitors
-			LEFT JOIN (SELECT u, count(*) AS lost FROM actions SEMI JOIN outside USING (i) GROUP BY u) USING (u)
+			LEFT JOIN (SELECT u, count(*) AS lost FROM late GROUP BY u) USING (u)
 			WHERE visitors.n > coalesce(lost, 0)`,
 		fmt.Sprintf(`CREATE TABLE codes AS
 			SELECT i, a, s, (items.idx::BIGINT << %d) + (types.idx::BIGINT << %d) + surfaces.idx AS code FROM uses

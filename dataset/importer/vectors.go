@@ -10,40 +10,48 @@ import (
 
 // ownVectors reads the user's vectors of the catalogue's items.
 func (db *database) ownVectors(ctx context.Context, o *Options, items int) (v dataset.Vectors, origin string, err error) {
+	if err := db.loadVectors(ctx, o); err != nil {
+		return v, "", err
+	}
+	if v, err = db.fillVectors(ctx, items); err != nil {
+		return v, "", fmt.Errorf("vectors: %w", err)
+	}
+	return v, "from a file", nil
+}
+
+// loadVectors creates the table vectors(id, v) from the user's file.
+func (db *database) loadVectors(ctx context.Context, o *Options) error {
 	reads, err := db.loadItemFile(ctx, "vector_rows", o.Vectors, o)
 	if err != nil {
-		return v, "", fmt.Errorf("vectors: %w", err)
+		return fmt.Errorf("vectors: %w", err)
 	}
 	have, err := db.describeColumns(ctx, "vector_rows")
 	if err != nil {
-		return v, "", fmt.Errorf("vectors: %w", err)
+		return fmt.Errorf("vectors: %w", err)
 	}
 	id, okID := firstOf(have, o.ItemID, "id", "item")
 	vector, okVector := firstOf(have, "vector", "embedding", "vectors", "embeddings")
 	if !okID || !okVector {
-		return v, "", fmt.Errorf("vectors: the columns are %s: want id, item or %s, and vector or embedding", columnNames(have), o.ItemID)
+		return fmt.Errorf("vectors: the columns are %s: want id, item or %s, and vector or embedding", columnNames(have), o.ItemID)
 	}
 	var bad int64
 	var example string
 	numbers := "TRY_CAST(" + quoteName(vector.name) + " AS FLOAT[])"
 	query := fmt.Sprintf("SELECT count(*), coalesce(min(%s), '') FROM vector_rows WHERE %s IS NULL AND %s IS NOT NULL", textSQL(quoteName(id.name), id.kind), numbers, quoteName(vector.name))
 	if err := db.queryRow(ctx, query, &bad, &example); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
+		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if bad > 0 {
-		return v, "", fmt.Errorf("vectors: %d rows have a %s that is no list of numbers, such as that of %q: want a list such as [0.5, -1]", bad, vector.name, example)
+		return fmt.Errorf("vectors: %d rows have a %s that is no list of numbers, such as that of %q: want a list such as [0.5, -1]", bad, vector.name, example)
 	}
 	query = fmt.Sprintf("CREATE TABLE vectors AS SELECT %s AS id, %s AS v FROM vector_rows", textSQL(quoteName(id.name), id.kind), numbers)
 	if err := db.exec(ctx, query); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
+		return fmt.Errorf("vectors: %w", db.nameDamagedFile(ctx, err, reads...))
 	}
 	if err := db.joinAlike(ctx, o, "item", "vectors", "vectors", "id"); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", err)
+		return fmt.Errorf("vectors: %w", err)
 	}
-	if v, err = db.fillVectors(ctx, items); err != nil {
-		return v, "", fmt.Errorf("vectors: %w", err)
-	}
-	return v, "from a file", nil
+	return nil
 }
 
 func firstOf(have []column, names ...string) (column, bool) {

@@ -1,23 +1,28 @@
-"""Trains one job a day with Airflow 3. Put the file into the folder of your DAGs, and set JOB (a job
-file) and STORES (s3://runs/shop) in the environment of the workers.
+"""The daily loop with Airflow 3: a task for each step of nightly.sh. Put this file into the folder of
+your DAGs and nightly.sh onto the PATH. Set JOB (a job file) and SHOP (the folder that nightly.sh
+describes) in the environment of the workers.
 
-The date is the key of the job and the name of its store. So a retry of the task continues from the
-newest checkpoint, and clearing a task that has succeeded trains nothing. A task that is stopped, or
-that runs for too long, cancels its job.
+A run adds the day before its date. That day is the key of the job. So a retry of the training
+continues from the newest checkpoint, and clearing a task that has succeeded does nothing twice. A
+training that is stopped, or that runs for too long, cancels its job.
 """
 
 from datetime import datetime, timedelta
 
 from airflow.providers.standard.operators.bash import BashOperator
-from airflow.sdk import DAG
+from airflow.sdk import DAG, chain
 
-with DAG("ringleader_nightly", schedule="@daily", start_date=datetime(2026, 1, 1), catchup=False):
-    BashOperator(
-        task_id="train",
-        bash_command="exec ringleader job submit $JOB --key nightly-{{ ds }} --set how.store=$STORES/{{ ds }}"
-        " --retry --wait --cancel-on-exit",
-        append_env=True,
-        retries=3,
-        retry_delay=timedelta(minutes=5),
-        execution_timeout=timedelta(hours=20),
+with DAG("ringleader_nightly", schedule="0 3 * * *", start_date=datetime(2026, 1, 1), catchup=False, max_active_runs=1):
+    chain(
+        *(
+            BashOperator(
+                task_id=step,
+                bash_command='exec nightly.sh "$JOB" {{ macros.ds_add(ds, -1) }} ' + step,
+                append_env=True,
+                retries=3,
+                retry_delay=timedelta(minutes=5),
+                execution_timeout=timedelta(hours=20),
+            )
+            for step in ("add", "train", "terms", "embed", "publish")
+        )
     )

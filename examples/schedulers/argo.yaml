@@ -1,10 +1,14 @@
-# Trains one job a day with Argo Workflows: kubectl apply -f argo.yaml
+# The daily loop of docs/daily.md with Argo Workflows: kubectl apply -f argo.yaml
+#
+# Each night adds /logs/DATE.csv to the data set of the night before, trains on from its model, chooses
+# the terms of the score, and embeds. Readers of s3://vectors/shop get the new vectors when they are
+# complete. You make the first data set and the first model.
 #
 # The date is the key of the job and the name of its store. So a retry continues from the newest
 # checkpoint. A workflow that is stopped, or that runs for too long, cancels its job.
 #
 # The namespace needs a release "ringleader" of the chart in deploy/helm, a Secret "s3-credentials"
-# with the variables of AWS, and the job file:
+# with the variables of AWS, a PersistentVolumeClaim "shop-logs", and the job file:
 #
 #   kubectl create configmap ringleader-jobs --from-file shop.yaml
 apiVersion: argoproj.io/v1alpha1
@@ -15,11 +19,31 @@ spec:
   schedules: ["0 3 * * *"]
   concurrencyPolicy: Forbid
   workflowSpec:
-    entrypoint: train
+    entrypoint: night
     serviceAccountName: ringleader-nightly
     securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532}
     activeDeadlineSeconds: 72000
     templates:
+      - name: night
+        steps:
+          - [{name: add, template: add}]
+          - [{name: train, template: train}]
+          - [{name: terms, template: terms}]
+          - [{name: embed, template: embed}]
+      - name: add
+        retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
+        container:
+          image: ringleader:0.1.0
+          command: [ringleader]
+          args:
+            - data
+            - add
+            - "s3://data/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)))}}"
+            - /logs/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}.csv
+            - --out=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+          envFrom: [{secretRef: {name: s3-credentials}}]
+          volumeMounts: [{name: logs, mountPath: /logs}]
+        volumes: [{name: logs, persistentVolumeClaim: {claimName: shop-logs}}]
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
@@ -31,6 +55,8 @@ spec:
             - /jobs/shop.yaml
             - --key=nightly-{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
             - --set=how.store=s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - --set=what.data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - "--start-from=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)))}}"
             - --retry
             - --wait
             - --cancel-on-exit
@@ -44,6 +70,29 @@ spec:
           volumeMounts:
             - {name: jobs, mountPath: /jobs}
             - {name: keys, mountPath: /keys}
+      - name: terms
+        retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
+        container:
+          image: ringleader:0.1.0
+          command: [ringleader]
+          args:
+            - checkpoint
+            - choose-terms
+            - s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+          envFrom: [{secretRef: {name: s3-credentials}}]
+      - name: embed
+        retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
+        container:
+          image: ringleader:0.1.0
+          command: [ringleader]
+          args:
+            - embed
+            - --checkpoint=s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - --out=s3://vectors/shop
+            - --full
+          envFrom: [{secretRef: {name: s3-credentials}}]
     volumes:
       - {name: jobs, configMap: {name: ringleader-jobs}}
       - {name: keys, secret: {secretName: ringleader-token, defaultMode: 0440}}

@@ -1,18 +1,63 @@
 #!/usr/bin/env bash
-# Trains one job a night. A line for crontab:
+# The daily loop of docs/daily.md: adds the day to the data set, trains on from the last model, chooses
+# the terms of the score, embeds, and publishes. A line for crontab:
 #
-#   0 3 * * *  STORES=s3://runs/shop /srv/ringleader/nightly.sh /srv/jobs/shop.yaml
+#   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/daily.yaml
 #
-# The date is the key of the job and the name of its store. So a second call on the same day trains
-# nothing twice, and "ringleader job cancel nightly-2026-12-24" ends the job.
-set -uo pipefail
-job=$1 day=${2:-$(date +%F)}
+# Usage: nightly.sh JOB [DAY [STEP...]]. DAY is yesterday by default. The workers must reach SHOP, which has:
+#
+#   logs/DAY.csv           the actions of a day, in any format of the import; you write them
+#   data/DAY, runs/DAY     data sets and models; you make the first ones
+#   current-data, current  links to the newest ones, for ringleader serve
+#   vectors                embeddings
+#
+# The day is the key of the job. So a second call does nothing twice, and "ringleader job cancel
+# nightly-2026-12-24" ends the training. A night that failed is made up for by the next one.
+set -euo pipefail
+job=$1 day=${2:-$(date -d yesterday +%F)}
+data=$SHOP/data/$day run=$SHOP/runs/$day
 
-for pause in 60 600 0; do
-  ringleader job submit "$job" --key "nightly-$day" --set "how.store=$STORES/$day" --retry --wait --timeout 20h
-  code=$?
-  # 0: trained; 2 and 3: wrong flags or input, which another attempt does not mend
-  case $code in 0 | 2 | 3) exit "$code" ;; esac
-  sleep "${PAUSE:-$pause}"
-done
-exit "$code"
+add() {
+  [[ ! -f $data/dataset.json ]] || return 0
+  local sets=("$SHOP"/data/*/dataset.json) logs=() file last
+  last=$(basename "$(dirname "${sets[-1]}")")
+  for file in "$SHOP"/logs/*; do
+    local name=${file##*/}
+    if [[ ${name:0:10} > $last && ! ${name:0:10} > $day ]]; then logs+=("$file"); fi
+  done
+  ((${#logs[@]})) || { echo "$SHOP/logs has no file after $last and up to $day" >&2; return 3; }
+  ringleader data add "$SHOP/data/$last" "${logs[@]}" --out "$data"
+}
+
+train() {
+  ringleader job submit "$job" --set "what.data=$data" --set "how.store=$run" --start-from "$SHOP/current" \
+    --key "nightly-$day" --retry --wait --timeout 20h --cancel-on-exit
+}
+
+terms() { ringleader checkpoint choose-terms "$run" --data "$data"; }
+
+embed() { ringleader embed --checkpoint "$run" --data "$data" --out "$SHOP/vectors" --full; }
+
+# A rename replaces a link in one step. Yesterday's model can read today's data, so the data come first.
+publish() {
+  ln -sfn "data/$day" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current-data" &&
+    ln -sfn "runs/$day" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current"
+}
+
+# attempt STEP tries three times. Exit codes 2 and 3 are wrong flags or input, which no attempt mends.
+attempt() {
+  local code pause
+  for pause in 60 600 0; do
+    "$1" && return || code=$?
+    case $code in 2 | 3) return "$code" ;; esac
+    sleep "${PAUSE:-$pause}"
+  done
+  return "$code"
+}
+
+[[ $(basename "$(readlink "$SHOP/current")") < $day ]] || exit 0 # the day is published
+if (($# > 2)); then # a scheduler runs the steps, and repeats them
+  for step in "${@:3}"; do "$step"; done
+else
+  for step in add train terms embed publish; do attempt $step; done
+fi

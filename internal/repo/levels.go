@@ -72,6 +72,8 @@ var packageLevels = map[string]int{
 	"lab/...":    7,
 	"lab/demo":   8, // uses lab/chaos
 
+	"internal/replay": 7, // a benchmark, like those of lab
+
 	"cmd/...":      9,
 	"e2e":          9,
 	"e2e/...":      9,

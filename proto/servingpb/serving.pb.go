@@ -34,6 +34,7 @@ type RecommendRequest struct {
 	Explain       bool                   `protobuf:"varint,7,opt,name=explain,proto3" json:"explain,omitempty"`                   // add texts and the nearest past items
 	Candidates    *ItemList              `protobuf:"bytes,8,opt,name=candidates,proto3" json:"candidates,omitempty"`              // items that are found already: all of them are ranked
 	Surface       string                 `protobuf:"bytes,9,opt,name=surface,proto3" json:"surface,omitempty"`                    // where the items will be shown, for the ranker
+	Interests     []string               `protobuf:"bytes,10,rep,name=interests,proto3" json:"interests,omitempty"`               // keep only items with one of these interests; empty: all items
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +130,13 @@ func (x *RecommendRequest) GetSurface() string {
 		return x.Surface
 	}
 	return ""
+}
+
+func (x *RecommendRequest) GetInterests() []string {
+	if x != nil {
+		return x.Interests
+	}
+	return nil
 }
 
 type ItemList struct {
@@ -260,6 +268,9 @@ type RecommendResponse struct {
 	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`                                   // digest of the model's state
 	RankerStep    int64                  `protobuf:"varint,6,opt,name=ranker_step,json=rankerStep,proto3" json:"ranker_step,omitempty"`      // of the ranker, if the server has one
 	RankerState   string                 `protobuf:"bytes,7,opt,name=ranker_state,json=rankerState,proto3" json:"ranker_state,omitempty"`
+	Data          string                 `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`                      // name of the data set
+	AsOfMs        int64                  `protobuf:"varint,9,opt,name=as_of_ms,json=asOfMs,proto3" json:"as_of_ms,omitempty"` // its actions count up to this time, in unix milliseconds
+	Popular       bool                   `protobuf:"varint,10,opt,name=popular,proto3" json:"popular,omitempty"`              // the user has no known item, and gets what is popular now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +352,27 @@ func (x *RecommendResponse) GetRankerState() string {
 		return x.RankerState
 	}
 	return ""
+}
+
+func (x *RecommendResponse) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+func (x *RecommendResponse) GetAsOfMs() int64 {
+	if x != nil {
+		return x.AsOfMs
+	}
+	return 0
+}
+
+func (x *RecommendResponse) GetPopular() bool {
+	if x != nil {
+		return x.Popular
+	}
+	return false
 }
 
 type Recommendation struct {
@@ -507,7 +539,7 @@ var File_servingpb_serving_proto protoreflect.FileDescriptor
 
 const file_servingpb_serving_proto_rawDesc = "" +
 	"\n" +
-	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\xdc\x02\n" +
+	"\x17servingpb/serving.proto\x12\x15ringleader.serving.v1\"\xfa\x02\n" +
 	"\x10RecommendRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x127\n" +
 	"\aactions\x18\x02 \x03(\v2\x1d.ringleader.serving.v1.ActionR\aactions\x12\x14\n" +
@@ -519,7 +551,9 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\n" +
 	"candidates\x18\b \x01(\v2\x1f.ringleader.serving.v1.ItemListR\n" +
 	"candidates\x12\x18\n" +
-	"\asurface\x18\t \x01(\tR\asurface\" \n" +
+	"\asurface\x18\t \x01(\tR\asurface\x12\x1c\n" +
+	"\tinterests\x18\n" +
+	" \x03(\tR\tinterests\" \n" +
 	"\bItemList\x12\x14\n" +
 	"\x05items\x18\x01 \x03(\tR\x05items\"\x83\x01\n" +
 	"\x06Action\x12\x12\n" +
@@ -527,7 +561,7 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x18\n" +
 	"\asurface\x18\x04 \x01(\tR\asurface\x12\x1a\n" +
-	"\bduration\x18\x05 \x01(\x02R\bduration\"\xfd\x01\n" +
+	"\bduration\x18\x05 \x01(\x02R\bduration\"\xc5\x02\n" +
 	"\x11RecommendResponse\x12;\n" +
 	"\x05items\x18\x01 \x03(\v2%.ringleader.serving.v1.RecommendationR\x05items\x12\x18\n" +
 	"\aactions\x18\x02 \x01(\x05R\aactions\x12#\n" +
@@ -536,7 +570,11 @@ const file_servingpb_serving_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x12\x1f\n" +
 	"\vranker_step\x18\x06 \x01(\x03R\n" +
 	"rankerStep\x12!\n" +
-	"\franker_state\x18\a \x01(\tR\vrankerState\"\xba\x02\n" +
+	"\franker_state\x18\a \x01(\tR\vrankerState\x12\x12\n" +
+	"\x04data\x18\b \x01(\tR\x04data\x12\x18\n" +
+	"\bas_of_ms\x18\t \x01(\x03R\x06asOfMs\x12\x18\n" +
+	"\apopular\x18\n" +
+	" \x01(\bR\apopular\"\xba\x02\n" +
 	"\x0eRecommendation\x12\x12\n" +
 	"\x04item\x18\x01 \x01(\tR\x04item\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x01R\x05score\x12\x12\n" +

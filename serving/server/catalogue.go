@@ -2,20 +2,28 @@ package server
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 const dayMS = 24 * 60 * 60 * 1000
 
 // catalogue finds the items and users of the data set by their ids.
 type catalogue struct {
-	data   *dataset.Dataset
-	meta   dataset.Meta
-	asOfMS int64
-	items  map[string]int32
+	data      *dataset.Dataset
+	scoring   *scoring.Catalogue // nil if no model has terms
+	counters  *dataset.Counters  // for the ranker; nil before the first one
+	readers   sync.WaitGroup     // handlers that read the data set
+	popular   []float64          // by item: its score for a user without known items
+	interests map[string][]int32 // the items of each interest
+	meta      dataset.Meta
+	asOfMS    int64
+	items     map[string]int32
 	// places where items are shown; nil: the data set has no ranking requests
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
@@ -27,14 +35,37 @@ type catalogue struct {
 
 func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 	c := &catalogue{data: d, meta: d.Meta(), asOfMS: asOfMS, items: make(map[string]int32, d.Meta().Items)}
+	c.interests = map[string][]int32{}
 	if c.meta.Ranking != nil {
 		c.surfaces = c.meta.Ranking.Surfaces
 	}
 	for i := range c.meta.Items {
-		c.items[c.itemID(int32(i))] = int32(i)
+		id, _, interest := d.Item(i)
+		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
 	}
+	c.popular = c.countPopular()
 	c.examples = c.findExamples()
 	return c
+}
+
+// popularDays is the half-life of a positive's weight in what is popular now.
+const popularDays = 3
+
+// countPopular returns log(1 + n) of each item, for the weighted number n of its positives.
+func (c *catalogue) countPopular() []float64 {
+	counts := make([]float64, c.meta.Items)
+	for u := range c.meta.Users {
+		s := c.readUser(u)
+		for i, item := range s.Item {
+			if c.meta.Positive[s.Action[i]] {
+				counts[item] += scoring.Decay(min(c.asOfMS, c.meta.LastMS)-s.TimeMS[i], popularDays)
+			}
+		}
+	}
+	for i, n := range counts {
+		counts[i] = math.Log1p(n)
+	}
+	return counts
 }
 
 // listShown lists the items that were shown most before the as-of time.
@@ -73,7 +104,7 @@ func (c *catalogue) findUserNumber(id string) (u int, found bool) {
 // readUser returns the actions of a user up to the as-of time. Appending to the slices copies them.
 func (c *catalogue) readUser(u int) dataset.Sequence {
 	s := c.data.User(u)
-	return sliceActions(s, 0, s.Past(c.asOfMS+1))
+	return s.Slice(0, s.Past(c.asOfMS+1))
 }
 
 // timeOf returns the time at which a user with these actions is served: the as-of time, or the time
@@ -107,16 +138,4 @@ func pick[T any](list []T, order []int) []T {
 		out[k] = list[i]
 	}
 	return out
-}
-
-// sliceActions returns the actions from lo to hi of a user. Appending to them copies them.
-func sliceActions(s dataset.Sequence, lo, hi int) dataset.Sequence {
-	s.Item, s.TimeMS, s.Action = s.Item[lo:hi:hi], s.TimeMS[lo:hi:hi], s.Action[lo:hi:hi]
-	if s.Surface != nil {
-		s.Surface = s.Surface[lo:hi:hi]
-	}
-	if s.Duration != nil {
-		s.Duration = s.Duration[lo:hi:hi]
-	}
-	return s
 }

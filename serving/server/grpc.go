@@ -105,6 +105,9 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 	if c.Allowed != nil {
 		r.Allowed = append([]string{}, c.Allowed.Items...)
 	}
+	if len(c.Interests) > 0 {
+		r.Interests = c.Interests
+	}
 	if c.Candidates != nil {
 		r.Candidates = append([]string{}, c.Candidates.Items...)
 	}
@@ -118,6 +121,7 @@ func readCall(c *servingpb.RecommendRequest) *Request {
 func writeCall(r *Response) *servingpb.RecommendResponse {
 	out := &servingpb.RecommendResponse{
 		Actions: int32(r.Actions), UnknownItems: r.Unknown, Step: int64(r.Step), State: r.State, RankerStep: int64(r.RankerStep), RankerState: r.RankerState,
+		Data: r.Data, AsOfMs: r.AsOfMS, Popular: r.Popular,
 	}
 	for _, i := range r.Items {
 		item := &servingpb.Recommendation{Item: i.Item, Score: i.Score, Text: i.Text, Had: int32(i.Had), FoundAt: int32(i.FoundAt), Labels: i.Labels}

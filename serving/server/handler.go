@@ -52,13 +52,15 @@ func (s *server) limitRequests(most int, next http.Handler) http.Handler {
 // recommend answers a request, or returns an error with a status for the client.
 func (s *server) recommend(ctx context.Context, r *Request) (*Response, error) {
 	began := time.Now()
-	q, err := s.catalogue.checkRequest(r)
+	c := s.readCatalogue()
+	q, err := c.checkRequest(r)
+	c.readers.Done()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Deadline)
 	defer cancel()
-	t := &task{ctx: ctx, query: q, done: make(chan result, 1)}
+	t := &task{ctx: ctx, request: r, query: q, checked: c, done: make(chan result, 1)}
 	select {
 	case s.queue <- t:
 	default:

@@ -42,6 +42,8 @@ func newMetrics(s *server) *metrics {
 	}
 	gauge("ringleader_queue_length", "Requests that wait for a worker.", func() int { return len(s.queue) })
 	gauge("ringleader_queue_capacity", "Largest number of waiting requests.", func() int { return cap(s.queue) })
+	add.NewGaugeFunc(prometheus.GaugeOpts{Name: "ringleader_data_as_of_seconds", Help: "Unix time up to which the server knows actions."},
+		func() float64 { return float64(s.pool.Load().asOfMS) / 1000 })
 	step := func(stage int) func() int {
 		return func() int { return int(s.pool.Load().models[stage].Step) }
 	}

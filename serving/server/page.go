@@ -124,7 +124,8 @@ func (s *server) handlePage(w http.ResponseWriter, r *http.Request) {
 
 // fillPage ranks items for the chosen user, or for the first example.
 func (s *server) fillPage(ctx context.Context, p *page) error {
-	c := s.catalogue
+	c := s.readCatalogue()
+	defer c.readers.Done()
 	p.Data, p.Types = c.meta.Name, c.meta.Types
 	if c.ranks {
 		p.Surfaces = c.surfaces

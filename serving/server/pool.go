@@ -20,9 +20,11 @@ const tasksAtATime = 16
 
 // task is a request that waits for a worker.
 type task struct {
-	ctx   context.Context
-	query *query
-	done  chan result
+	ctx     context.Context
+	request *Request
+	query   *query
+	checked *catalogue // whose numbers query has
+	done    chan result
 }
 
 type result struct {
@@ -66,8 +68,8 @@ type worker struct {
 }
 
 // startPool loads the models onto the device, and starts a worker for each lane.
-func (s *server) startPool(ctx context.Context, m models) (_ *pool, err error) {
-	p := &pool{catalogue: s.catalogue, queue: s.queue, models: m, stop: make(chan struct{})}
+func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool, err error) {
+	p := &pool{catalogue: c, queue: s.queue, models: m, stop: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
@@ -77,14 +79,17 @@ func (s *server) startPool(ctx context.Context, m models) (_ *pool, err error) {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if m[findStage] != nil {
-		if p.retriever, err = s.openRetriever(ctx, m[findStage]); err != nil {
+		if p.retriever, err = s.openRetriever(ctx, c, m[findStage]); err != nil {
 			return nil, err
 		}
 	}
 	if m[rankStage] != nil {
-		if p.ranker, err = s.openRanker(ctx, m[rankStage], p.retriever); err != nil {
+		if p.ranker, err = s.openRanker(ctx, c, m[rankStage], p.retriever); err != nil {
 			return nil, exitcode.With(exitcode.Input, err)
 		}
+	}
+	if !c.retrieves && c.pageItems == nil {
+		c.pageItems = c.listShown(c.counters)
 	}
 	for lane := range s.Device.Lanes() {
 		if err := p.addWorker(s.Device, lane); err != nil {
@@ -178,7 +183,20 @@ func (w *worker) collectTasks(tasks []*task) []*task {
 			part = len(tasks) // other workers were faster
 		}
 	}
-	return slices.DeleteFunc(tasks, func(t *task) bool { return t.ctx.Err() != nil })
+	return slices.DeleteFunc(tasks, func(t *task) bool { return t.ctx.Err() != nil || !w.adoptTask(t) })
+}
+
+// adoptTask checks the request of a task again if the server has changed its data since. It tells
+// whether the task still needs an answer.
+func (w *worker) adoptTask(t *task) bool {
+	var err error
+	if t.checked != w.catalogue {
+		t.query, err = w.checkRequest(t.request)
+	}
+	if err != nil {
+		t.done <- result{err: err}
+	}
+	return err == nil
 }
 
 // answerTogether answers tasks in one batch. If it returns an error, which is that of the device,

@@ -45,7 +45,9 @@ func (w *worker) selectItems(q *query, user, found []float32) (best []Recommenda
 // describeFound returns the response with the items of a query.
 func (w *worker) describeFound(q *query, items []Recommendation) *Response {
 	r := &Response{Items: append([]Recommendation{}, items...), Actions: len(q.history.Item), Unknown: q.unknown}
+	r.AsOfMS, r.Data = w.asOfMS, w.meta.Name
 	if w.retriever != nil {
+		r.Popular = len(q.history.Item) == 0
 		r.Step, r.State = w.retriever.Step, w.retriever.State.String()
 	}
 	if w.ranker != nil {
@@ -78,11 +80,15 @@ func (w *worker) fillTerms(q *query) {
 	for _, i := range q.hidden {
 		terms[i] = removed
 	}
-	if weights := w.retriever.Terms; weights != nil {
+	if len(h.Item) == 0 { // the embedding of such a user is 0
+		for i, x := range w.popular {
+			terms[i] += x
+		}
+	} else if weights := w.retriever.Terms; weights != nil {
 		if q.newOnly {
 			weights = weights.ForNewItems()
 		}
-		w.retriever.scoring.Predict(h, w.timeOf(h)).AddTerms(terms, weights)
+		w.scoring.Predict(h, w.timeOf(h)).AddTerms(terms, weights)
 	}
 }
 

@@ -34,35 +34,35 @@ type ranker struct {
 
 // openRanker reads the items for a ranking model. found has the model that finds the items, or is
 // nil.
-func (s *server) openRanker(ctx context.Context, m *Model, found *retriever) (_ *ranker, err error) {
+func (s *server) openRanker(ctx context.Context, c *catalogue, m *Model, found *retriever) (_ *ranker, err error) {
 	r := &ranker{Model: m, weights: s.RankBy}
-	if r.network, err = model.NewRanker(m.Job, s.Data.Meta()); err != nil {
+	if r.network, err = model.NewRanker(m.Job, c.data.Meta()); err != nil {
 		return nil, err
 	}
-	if s.counters == nil {
-		if s.counters, err = s.Data.ReadCounters(ctx); err != nil {
+	if c.counters == nil {
+		if c.counters, err = c.data.ReadCounters(ctx); err != nil {
 			return nil, err
 		}
 	}
-	r.counters = s.counters
-	if r.items, err = r.network.NewRankerCatalogue(ctx, s.Data); err != nil {
+	r.counters = c.counters
+	if r.items, err = r.network.NewRankerCatalogue(ctx, c.data); err != nil {
 		return nil, err
 	}
 	if user := m.Job.Ranker.User; user != job.NoUserVector && user != dataset.PinnerSage {
 		r.embeds = true
-		err = s.checkSpace(ctx, user, found)
+		err = c.checkSpace(ctx, user, found)
 	}
 	return r, err
 }
 
 // checkSpace checks that the ranker's user vectors are embeddings by the model of the retriever.
-func (s *server) checkSpace(ctx context.Context, user string, found *retriever) error {
+func (c *catalogue) checkSpace(ctx context.Context, user string, found *retriever) error {
 	if found == nil {
 		return fmt.Errorf("the ranker reads the user vectors %q, which another model computes for each request: "+
 			"want this model as --checkpoint", user)
 	}
-	v, _, _ := s.Data.Meta().Ranking.FindUser(user)
-	items, err := s.Data.SpaceVectors(ctx, v)
+	v, _, _ := c.data.Meta().Ranking.FindUser(user)
+	items, err := c.data.SpaceVectors(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (w *worker) embedDays(tasks []*task) ([]float32, error) {
 	histories := make([]dataset.Sequence, len(tasks))
 	for k, t := range tasks {
 		h := t.query.history
-		histories[k] = sliceActions(h, 0, h.Past(w.requestTime(t.query)/dayMS*dayMS))
+		histories[k] = h.Slice(0, h.Past(w.requestTime(t.query)/dayMS*dayMS))
 	}
 	return w.embedUsers(histories)
 }

@@ -17,7 +17,8 @@ import (
 type Request struct {
 	// User is the id of a user of the data set, whose past is read from there.
 	User string `json:"user"`
-	// Actions follow the past from the data set. The server does not keep them.
+	// Actions follow the past from the data set. The server does not keep them. One with a time
+	// counts once, also if the data set has it already.
 	Actions  []Action `json:"actions"`
 	Count    int      `json:"count"`     // number of items; 0 means 10
 	SkipSeen bool     `json:"skip_seen"` // leave out the items of the user's actions
@@ -29,6 +30,9 @@ type Request struct {
 	// Surface is the place where the items will be shown, for the ranker. It may be empty if the
 	// data set has only one place.
 	Surface string `json:"surface"`
+	// Interests keeps only the items that have one of these values in the column interest of the
+	// catalogue. null: all items.
+	Interests []string `json:"interests"`
 }
 
 // Action is something that a user did with an item.
@@ -50,6 +54,13 @@ type Response struct {
 	Actions int `json:"actions"`
 	// Unknown lists the items of the request that the data set does not have. They are ignored.
 	Unknown []string `json:"unknown_items,omitempty"`
+	// Data is the name of the data set, whose actions count up to AsOfMS, in unix milliseconds. A
+	// client sends the later ones.
+	Data   string `json:"data"`
+	AsOfMS int64  `json:"as_of_ms"`
+	// Popular says that the user has no known item, so that the items were found by their recent
+	// popularity.
+	Popular bool `json:"popular,omitempty"`
 	// training step of the model that finds items, and digest of its state; absent without it
 	Step  ringleader.Step `json:"step,omitempty"`
 	State string          `json:"state,omitempty"`
@@ -146,6 +157,9 @@ func (c *catalogue) checkRequest(r *Request) (*query, error) {
 	if r.Allowed != nil || r.Candidates != nil {
 		q.allowed = c.findItems(q, slices.Concat(r.Allowed, r.Candidates))
 	}
+	if err := c.keepInterests(q, r.Interests); err != nil {
+		return nil, err
+	}
 	q.hidden = c.findItems(q, r.Blocked)
 	if q.newOnly = r.SkipSeen; q.newOnly {
 		q.hidden = append(q.hidden, q.history.Item...)
@@ -163,6 +177,33 @@ func (c *catalogue) checkLists(r *Request) error {
 			len(r.Allowed), len(r.Candidates))
 	case !c.retrieves && r.Candidates == nil:
 		return badRequest("candidates is missing: want the items to sort, because the server has only a ranker")
+	}
+	return nil
+}
+
+// keepInterests allows only the items of some interests, unless these are nil.
+func (c *catalogue) keepInterests(q *query, interests []string) error {
+	if interests == nil {
+		return nil
+	}
+	if len(c.interests[""]) == c.meta.Items {
+		return badRequest("interests has %d values: want none, because the data set was imported without --interest", len(interests))
+	}
+	wanted, all := map[string]bool{}, q.allowed == nil
+	if all {
+		q.allowed = []int32{}
+	}
+	for _, name := range interests {
+		if all && !wanted[name] {
+			q.allowed = append(q.allowed, c.interests[name]...)
+		}
+		wanted[name] = true
+	}
+	if !all {
+		q.allowed = slices.DeleteFunc(q.allowed, func(i int32) bool {
+			_, _, interest := c.data.Item(int(i))
+			return !wanted[interest]
+		})
 	}
 	return nil
 }
@@ -212,6 +253,7 @@ func (c *catalogue) findItems(q *query, ids []string) []int32 {
 func (c *catalogue) addActions(q *query, actions []Action) error {
 	h := &q.history
 	now := c.timeOf(h) // time of an action without a time
+	seen := listEvents(h, actions)
 	for k, a := range actions {
 		action, surface, err := c.checkAction(&a)
 		if err != nil {
@@ -221,6 +263,11 @@ func (c *catalogue) addActions(q *query, actions []Action) error {
 		if !known {
 			q.unknown = append(q.unknown, a.Item)
 			continue
+		}
+		if e := (event{a.TimeMS, item, action, surface}); seen[e] {
+			continue
+		} else if a.TimeMS != 0 {
+			seen[e] = true
 		}
 		at := cmp.Or(a.TimeMS, now)
 		now = max(now, at)
@@ -236,6 +283,32 @@ func (c *catalogue) addActions(q *query, actions []Action) error {
 		*h = sortActions(*h)
 	}
 	return nil
+}
+
+// event identifies an action of a user. The duration is left out, since a client may send an action
+// before it has ended.
+type event struct {
+	timeMS                int64
+	item, action, surface int32
+}
+
+// listEvents returns the actions of a history that have the time of one of the sent actions.
+func listEvents(h *dataset.Sequence, sent []Action) map[event]bool {
+	events, times := map[event]bool{}, map[int64]bool{0: true}
+	for _, a := range sent {
+		if times[a.TimeMS] {
+			continue
+		}
+		times[a.TimeMS] = true
+		for i := h.Past(a.TimeMS); i < len(h.TimeMS) && h.TimeMS[i] == a.TimeMS; i++ {
+			e := event{timeMS: a.TimeMS, item: h.Item[i], action: h.Action[i]}
+			if h.Surface != nil {
+				e.surface = h.Surface[i]
+			}
+			events[e] = true
+		}
+	}
+	return events
 }
 
 // checkAction checks an action, and returns the numbers of its type and its surface.

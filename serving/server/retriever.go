@@ -18,23 +18,22 @@ import (
 type retriever struct {
 	*Model
 	towers  *model.TowerSet // for each lane of the device
-	scoring *scoring.Catalogue
 	dev     device.Device
 	items   []float32  // embeddings, items x dim
 	columns device.Mat // the same on the device, dim x items, which is faster for few users
 }
 
 // openRetriever loads a model onto the device, and embeds all items.
-func (s *server) openRetriever(ctx context.Context, m *Model) (_ *retriever, err error) {
-	r := &retriever{Model: m, scoring: s.Scoring, dev: s.Device}
+func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *retriever, err error) {
+	r := &retriever{Model: m, dev: s.Device}
 	r.towers, err = model.OpenTowers(ctx, model.TowerOptions{
-		Data: s.Data, Program: m.OpenTowers, Job: m.Job, Params: m.Params,
+		Data: c.data, AsOfMS: c.asOfMS, Program: m.OpenTowers, Job: m.Job, Params: m.Params,
 		Device: s.Device, Host: s.Host, Placement: s.Placement,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err = r.embedItems(ctx, s.catalogue); err == nil {
+	if err = r.embedItems(ctx, c); err == nil {
 		err = r.towers.Resize(ctx, s.Device.Lanes())
 	}
 	if err != nil {

@@ -15,15 +15,14 @@
 // status 429 at once. Each lane of the device has a goroutine that takes the waiting tasks, a few
 // at a time, and answers them together. A task that has waited beyond its deadline is dropped.
 //
-// # New models
+// # New models and data
 //
-// The queue belongs to the server, and the goroutines to a pool, which has one model. For a new
-// model, the server starts a second pool, and then stops the first one after its current tasks.
-// So no request is lost, and each answer comes from one model.
+// The queue belongs to the server, and the goroutines to a pool, which has one model and one data
+// set. For new ones, the server starts a second pool, and then stops the first one after its
+// current tasks. So no request is lost, and each answer comes from one model and one data set.
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +82,10 @@ type Options struct {
 	// The server calls NextModel after each ReloadEvery. nil: the server keeps the first model.
 	NextModel func(ctx context.Context) (*Model, error)
 	// NextRanker does the same for the ranker.
-	NextRanker  func(ctx context.Context) (*Model, error)
+	NextRanker func(ctx context.Context) (*Model, error)
+	// NextEdition returns other data with their models, or nil if nothing has changed. The server
+	// asks for them before it asks for newer models. nil: the server keeps its data.
+	NextEdition func(ctx context.Context) (*Edition, error)
 	ReloadEvery time.Duration
 
 	Queue    int           // largest number of waiting requests, up to MaxQueue
@@ -120,8 +122,8 @@ const (
 type server struct {
 	*Options
 	stopping  context.Context // ends when the server stops
-	catalogue *catalogue
-	counters  *dataset.Counters // for the ranker
+	mu        sync.Mutex      // guards catalogue
+	catalogue *catalogue      // against which requests are checked
 	queue     chan *task
 	metrics   *metrics
 	pool      atomic.Pointer[pool]
@@ -169,69 +171,22 @@ func Serve(ctx context.Context, l net.Listener, o Options, ready func()) (err er
 }
 
 func newServer(ctx context.Context, o *Options) (*server, error) {
-	s := &server{Options: o, stopping: ctx, catalogue: newCatalogue(o.Data, o.AsOfMS), queue: make(chan *task, o.Queue)}
-	s.catalogue.retrieves, s.catalogue.ranks = o.Model != nil, o.Ranker != nil
-	p, err := s.startPool(ctx, models{findStage: o.Model, rankStage: o.Ranker})
+	s := &server{Options: o, stopping: ctx, queue: make(chan *task, o.Queue)}
+	p, err := s.startEdition(ctx, &Edition{Data: o.Data, AsOfMS: o.AsOfMS, Scoring: o.Scoring, Model: o.Model, Ranker: o.Ranker})
 	if err != nil {
 		return nil, err
 	}
+	s.catalogue = p.catalogue
 	s.pool.Store(p)
 	s.metrics = newMetrics(s)
-	if !s.catalogue.retrieves {
-		s.catalogue.pageItems = s.catalogue.listShown(s.counters)
-	}
 	return s, nil
 }
 
-// watchModels switches to newer models until ctx ends. After a failure, the server keeps its model.
-func (s *server) watchModels(ctx context.Context) {
-	if s.NextModel == nil && s.NextRanker == nil {
-		return
-	}
-	tick := time.NewTicker(s.ReloadEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if err := s.loadNextModels(ctx); err != nil && ctx.Err() == nil {
-			s.metrics.failedReloads.Inc()
-			s.Log.Warn("cannot load a newer model", "error", err)
-		}
-	}
-}
-
-// loadNextModels switches to a newer model that finds items, and then to a newer ranker.
-func (s *server) loadNextModels(ctx context.Context) error {
-	return errors.Join(s.loadNextModel(ctx, findStage, s.NextModel), s.loadNextModel(ctx, rankStage, s.NextRanker))
-}
-
-// loadNextModel switches to the model that find returns. If the device has too little memory, the
-// model waits for the next call, because another process may release memory.
-func (s *server) loadNextModel(ctx context.Context, stage int, find func(context.Context) (*Model, error)) error {
-	if find == nil {
-		return nil
-	}
-	m, err := find(ctx)
-	if err != nil {
-		return err
-	}
-	m, s.waiting[stage] = cmp.Or(m, s.waiting[stage]), nil
-	if m == nil {
-		return nil
-	}
-	newer := s.pool.Load().models
-	newer[stage] = m
-	next, err := s.startPool(ctx, newer)
-	if err != nil {
-		if errors.As(err, new(*device.OutOfMemory)) {
-			s.waiting[stage] = m
-		}
-		return fmt.Errorf("model of step %d: %w", m.Step, err)
-	}
-	s.metrics.reloads.Inc()
-	s.Log.Info("switched to a newer model", "step", m.Step, "state", m.State)
-	return s.pool.Swap(next).close()
+// readCatalogue returns the present catalogue. Its data set stays open until readers.Done is
+// called.
+func (s *server) readCatalogue() *catalogue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catalogue.readers.Add(1)
+	return s.catalogue
 }

@@ -19,7 +19,8 @@ import (
 
 // Sizes.
 const (
-	// Dimensions of the parts. Together with degreeDays they are 128, for models of width 128.
+	// Dimensions of the parts. Together with the columns of popularity they are 128, for models of
+	// width 128.
 	textDim  = 61
 	coocDim  = 64
 	lastSeen = 200 // the number of a user's newest positives that count as seen together
@@ -28,23 +29,20 @@ const (
 	day      = 24 * 3600 * 1000 // ms
 )
 
-// degreeDays are windows before the cut, in days; 0 is the whole time. For each window, the vectors
-// have a column with the log of the number of positive actions.
-var degreeDays = [3]float64{0, 28, 7}
-
 // History collects the data for the vectors.
 type History struct {
-	Text []string // by item; the caller sets it
+	Text  []string // by item; the caller sets it
+	Words *Words   // Vectors sets it, if they have text columns
 
 	items    int
 	cutMS    int64
 	holdout  float64
 	positive []bool
 
-	degree [3][]float64
-	users  []user
-	pairs  int64
-	level  uint // users are kept with probability 2^-level, by their hash
+	degrees *dataset.Degrees
+	users   []user
+	pairs   int64
+	level   uint // users are kept with probability 2^-level, by their hash
 }
 
 // user has the items of one training user, each once, ascending.
@@ -56,11 +54,10 @@ type user struct {
 // NewHistory returns an empty history for a number of items. m has the cut, the hold-out and the
 // positive action types.
 func NewHistory(items int, m *dataset.Meta) *History {
-	h := &History{items: items, cutMS: m.CutMS, holdout: m.Holdout, positive: m.Positive}
-	for i := range h.degree {
-		h.degree[i] = make([]float64, items)
+	return &History{
+		items: items, cutMS: m.CutMS, holdout: m.Holdout, positive: m.Positive,
+		degrees: dataset.NewDegrees(items, m.Positive, m.CutMS),
 	}
-	return h
 }
 
 // Add adds one user. It leaves out held-out users and actions after the cut, because the vectors
@@ -75,12 +72,8 @@ func (h *History) Add(s dataset.Sequence) {
 			continue
 		}
 		seen = append(seen, s.Item[i])
-		for w, days := range degreeDays {
-			if days == 0 || float64(h.cutMS-t) < days*day {
-				h.degree[w][s.Item[i]]++
-			}
-		}
 	}
+	h.degrees.Add(&s)
 	seen = slices.Clone(seen[max(0, len(seen)-lastSeen):])
 	slices.Sort(seen)
 	seen = slices.Compact(seen)
@@ -119,64 +112,40 @@ func (h *History) Vectors(ctx context.Context) (dataset.Vectors, string, error) 
 	}
 	var blocks []*dense
 	var from []string
-	for _, part := range []struct {
-		name   string
-		dim    int
-		matrix func() *sparse
-		weight func(s float64) float64
-	}{
-		{"text", textDim, func() *sparse { return tfidfMatrix(h.Text) }, func(s float64) float64 { return s }},
-		{"cooccurrence", coocDim, h.cooccurrenceMatrix, math.Sqrt},
-	} {
-		m := part.matrix()
-		if len(m.column) == 0 {
-			continue
-		}
-		b, err := truncatedSVD(ctx, m, part.dim, part.weight)
+	text, words, err := fitText(ctx, h.Text)
+	if err != nil {
+		return dataset.Vectors{}, "", err
+	}
+	if h.Words = words; text != nil {
+		blocks, from = append(blocks, text), append(from, "text")
+	}
+	if m := h.cooccurrenceMatrix(); len(m.column) > 0 {
+		b, err := truncatedSVD(ctx, m, coocDim, math.Sqrt)
 		if err != nil {
-			return dataset.Vectors{}, "", fmt.Errorf("%s: %w", part.name, err)
+			return dataset.Vectors{}, "", fmt.Errorf("cooccurrence: %w", err)
 		}
-		b.normaliseRows()
-		blocks, from = append(blocks, b), append(from, part.name)
+		blocks, from = append(blocks, b), append(from, "cooccurrence")
 	}
 	return h.joinBlocks(blocks), "stand-in: " + strings.Join(append(from, "degree"), "+"), nil
 }
 
-// joinBlocks puts the parts side by side and scales each row to length 1. Then it appends the
-// columns for degreeDays, with the mean variance of the other columns.
+// joinBlocks scales the rows of each part to length 1, puts the parts side by side, and scales each
+// row to length 1. Then it appends the columns of popularity.
 func (h *History) joinBlocks(blocks []*dense) dataset.Vectors {
 	all := newDense(h.items, 0)
 	for _, b := range blocks {
+		b.normaliseRows()
 		all = joinColumns(all, b)
 	}
 	all.normaliseRows()
-	degrees := newDense(h.items, len(h.degree))
-	for w, counts := range h.degree {
-		writeStandardised(degrees, w, counts, 1/math.Sqrt(float64(max(all.cols, 1))))
-	}
-	all = joinColumns(all, degrees)
-	v := dataset.Vectors{Rows: all.rows, Cols: all.cols, Data: make([]float32, len(all.data))}
-	for i, x := range all.data {
-		v.Data[i] = float32(x)
+	v := dataset.Vectors{Rows: h.items, Cols: all.cols + dataset.DegreeColumns}
+	v.Data = make([]float32, v.Rows*v.Cols)
+	degrees := h.degrees.Columns(h.items, v.Cols)
+	for i := range h.items {
+		for c, x := range all.row(i) {
+			v.Row(i)[c] = float32(x)
+		}
+		copy(v.Row(i)[all.cols:], degrees[i*dataset.DegreeColumns:])
 	}
 	return v
-}
-
-// writeStandardised writes log(1+count) to a column, with mean 0 and standard deviation scale.
-func writeStandardised(to *dense, column int, counts []float64, scale float64) {
-	n := float64(len(counts))
-	var sum, squares float64
-	for _, c := range counts {
-		sum += math.Log1p(c)
-	}
-	for _, c := range counts {
-		d := math.Log1p(c) - sum/n
-		squares += d * d
-	}
-	if squares == 0 {
-		return
-	}
-	for i, c := range counts {
-		to.row(i)[column] = (math.Log1p(c) - sum/n) / math.Sqrt(squares/n) * scale
-	}
 }

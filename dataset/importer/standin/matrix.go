@@ -1,7 +1,6 @@
 package standin
 
 import (
-	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -22,10 +21,7 @@ func (d *dense) row(i int) []float64 { return d.data[i*d.cols : (i+1)*d.cols : (
 // normaliseRows scales rows to length 1. Rows of zeros stay.
 func (d *dense) normaliseRows() {
 	for i := range d.rows {
-		row := d.row(i)
-		if norm := math.Sqrt(floats.Dot(row, row)); norm > 0 {
-			floats.Scale(1/norm, row)
-		}
+		normalise(d.row(i))
 	}
 }
 

@@ -172,7 +172,7 @@ func TestOrthonormaliseNearlyParallelColumns(t *testing.T) {
 }
 
 func TestTFIDF(t *testing.T) {
-	m := tfidfMatrix([]string{"Red wine, red", "wine RED wine", "beer", "", "beer mat"})
+	m, _ := tfidfMatrix([]string{"Red wine, red", "wine RED wine", "beer", "", "beer mat"})
 	// Columns for words and pairs in at least two texts: red, wine, "red wine", "wine red", beer.
 	if m.cols != 5 || m.rows() != 5 {
 		t.Fatalf("%d x %d, want 5 x 5", m.rows(), m.cols)
@@ -295,14 +295,18 @@ func TestNothingFromHeldOutUsersAfterTheCutOrNotPositive(t *testing.T) {
 	not := sequence(training, 50, 0, 1)
 	not.Action = []int32{1, 1}
 	h.Add(not)
-	if len(h.users) != 0 || !reflect.DeepEqual(h.degree[0], make([]float64, 4)) {
-		t.Errorf("users %v, degrees %v: want none", h.users, h.degree)
+	if len(h.users) != 0 || !reflect.DeepEqual(h.degrees, NewHistory(4, meta(.5)).degrees) {
+		t.Errorf("users %v, degrees %v: want none", h.users, h.degrees)
 	}
 	h.Add(sequence(training, 100, 2, 3, 2))
 	h.Add(sequence(training, 80, 3))
 	h.Add(sequence(training, 10, 3))
-	if want := [3][]float64{{0, 0, 2, 3}, {0, 0, 2, 2}, {0, 0, 2, 1}}; !reflect.DeepEqual(h.degree, want) || len(h.users) != 1 {
-		t.Errorf("degrees %v, want %v; %d users", h.degree, want, len(h.users))
+	want := dataset.NewDegrees(4, meta(.5).Positive, meta(.5).CutMS)
+	for _, s := range []dataset.Sequence{sequence(training, 100, 2, 3, 2), sequence(training, 80, 3), sequence(training, 10, 3)} {
+		want.Add(&s)
+	}
+	if !reflect.DeepEqual(h.degrees, want) || len(h.users) != 1 {
+		t.Errorf("degrees %v, want %v; %d users", h.degrees, want, len(h.users))
 	}
 }
 

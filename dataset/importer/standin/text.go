@@ -4,16 +4,25 @@ import (
 	"math"
 	"strings"
 	"unicode"
+
+	"github.com/cespare/xxhash/v2"
 )
+
+// term is the word, or pair of words, of a column.
+type term struct {
+	hash uint64
+	idf  float64
+}
 
 // tfidfMatrix returns a matrix with a row for each text, and a column for each word or pair of
 // neighbouring words that at least two texts have. The values are (1 + log tf) * idf with idf = 1 +
 // log((1+n)/(1+df)), and rows have length 1.
-func tfidfMatrix(texts []string) *sparse {
+func tfidfMatrix(texts []string) (*sparse, []term) {
 	column := map[string]int32{}
 	counts := make([]map[int32]int, len(texts))
 	order := make([][]int32, len(texts))
 	var df []int
+	var hashes []uint64
 	for i, text := range texts {
 		counts[i] = map[int32]int{}
 		for _, gram := range wordsAndPairs(text) {
@@ -21,7 +30,7 @@ func tfidfMatrix(texts []string) *sparse {
 			if !ok {
 				c = int32(len(df))
 				column[gram] = c
-				df = append(df, 0)
+				df, hashes = append(df, 0), append(hashes, xxhash.Sum64String(gram))
 			}
 			if counts[i][c] == 0 {
 				df[c]++
@@ -31,15 +40,15 @@ func tfidfMatrix(texts []string) *sparse {
 		}
 	}
 	place := make([]int32, len(df))
-	columns := 0
+	var terms []term
 	for c, n := range df {
 		place[c] = -1
 		if n >= 2 {
-			place[c] = int32(columns)
-			columns++
+			place[c] = int32(len(terms))
+			terms = append(terms, term{hashes[c], 1 + math.Log(float64(1+len(texts))/float64(1+n))})
 		}
 	}
-	m := newSparse(columns)
+	m := newSparse(len(terms))
 	for i := range texts {
 		start := len(m.value)
 		var squares float64
@@ -47,8 +56,7 @@ func tfidfMatrix(texts []string) *sparse {
 			if place[c] < 0 {
 				continue
 			}
-			idf := 1 + math.Log(float64(1+len(texts))/float64(1+df[c]))
-			x := (1 + math.Log(float64(counts[i][c]))) * idf
+			x := (1 + math.Log(float64(counts[i][c]))) * terms[place[c]].idf
 			squares += x * x
 			m.column, m.value = append(m.column, place[c]), append(m.value, float32(x))
 		}
@@ -57,7 +65,7 @@ func tfidfMatrix(texts []string) *sparse {
 		}
 		m.endRow()
 	}
-	return m
+	return m, terms
 }
 
 // wordsAndPairs returns a text's words, in lower case, and its pairs of neighbouring words.

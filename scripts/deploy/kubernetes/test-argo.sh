@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs examples/schedulers/argo.yaml with Argo Workflows. The first workflow is stopped. The job of
-# the second is cancelled after a checkpoint, and its retry trains the job to the end.
+# Runs the training step of examples/schedulers/argo.yaml with Argo Workflows, from nothing. The first
+# workflow is stopped. The job of the second is cancelled after a checkpoint, and its retry trains the
+# job to the end.
 # shellcheck source=scripts/deploy/kubernetes/common.sh
 . "$(dirname "$0")/common.sh"
 
@@ -12,7 +13,8 @@ LEADER_ELECTION_DISABLE=true DEFAULT_REQUEUE_TIME=2s start workflow-controller -
   --namespaced --executor-image argoexec:local --executor-image-pull-policy Never
 
 kubectl create configmap ringleader-jobs --from-file /run/shop.yaml
-sed 's/"0 3 \* \* \*"/"* * * * *"/; s/duration: 5m/duration: 5s/' examples/schedulers/argo.yaml >/run/argo.yaml
+sed 's/"0 3 \* \* \*"/"* * * * *"/; s/duration: 5m/duration: 5s/; s/entrypoint: night/entrypoint: train/
+  /--set=what.data=/d; /--start-from=/d' examples/schedulers/argo.yaml >/run/argo.yaml
 cron=cronworkflow/ringleader-nightly
 
 # await_workflow lets the schedule start one workflow, and sets workflow, day and key.

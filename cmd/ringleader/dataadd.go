@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
+)
+
+func dataAdd() *cobra.Command {
+	var o importer.AddOptions
+	var sqlFile string
+	cmd := &cobra.Command{
+		Use:   "add DATA [SOURCE...] --out NEW",
+		Short: "Make a data set of an earlier one and the actions of a new day",
+		Long: `
+Items keep their vectors and new items get vectors of the same space, so a model of
+DATA can read NEW, and train on it with --start-from. A new import would fit other
+vectors. DATA does not change.
+
+The command reads each SOURCE with the options that the import has stored. A flag
+replaces its option from now on. Data sets of earlier versions and of "data complete"
+store none, so give the flags of the import again.
+
+Rows that DATA has already count once, and rows of earlier days find their place. The
+cut of NEW is its last action, so a job trains on everything.
+
+With --items or --vectors, all items of that file enter the catalogue, and can be
+recommended before their first action.`,
+		Example: "  ringleader data add shop-0301 day.csv --out shop-0302\n" +
+			"  ringleader data add shop-0301 day.csv --items products.csv --keep-days 365 --out shop-0302",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := completeOptions(cmd, &o.Options, args[1:], sqlFile); err != nil {
+				return err
+			}
+			old, err := opener.OpenStore(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			defer old.Close()
+			if _, err := opener.ReadDataMeta(cmd.Context(), args[0]); err != nil {
+				return err
+			}
+			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
+				o := o
+				o.Out, o.Name = folder, cmp.Or(o.Name, name)
+				return importer.Add(cmd.Context(), old, o)
+			})
+			if err != nil {
+				return backends.WithStoreCode(err)
+			}
+			return printMeta(cmd, o.Out, meta)
+		},
+	}
+	addLogFlags(cmd, &o.Options, &sqlFile)
+	f := cmd.Flags()
+	f.Float64Var(&o.KeepDays, "keep-days", 0, "N: drop the actions that are N days older than the last one (default: keep all)")
+	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: the last action, or --eval-days before it)")
+	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
+	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until so many users have chosen it (default: as in the import)")
+	return cmd
+}

@@ -1,0 +1,264 @@
+package importer
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+)
+
+// AddOptions are the options of Add. Those of Options that say how a log is read are the ones that
+// the data set stores, unless they are set. Sources may be empty. Items or Vectors that are set put
+// all their items into the catalogue, also those without an action. The cut is the last action,
+// unless Cut or EvalDays is set. Holdout and the options for requests have no effect.
+type AddOptions struct {
+	Options
+	// KeepDays drops the actions that are at least so many days older than the last one; 0: none.
+	KeepDays float64
+}
+
+// Add writes a new data set with all of an old one, and the actions of further logs. Items, action
+// types and surfaces keep their numbers, held-out users stay held out, and items keep their
+// vectors. So a model of the old data set can read the new one. Rows that the data set has already
+// count once. The old data set is only read, and readers see a complete new one or none.
+func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Meta, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("add to %s: %w", old.URL(), cmp.Or(ctx.Err(), err))
+		}
+	}()
+	if !(o.KeepDays >= 0 && o.KeepDays <= 36600) {
+		return meta, fmt.Errorf("keep-days %g: want 0 (for all) to 36600", o.KeepDays)
+	}
+	if meta, err = dataset.ReadMeta(ctx, old); err != nil {
+		return meta, err
+	}
+	a, err := newAddition(&meta, o)
+	if err != nil {
+		return meta, err
+	}
+	out, err := openOutput(a.Out)
+	if err != nil {
+		return meta, err
+	}
+	defer func() { err = errors.Join(err, out.close(err == nil)) }()
+	data, err := dataset.Open(ctx, old, filepath.Join(out.work.Path, "cache"))
+	if err != nil {
+		return meta, err
+	}
+	defer func() { err = errors.Join(err, data.Close()) }()
+	if meta, err = a.writeFolder(ctx, data, out); err != nil {
+		return meta, err
+	}
+	return meta, out.publish()
+}
+
+// addition is one call of Add.
+type addition struct {
+	AddOptions // with the stored options and the defaults
+	old        *dataset.Meta
+	options    stored   // for the new data set
+	listed     []string // tables whose items all enter the catalogue
+}
+
+func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
+	a := &addition{old: old}
+	if o.Items != "" {
+		a.listed = append(a.listed, "described")
+	}
+	if o.Vectors != "" {
+		if standin.Made(old) {
+			return nil, errors.New("vectors: the import has computed the vectors of this data set, " +
+				"and yours are of another space: want none, or a new import")
+		}
+		a.listed = append(a.listed, "vectors")
+	}
+	for _, p := range listPositive(old) {
+		if o.Positive != nil && !slices.Contains(o.Positive, p) {
+			return nil, fmt.Errorf("positive %q: want %q too, which is positive in the data set", o.Positive, p)
+		}
+	}
+	had, err := readStored(old)
+	if err != nil {
+		return nil, err
+	}
+	strict := o.Positive != nil
+	had.fillIn(&o.Options)
+	a.options = storedOf(&o.Options)
+	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
+	o.Holdout, o.Requests = old.Holdout, ""
+	a.KeepDays = o.KeepDays
+	a.Options, err = o.withDefaults()
+	return a, err
+}
+
+// writeFolder reads the logs, and writes the new data set.
+func (a *addition) writeFolder(ctx context.Context, data *dataset.Dataset, out *output) (dataset.Meta, error) {
+	g, err := openGrowth(ctx, data)
+	if err != nil {
+		return *a.old, err
+	}
+	db, err := openDatabase(ctx, out.work.Path, &a.Options)
+	if err != nil {
+		return *a.old, err
+	}
+	g.say = func(what, format string, args ...any) { db.decide(&a.Options, what, format, args...) }
+	if err := errors.Join(a.readLogs(ctx, db, g), db.close()); err != nil {
+		return *a.old, err
+	}
+	if a.old.Ranking != nil {
+		g.say("requests", "left out; a ranker needs an import with the option requests")
+	}
+	g.options, g.name, g.sources = a.options, a.Name, listSources(&a.Options)
+	g.evalDays, g.keepDays = a.EvalDays, a.KeepDays
+	g.cut = func(firstMS, lastMS int64) (int64, error) { return a.chooseCut(g, firstMS, lastMS) }
+	return g.writeFolder(ctx, out.dataDir(), func() []string { return db.decisions })
+}
+
+func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err error) {
+	cutMS = lastMS
+	if a.Cut == "" {
+		cutMS -= int64(a.EvalDays * dayMS)
+	} else if a.Cut != CutAtEnd {
+		if cutMS, err = ParseTime(a.Cut); err != nil {
+			return 0, fmt.Errorf("cut: %w", err)
+		}
+	}
+	if cutMS < firstMS || cutMS > lastMS {
+		return 0, fmt.Errorf("cut %s: want %s, or a time from the first action, %s, to the last one, %s",
+			formatTime(cutMS), CutAtEnd, formatTime(firstMS), formatTime(lastMS))
+	}
+	g.say("cut", "%s; the last action is at %s", formatTime(cutMS), formatTime(lastMS))
+	return cutMS, nil
+}
+
+// readLogs adds the sources, the items and the vectors to the pool of a growth.
+func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
+	o := &a.Options
+	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
+	if err := a.readActions(ctx, db); err != nil {
+		if a.old.Growth == nil {
+			err = fmt.Errorf("%w; the data set does not store the options of its import, so give them again", err)
+		}
+		return err
+	}
+	if err := db.listItems(ctx, g); err != nil {
+		return err
+	}
+	if len(o.Sources) == 0 && o.Items == "" { // the texts would come from the sources
+		o.ItemText, o.Interest = nil, ""
+	}
+	if err := db.loadTexts(ctx, o); err != nil {
+		return err
+	}
+	if o.Vectors != "" {
+		if err := db.loadVectors(ctx, o); err != nil {
+			return err
+		}
+	}
+	ids := "SELECT id FROM items"
+	for _, table := range a.listed {
+		ids += " UNION SELECT id FROM " + table + " WHERE NOT " + missingSQL("id")
+	}
+	day, err := db.readPool(ctx, a.old, "actions", ids)
+	if err != nil {
+		return err
+	}
+	if o.Vectors != "" {
+		// Some settled items show whether the vectors are of the same space.
+		const sample = "SELECT id FROM items SEMI JOIN vectors USING (id) WHERE settled ORDER BY md5(id) LIMIT 64"
+		unusable, err := db.readOwnVectors(ctx, day, "("+ids+") EXCEPT (SELECT id FROM items WHERE settled) UNION ("+sample+")")
+		if err := cmp.Or(err, unusable); err != nil {
+			return err
+		}
+	}
+	g.pool.addLog(day.toLog(a.old, nil, nil), o.Items != "")
+	return nil
+}
+
+// readActions creates the table actions, and checks that it continues the old data set.
+func (a *addition) readActions(ctx context.Context, db *database) error {
+	o, old := &a.Options, a.old
+	if len(o.Sources) == 0 {
+		return db.exec(ctx, "CREATE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)")
+	}
+	if err := db.readSources(ctx, o); err != nil {
+		return err
+	}
+	a.options.FoundFormat = db.timeFormat
+	if o.Action == "" && !slices.Contains(old.Types, onlyType) {
+		return fmt.Errorf("action: the data set has the types %q: want a column with them in the new rows too", old.Types)
+	}
+	for _, c := range []struct {
+		option   string
+		had, has bool
+	}{
+		{"duration", old.Durations, o.Duration != ""}, {"surface", len(old.Surfaces) > 0, o.Surface != ""},
+	} {
+		if c.had && !c.has {
+			return fmt.Errorf("%s: the data set has this column: want it in the new rows too", c.option)
+		} else if c.has && !c.had {
+			return fmt.Errorf("%s: the data set has no such column: want none, or a new import", c.option)
+		}
+	}
+	db.decide(o, "rows", "%d read; left out: %s", db.read, db.describeSkipped())
+	return a.compareTimes(ctx, db)
+}
+
+// longPause is a time without actions after which rows more likely have a wrong date.
+const longPause = 30 * 24 * time.Hour
+
+// compareTimes tells which rows do not follow the old data set. With KeepDays, a row far in the
+// future would drop all others.
+func (a *addition) compareTimes(ctx context.Context, db *database) error {
+	var late, early, after int64
+	query := fmt.Sprintf(`SELECT count(*) FILTER (t <= %[1]d), count(*) FILTER (t < %[2]d),
+		(SELECT coalesce(min(t), 0) FROM (SELECT t, t - lag(t, 1, %[1]d) OVER (ORDER BY t) AS pause FROM actions WHERE t > %[1]d)
+			WHERE pause > %[3]d) FROM actions`, a.old.LastMS, a.old.FirstMS, longPause.Milliseconds())
+	if err := db.queryRow(ctx, query, &late, &early, &after); err != nil {
+		return err
+	}
+	if late > 0 {
+		db.decide(&a.Options, "earlier", "%d rows are not after the last action of the data set, %s, and %d of them are before its first one",
+			late, formatTime(a.old.LastMS), early)
+	}
+	if after == 0 {
+		return nil
+	}
+	pause := fmt.Sprintf("no action in the %g days before the row of %s", longPause.Hours()/24, formatTime(after))
+	if a.KeepDays > 0 && !a.AllowFuture {
+		return fmt.Errorf("time: %s, from which keep-days would count: correct the date, or use the option allow-future", pause)
+	}
+	db.decide(&a.Options, "pause", "%s: is this date right?", pause)
+	return nil
+}
+
+// listItems creates the table items(id, settled) with the items of a growth and of the table
+// actions, so that the tables of texts and vectors can be joined with them.
+func (db *database) listItems(ctx context.Context, g *growth) error {
+	path := filepath.Join(db.dir, "items.jsonl")
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	lines := json.NewEncoder(w)
+	for i := 0; err == nil && i < len(g.pool.items); i++ {
+		err = lines.Encode(map[string]any{"id": g.pool.items[i].ID, "settled": g.space.isSettled(i)})
+	}
+	if err := errors.Join(err, w.Flush(), f.Close()); err != nil {
+		return err
+	}
+	return db.exec(ctx, `CREATE TABLE items AS SELECT id, bool_or(settled) AS settled FROM (
+		FROM read_json(`+quoteText(escapePattern(path))+`, format = 'newline_delimited', hive_partitioning = false, columns = {id: 'VARCHAR', settled: 'BOOLEAN'})
+		UNION ALL SELECT i, false FROM actions) GROUP BY id`)
+}

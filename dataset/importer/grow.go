@@ -1,0 +1,232 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+)
+
+// growth writes a data set that has all of an older one, its late actions, and a further log. It
+// needs no DuckDB.
+type growth struct {
+	old     *dataset.Dataset
+	options stored // for the new data set
+	pool    *pool  // the old catalogue, and all that comes to it
+	space   *space // of the old data set
+	say     func(what, format string, args ...any)
+
+	name     string
+	sources  []string
+	cut      func(firstMS, lastMS int64) (int64, error)
+	evalDays float64 // 0: as before
+	keepDays float64 // 0: all
+
+	meta           dataset.Meta // of the new data set
+	keepMS         int64        // earlier actions are dropped
+	added, dropped int64        // actions
+}
+
+// openGrowth reads the catalogue and the late actions of a data set.
+func openGrowth(ctx context.Context, old *dataset.Dataset) (*growth, error) {
+	m := old.Meta()
+	g := &growth{old: old, name: m.Name, sources: m.Source, say: func(string, string, ...any) {}}
+	items, err := old.Items(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if g.options, err = readStored(&m); err != nil {
+		return nil, err
+	}
+	if g.space, err = readSpace(ctx, old, items); err != nil {
+		return nil, err
+	}
+	late, err := old.ReadLate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g.pool = newPool(items)
+	g.pool.addLog(late, false)
+	return g, nil
+}
+
+// WriteWhole writes a data set to an empty folder whose catalogue does not end at the cut of data:
+// it also has the late items and their actions. The vectors of these items, and the popularity of
+// candidates, know the actions up to cutMS, which is the cut of the new data set. It has no ranking
+// requests.
+func WriteWhole(ctx context.Context, data *dataset.Dataset, dir string, cutMS int64) (dataset.Meta, error) {
+	g, err := openGrowth(ctx, data)
+	if err != nil {
+		return dataset.Meta{}, fmt.Errorf("add late items: %w", err)
+	}
+	g.cut = func(firstMS, lastMS int64) (int64, error) { return max(firstMS, min(cutMS, lastMS)), nil }
+	m, err := g.writeFolder(ctx, dir, func() []string { return data.Meta().Import })
+	if err != nil {
+		return m, fmt.Errorf("add late items: %w", err)
+	}
+	return m, nil
+}
+
+// EndsAtCut tells whether a data set is an import that WriteWhole would change.
+func EndsAtCut(m *dataset.Meta) bool {
+	return m.Origin == "" && m.Growth != nil && (m.Growth.LateActions > 0 || standin.Made(m) && m.CutMS < m.LastMS)
+}
+
+// writeFolder writes the new data set. lines returns its Meta.Import, when all else is known.
+func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []string) (dataset.Meta, error) {
+	log, late, err := g.planMeta()
+	if err != nil {
+		return g.meta, err
+	}
+	vectors, open, err := g.space.extend(log.Items)
+	if err != nil {
+		return g.meta, err
+	}
+	w, err := dataset.NewWriter(dir, g.meta)
+	if err != nil {
+		return g.meta, err
+	}
+	extension := standin.NewExtension(&g.meta, vectors, open)
+	err = g.writeUsers(ctx, w, log.Users, extension)
+	if err == nil {
+		err = g.writeItems(w, log.Items, extension)
+	}
+	if err == nil {
+		err = errors.Join(w.Late(late), g.options.writeTo(w))
+	}
+	if err != nil {
+		return g.meta, errors.Join(err, w.Abort())
+	}
+	w.SetImport(lines())
+	return w.Close(ctx)
+}
+
+// planMeta decides on the catalogue, the vocabularies and the times of the new data set. It returns
+// the actions that come to it, and those that stay late.
+func (g *growth) planMeta() (log, late *dataset.Log, err error) {
+	old := g.old.Meta()
+	positive := slices.Concat(g.options.Positive, listPositive(&old))
+	catalogue, outside := g.pool.split(old.Items, g.options.MinItemUsers, positive)
+	firstMS, lastMS := old.FirstMS, old.LastMS
+	for _, a := range catalogue.actions {
+		firstMS, lastMS = min(firstMS, a.timeMS), max(lastMS, a.timeMS)
+	}
+	if g.keepMS = firstMS; g.keepDays > 0 {
+		g.keepMS = max(firstMS, lastMS-int64(g.keepDays*dayMS)+1)
+		outside.actions = slices.DeleteFunc(outside.actions, func(a action) bool { return a.timeMS < g.keepMS })
+	}
+	log = catalogue.toLog(&old, old.Types, old.Surfaces)
+	if len(log.Types) > maxTypes || len(log.Surfaces) > maxSurfaces {
+		return nil, nil, fmt.Errorf("%d action types and %d surfaces: want at most %d and %d",
+			len(log.Types), len(log.Surfaces), maxTypes, maxSurfaces)
+	}
+	m := dataset.Meta{
+		Name: g.name, Source: g.sources, Former: old.Former, Holdout: old.Holdout, EvalDays: cmp.Or(g.evalDays, old.EvalDays),
+		Origin: cmp.Or(old.Origin, old.Digest), Fitted: cmp.Or(old.Fitted, old.Items), Space: g.space.fingerprint,
+		Types: log.Types, Surfaces: log.Surfaces, Durations: old.Durations, Vectors: old.Vectors, VectorDim: old.VectorDim,
+		Actions: old.Actions + int64(len(catalogue.actions)),
+	}
+	for _, t := range m.Types {
+		m.Positive = append(m.Positive, slices.Contains(positive, t))
+	}
+	for _, p := range positive {
+		if g.options.strict && !slices.Contains(m.Types, p) {
+			return nil, nil, fmt.Errorf("positive %q: want one of the action types %q", p, m.Types)
+		}
+	}
+	if m.CutMS, err = g.cut(g.keepMS, lastMS); err != nil {
+		return nil, nil, err
+	}
+	g.meta = m
+	for i, t := range m.Types[len(old.Types):] {
+		g.say("types", "%q is new; positive: %t, which the option positive decides", t, m.Positive[len(old.Types)+i])
+	}
+	if added := m.Surfaces[len(old.Surfaces):]; len(added) > 0 {
+		g.say("surfaces", "new: %.500q", added)
+	}
+	if n := len(outside.actions); n > 0 {
+		g.say("waiting", "%d actions are on items that fewer than %d users chose", n, g.options.MinItemUsers)
+	}
+	return log, outside.toLog(&old, nil, nil), nil
+}
+
+func listPositive(m *dataset.Meta) (types []string) {
+	for i, t := range m.Types {
+		if m.Positive[i] {
+			types = append(types, t)
+		}
+	}
+	return types
+}
+
+// writeUsers merges the users of the old data set with those of the log.
+func (g *growth) writeUsers(
+	ctx context.Context, w *dataset.Writer, added []dataset.Sequence, extension *standin.Extension,
+) error {
+	m, users := &g.meta, 0
+	write := func(s dataset.Sequence, had int) error {
+		g.added += int64(len(s.Item) - had)
+		from := s.Past(g.keepMS)
+		if g.dropped += int64(from); from == len(s.Item) {
+			return nil
+		}
+		if s = s.Slice(from, len(s.Item)); !m.HoldsOut(s.ID) {
+			extension.Add(&s)
+		}
+		users++
+		return w.User(s)
+	}
+	added = m.SortUsers(added)
+	var rows []row
+	err := g.old.EachUser(ctx, func(s dataset.Sequence) error {
+		for ; len(added) > 0 && m.CompareUsers(added[0].ID, s.ID) < 0; added = added[1:] {
+			if err := write(added[0], 0); err != nil {
+				return err
+			}
+		}
+		had := len(s.Item)
+		if len(added) > 0 && added[0].ID == s.ID {
+			rows = appendRows(appendRows(rows[:0], &s), &added[0])
+			s, added = sortRows(s.ID, rows, m), added[1:]
+		}
+		return write(s, had)
+	})
+	for ; err == nil && len(added) > 0; added = added[1:] {
+		err = write(added[0], 0)
+	}
+	if err == nil {
+		g.say("actions", "%d added, with those on items that were outside the catalogue; %d dropped by the option keep-days",
+			g.added, g.dropped)
+		g.say("users", "%d, before: %d", users, g.old.Users())
+	}
+	return err
+}
+
+// writeItems writes the catalogue, its vectors, and what the next growth needs to know about them.
+func (g *growth) writeItems(w *dataset.Writer, items []dataset.Item, extension *standin.Extension) error {
+	old, given := g.old.Meta(), false
+	for i, x := range items {
+		if err := w.Item(x.ID, x.Text, x.Interest); err != nil {
+			return err
+		}
+		given = given || x.Vector != nil && !g.space.isSettled(i)
+	}
+	var vectors dataset.Vectors
+	// A log that brings nothing must change nothing, though more items are settled by now.
+	if old.Origin != "" && g.added+g.dropped == 0 && len(items) == old.Items && g.meta.CutMS == old.CutMS &&
+		!g.pool.changed && !given && slices.Equal(old.Positive, g.meta.Positive) {
+		vectors = g.old.Vectors()
+	} else {
+		vectors, g.space.unsettled = extension.Finish(items, g.space.words), extension.Unsettled()
+	}
+	waiting := "have less than a day of actions, so that their vectors will change once more"
+	if !standin.Made(&old) {
+		waiting = "have no vector in the option vectors, and get the mean of the items that their users chose"
+	}
+	g.say("items", "%d, before: %d; %d %s", len(items), old.Items, len(g.space.unsettled), waiting)
+	return errors.Join(w.Vectors(vectors, old.Vectors), g.space.writeTo(w))
+}

@@ -1,0 +1,62 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// decimalSQL returns a text with the decimal point of SQL, if the option csv names a decimal comma
+// or a separator of thousands. DuckDB's reader ignores both, because all columns are read as text.
+// Other texts stay as they are.
+func (db *database) decimalSQL(text string) string {
+	point, thousands := db.csv.textOf("decimal_separator"), db.csv.textOf("thousands")
+	if point != "," && thousands == "" {
+		return text
+	}
+	if point != "," {
+		point = "."
+	} else if thousands == "" {
+		thousands = "."
+	}
+	pattern := `\s*[-+]?([0-9]+|[1-9][0-9]{0,2}(` + regexp.QuoteMeta(thousands) + `[0-9]{3})+)?(` + regexp.QuoteMeta(point) + `[0-9]+)?\s*`
+	return fmt.Sprintf("CASE WHEN regexp_full_match(%[1]s, %[2]s) THEN replace(replace(%[1]s, %[3]s, ''), %[4]s, '.') ELSE %[1]s END",
+		text, quoteText(pattern), quoteText(thousands), quoteText(point))
+}
+
+// hasLeadingZeros tells whether a text column has only digits, and zeros in front of some values,
+// as a time of day such as 083000 has.
+func (db *database) hasLeadingZeros(ctx context.Context, relation, column string) (has bool, err error) {
+	query := fmt.Sprintf(`SELECT coalesce(bool_and(regexp_full_match(v, '[0-9]+')) AND bool_or(len(v) > 1 AND starts_with(v, '0')), false)
+		FROM (SELECT %s AS v FROM %s)`, presentSQL(column), relation)
+	err = db.queryRow(ctx, query, &has)
+	return has, err
+}
+
+// adviseNumbers adds to the error of an expression the first value that keeps one of its columns
+// from being a number, if most values look like numbers, and says how to read them.
+func (db *database) adviseNumbers(ctx context.Context, err error, expression, view string) error {
+	have, _ := db.describeColumns(ctx, view) // without columns, the error stays as it is
+	words := identifiers.FindAllString(strings.ToLower(expression), -1)
+	for _, c := range have {
+		name := strings.ToLower(c.name)
+		if c.kind != "VARCHAR" || !slices.Contains(words, name) && !slices.Contains(words, quoteName(name)) {
+			continue
+		}
+		var all, numbers int64
+		var example string
+		query := fmt.Sprintf(`SELECT count(v), count(*) FILTER (regexp_full_match(v, '[^0-9]{0,4}[0-9][0-9.,'' ]*[^0-9]{0,4}')),
+			coalesce(min(v) FILTER (TRY_CAST(v AS DOUBLE) IS NULL), '') FROM (SELECT %s AS v FROM %s)`, presentSQL(quoteName(c.name)), view)
+		if db.queryRow(ctx, query, &all, &numbers, &example) == nil && 2*numbers > all && example != "" {
+			return fmt.Errorf("%w. The column %s is text, because %.60q is no number: the option csv with decimal_separator=',' "+
+				"reads 1.234,50, and with thousands=',' 1,234.50; for other signs, write CAST(replace(%[4]s, '$', '') AS DOUBLE)",
+				err, columnNames([]column{c}), example, quoteName(c.name))
+		}
+	}
+	return err
+}
+
+// identifiers matches the words and the quoted names of an expression.
+var identifiers = regexp.MustCompile(`"(?:[^"]|"")*"|[\pL_][\pL\d_]*`)

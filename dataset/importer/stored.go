@@ -1,0 +1,92 @@
+package importer
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+)
+
+// stored has the options that say how a log is read. A data set keeps them for the logs of later
+// days. The fields are those of Options, as the user gave them.
+type stored struct {
+	CSV          string   `json:"csv,omitempty"`
+	ItemsCSV     string   `json:"items_csv,omitempty"`
+	SkipBad      bool     `json:"skip_bad,omitempty"`
+	User         string   `json:"user,omitempty"`
+	Time         string   `json:"time,omitempty"`
+	Item         string   `json:"item,omitempty"`
+	TimeFormat   string   `json:"time_format,omitempty"`
+	Action       string   `json:"action,omitempty"`
+	Duration     string   `json:"duration,omitempty"`
+	Surface      string   `json:"surface,omitempty"`
+	Where        string   `json:"where,omitempty"`
+	SQL          string   `json:"sql,omitempty"`
+	Positive     []string `json:"positive,omitempty"`
+	Items        string   `json:"items,omitempty"`
+	ItemID       string   `json:"item_id,omitempty"`
+	ItemText     []string `json:"item_text,omitempty"`
+	Interest     string   `json:"interest,omitempty"`
+	Vectors      string   `json:"vectors,omitempty"`
+	MinItemUsers int      `json:"min_item_users,omitempty"`
+	AllowFuture  bool     `json:"allow_future,omitempty"`
+	// FoundFormat is the format of times that the import has found. The dates of one day often fit
+	// several.
+	FoundFormat string `json:"found_time_format,omitempty"`
+
+	strict bool // the user has just named Positive, so the data set must have these types
+}
+
+func storedOf(o *Options) stored {
+	return stored{
+		CSV: o.CSV, ItemsCSV: o.ItemsCSV, SkipBad: o.SkipBad, User: o.User, Time: o.Time, Item: o.Item,
+		TimeFormat: o.TimeFormat, Action: o.Action, Duration: o.Duration, Surface: o.Surface, Where: o.Where, SQL: o.SQL,
+		Positive: o.Positive, Items: o.Items, ItemID: o.ItemID, ItemText: o.ItemText, Interest: o.Interest,
+		Vectors: o.Vectors, MinItemUsers: o.MinItemUsers, AllowFuture: o.AllowFuture,
+	}
+}
+
+// readStored returns the options of a data set, which are empty if it has none.
+func readStored(m *dataset.Meta) (s stored, err error) {
+	if m.Growth == nil || m.Growth.Options == nil {
+		return s, nil
+	}
+	if err := json.Unmarshal(m.Growth.Options, &s); err != nil {
+		return s, fmt.Errorf("read the options in %s: %w", dataset.MetaName, err)
+	}
+	return s, nil
+}
+
+func (s *stored) writeTo(w *dataset.Writer) error {
+	text, err := json.Marshal(s)
+	w.SetOptions(text)
+	return err
+}
+
+// fillIn sets the options that are empty. A query and the columns exclude each other, so one that
+// is given replaces the other.
+func (s *stored) fillIn(o *Options) {
+	fields := map[*string]string{
+		&o.CSV: s.CSV, &o.ItemsCSV: s.ItemsCSV, &o.TimeFormat: s.TimeFormat,
+		&o.Items: s.Items, &o.ItemID: s.ItemID, &o.Interest: s.Interest, &o.Vectors: s.Vectors,
+	}
+	if o.SQL == "" {
+		if o.User+o.Time+o.Item+o.Action+o.Duration+o.Surface+o.Where == "" {
+			o.SQL = s.SQL
+		}
+		fields[&o.User], fields[&o.Time], fields[&o.Item], fields[&o.Where] = s.User, s.Time, s.Item, s.Where
+		fields[&o.Action], fields[&o.Duration], fields[&o.Surface] = s.Action, s.Duration, s.Surface
+	}
+	for field, value := range fields {
+		*field = cmp.Or(*field, value)
+	}
+	if o.Positive == nil {
+		o.Positive = s.Positive
+	}
+	if o.ItemText == nil {
+		o.ItemText = s.ItemText
+	}
+	o.SkipBad, o.AllowFuture = o.SkipBad || s.SkipBad, o.AllowFuture || s.AllowFuture
+	o.MinItemUsers = cmp.Or(o.MinItemUsers, s.MinItemUsers)
+}

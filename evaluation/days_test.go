@@ -1,0 +1,81 @@
+package evaluation
+
+import (
+	"math"
+	"reflect"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/stats"
+	"github.com/ringleader-dev/ringleader/scoring"
+)
+
+// The scores of the settings, from shortlists, are the recalls of ranking the whole catalogue.
+func TestTermScoresEqualWholeRanking(t *testing.T) {
+	d := newSyntheticDataset(t, synth.Options{Users: 100, Items: 400, Dim: 8, Actions: 40})
+	o, m := newUntrainedOptions(t, d), d.Meta()
+	days, err := OpenDays(o, d, m.CutMS, m.EvalEndMS())
+	check(t, err)
+	for k := range days.future {
+		days.future[k] = nil // they lower the recalls of all settings alike
+	}
+	for i := 3; i < len(allSettings); i += 19 {
+		terms := allSettings[i]
+		terms.NewOnly = &newSettings[3*i]
+		o.Terms = &terms
+		whole, _, scores, err := days.Measure(t.Context(), o)
+		check(t, err)
+		all, newOnly := stats.Mean(whole.All)*float64(len(whole.All)), stats.Mean(whole.NewOnly)*float64(len(whole.NewOnly))
+		if all == 0 || math.Abs(scores.All[i]-all) > 1e-9 || math.Abs(scores.NewOnly[3*i]-newOnly) > 1e-9 {
+			t.Errorf("%+v: sums %g and %g, want %g and %g", terms, scores.All[i], scores.NewOnly[3*i], all, newOnly)
+		}
+	}
+}
+
+func TestBestTermsOfRecentDays(t *testing.T) {
+	day := func(n int64, users, best int, recall float64) TermScores {
+		s := TermScores{UntilMS: n * dayMS, Users: users, All: make([]float64, len(allSettings)), NewOnly: make([]float64, len(newSettings))}
+		s.All[best], s.NewOnly[best+1] = recall, recall
+		return s
+	}
+	want := allSettings[5]
+	want.NewOnly = &newSettings[6]
+	days := []TermScores{day(0, 99, 9, 50), day(1, 9, 5, 2), day(13, 9, 5, 2), day(14, 9, 7, 3)}
+	if got := BestTerms(days); !reflect.DeepEqual(got, &want) {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	if got := BestTerms(days[2:]); got != nil {
+		t.Errorf("18 users choose %+v", got)
+	}
+}
+
+// A model that was trained up to the cut gets its terms from the training users after the cut, and
+// one that has terms keeps them.
+func TestTermsComeFromUnseenDays(t *testing.T) {
+	d := newSyntheticDataset(t, synth.Options{Users: 200, Items: 150, Dim: 8, Actions: 40})
+	o, m := newUntrainedOptions(t, d), d.Meta()
+	check(t, o.setDefaults())
+	for _, c := range []struct {
+		trainedUntilMS, untilMS int64
+		firstUser               int
+		chosenOn                string
+	}{{m.CutMS, m.EvalEndMS(), m.HeldoutUsers, onOthers}, {m.CutMS - 9*dayMS, m.CutMS, 0, onEarlier}} {
+		o.TrainedUntilMS = c.trainedUntilMS
+		days, err := openDays(&o, d, c.trainedUntilMS, c.untilMS, c.firstUser)
+		check(t, err)
+		if first := int(days.members[0].user); d.Heldout(first) != (c.firstUser == 0) {
+			t.Errorf("user %d chooses on the days up to %d", first, c.untilMS)
+		}
+		scores, err := days.ScoreTerms(t.Context(), o)
+		check(t, err)
+		got, chosenOn, err := chooseUnseen(t.Context(), &o)
+		check(t, err)
+		if want := BestTerms([]TermScores{scores}); got == nil || !reflect.DeepEqual(got, want) || chosenOn != c.chosenOn {
+			t.Errorf("%+v %s, want %+v %s", got, chosenOn, want, c.chosenOn)
+		}
+	}
+	o.Terms = &scoring.Terms{Trend: 7}
+	if got, err := ChooseTerms(t.Context(), o); got != o.Terms || err != nil {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

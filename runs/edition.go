@@ -1,0 +1,220 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/scoring"
+	"github.com/ringleader-dev/ringleader/serving/server"
+)
+
+// places says what the flags of a server name at one time.
+type places struct {
+	data, digest  string
+	model, ranker string // runs or checkpoints; empty: none
+}
+
+// edition is a data set of a server, with the sources of its models.
+type edition struct {
+	server.Edition
+	places
+	data          *present
+	model, ranker *modelSource // nil: none
+}
+
+// editions follows the flags of a server to other data sets and runs. One goroutine uses it at a
+// time.
+type editions struct {
+	opener  backends.Opener
+	options *ServeOptions
+	device  device.Device
+	warn    io.Writer
+
+	current *edition
+	refused string // the places and checkpoints of the last edition that cannot be served
+}
+
+// maxPointer is the size of the largest file that names a place, in bytes.
+const maxPointer = 4096
+
+// followPlace returns the place that a flag names now. A symbolic link stands for its target, and a
+// file for the path or URL that is its text.
+func followPlace(place string) (string, error) {
+	if place == "" || !backends.IsLocal(place) {
+		return place, nil
+	}
+	path, err := backends.LocalPath(place)
+	if err != nil {
+		return "", err
+	}
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return place, nil // opening it names the cause
+	}
+	if info, err := os.Stat(target); err != nil || !info.Mode().IsRegular() || info.Size() > maxPointer {
+		if target == path {
+			return place, nil
+		}
+		return target, nil
+	}
+	text, err := os.ReadFile(target)
+	named := strings.TrimSpace(string(text))
+	if err != nil || named == "" || strings.Contains(named, "\n") {
+		return "", exitcode.With(exitcode.Input, errors.Join(fmt.Errorf("%s: want a folder, or a file with one path or URL", place), err))
+	}
+	if strings.Contains(named, "://") || filepath.IsAbs(named) {
+		return named, nil
+	}
+	return filepath.Join(filepath.Dir(path), named), nil
+}
+
+func (e *editions) findPlaces(ctx context.Context) (p places, err error) {
+	var errs [3]error
+	p.data, errs[0] = followPlace(e.options.Data)
+	p.model, errs[1] = followPlace(e.options.Checkpoint)
+	p.ranker, errs[2] = followPlace(e.options.Ranker)
+	if err := cmp.Or(errs[:]...); err != nil {
+		return p, err
+	}
+	meta, err := e.opener.ReadDataMeta(ctx, p.data)
+	p.digest = meta.Digest
+	return p, err
+}
+
+// openFirst opens the edition with which the server starts.
+func (e *editions) openFirst(ctx context.Context) error {
+	p, err := e.findPlaces(ctx)
+	if err == nil {
+		e.current, err = e.openEdition(ctx, p)
+	}
+	return err
+}
+
+// loadNext implements server.Options.NextEdition. It reads data and models that do not fit each
+// other only once.
+func (e *editions) loadNext(ctx context.Context) (*server.Edition, error) {
+	p, err := e.findPlaces(ctx)
+	if err != nil || p == e.current.places {
+		return nil, err
+	}
+	attempt := fmt.Sprint(p)
+	for _, run := range []string{p.model, p.ranker} {
+		if run != "" {
+			newest, _ := findNewest(ctx, e.opener, run) // loading the model names an error
+			attempt += " " + newest
+		}
+	}
+	if attempt == e.refused {
+		return nil, nil
+	}
+	refuse := func(err error) {
+		if exitcode.Of(ctx, err) == exitcode.Input {
+			e.refused = attempt
+		}
+	}
+	next, err := e.openEdition(ctx, p)
+	if err != nil {
+		refuse(err)
+		return nil, err
+	}
+	next.Done = func(err error) {
+		unused := next
+		if refuse(err); err == nil {
+			unused, e.current = e.current, next
+		}
+		if err := unused.close(); err != nil {
+			fmt.Fprintln(e.warn, "ringleader: close data set:", err)
+		}
+	}
+	return &next.Edition, nil
+}
+
+func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err error) {
+	o, next := e.options, &edition{places: p}
+	var first *backends.Checkpoint
+	if p.model != "" {
+		next.model = &modelSource{
+			opener: e.opener, flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
+			serving: e.current != nil,
+		}
+		if first, err = next.model.readNewest(ctx); err != nil {
+			return nil, next.model.nameFlag(err)
+		}
+	}
+	late := p.ranker == "" && !first.Job.What.HasProgram()
+	if next.data, err = openPresent(ctx, e.opener, p.data, o.AsOf, late); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, next.close())
+		}
+	}()
+	next.Data, next.AsOfMS, next.digest = next.data.Dataset, next.data.asOfMS, next.data.digest
+	if err := e.checkData(next); err != nil {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", o.Data, err))
+	}
+	if first != nil {
+		if err := e.addModel(ctx, next, first); err != nil {
+			return nil, err
+		}
+	}
+	if p.ranker != "" {
+		next.ranker = &modelSource{opener: e.opener, flag: "ranker", runURL: p.ranker, data: next.Data, ranker: true, warn: e.warn}
+		next.Ranker, err = next.ranker.loadFirst(ctx)
+	}
+	return next, err
+}
+
+// checkData refuses a data set that lacks what the ranker needs, or most of what the server has.
+func (e *editions) checkData(next *edition) error {
+	m := next.Data.Meta()
+	if next.places.ranker != "" && m.Ranking == nil {
+		return errors.New("it has no ranking requests, from which the counters of --ranker come; import it with --requests")
+	}
+	if e.current == nil {
+		return nil
+	}
+	old := e.current.Data.Meta()
+	if 2*m.Users < old.Users || 2*m.Items < old.Items {
+		return fmt.Errorf("it has %d users and %d items, and the server has %d and %d; "+
+			"want a data set with the whole log, from `ringleader data add`, or a new server", m.Users, m.Items, old.Users, old.Items)
+	}
+	if next.places.ranker != "" && !slices.Equal(m.Ranking.Labels, old.Ranking.Labels) {
+		return fmt.Errorf("it has the labels %q; want %q, or a new server", m.Ranking.Labels, old.Ranking.Labels)
+	}
+	return nil
+}
+
+// addModel loads the model that finds items, and what the terms of its score know.
+func (e *editions) addModel(ctx context.Context, next *edition, first *backends.Checkpoint) (err error) {
+	s := next.model
+	s.data, s.sample = next.Data, next.data.sample
+	if !s.towersOnly && e.current == nil {
+		fmt.Fprintln(e.warn, "ringleader: choosing the terms of the score, which takes some seconds (--towers-only leaves them out)")
+	}
+	if next.Model, err = s.loadModel(ctx, first); err != nil {
+		return s.nameFlag(err)
+	}
+	if !s.towersOnly {
+		next.Scoring, err = scoring.NewCatalogue(s.sample, next.AsOfMS)
+	}
+	return err
+}
+
+func (e *edition) close() error {
+	if e.model != nil {
+		e.model.close()
+	}
+	return e.data.close()
+}

@@ -1,0 +1,156 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/scoring"
+)
+
+// StoredTerms are the weights of the score's terms for one checkpoint. They are the file
+// terms/STATE.json in the store of its run.
+type StoredTerms struct {
+	Terms *scoring.Terms `json:"terms"` // nil: the days have too few users
+	// Days has the scores from which they were chosen, oldest first. The next model continues them.
+	Days []evaluation.TermScores `json:"days"`
+}
+
+// maxTerms is the size of the largest file of terms that is read, in bytes.
+const maxTerms = 16 << 20
+
+func termsName(c *backends.Checkpoint) string { return "terms/" + c.Manifest.State.String() + ".json" }
+
+// readTerms returns the stored terms of a checkpoint, which are empty if it has none.
+func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (t StoredTerms, err error) {
+	store, _, err := opener.OpenRun(ctx, c.URL)
+	if err != nil {
+		return t, err
+	}
+	defer store.Close()
+	text, err := checkpoints.ReadObject(ctx, store, termsName(c), maxTerms)
+	if err == nil {
+		err = json.Unmarshal(text, &t)
+	}
+	if err != nil && !errors.Is(err, checkpoints.ErrNotExist) {
+		return t, backends.WithStoreCode(fmt.Errorf("read %s of %s: %w", termsName(c), store.URL(), err))
+	}
+	return t, nil
+}
+
+// addStoredTerms tells an evaluation which terms a model has, or else on which days to choose them.
+func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options) error {
+	stored, err := readTerms(ctx, opener, f.Checkpoint)
+	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
+	return err
+}
+
+// chooseTerms returns the terms with which a model is served, or nil if there are too few users to
+// choose them. o has the sample of users, the device, the threads and the towers of a program.
+func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o evaluation.Options, warn io.Writer) (*scoring.Terms, error) {
+	o.Job, o.Params = f.Job.What, f.params
+	if err := f.addStoredTerms(ctx, opener, &o); err != nil {
+		return nil, err
+	}
+	if o.Terms == nil && f.trainedUntilMS >= o.Data.Meta().LastMS {
+		fmt.Fprintln(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, "+
+			"which gives trends too little weight; `ringleader checkpoint choose-terms` uses the model before it")
+	}
+	return evaluation.ChooseTerms(ctx, o)
+}
+
+// TermsOptions are the flags of ringleader checkpoint choose-terms.
+type TermsOptions struct {
+	Checkpoint string
+	Data       string
+	// Previous is the model that scores the days after its training. Empty: the one from which
+	// Checkpoint started, or else Checkpoint itself.
+	Previous string
+}
+
+// StoreTerms chooses the terms of a model's score on days that no model had seen when it scored
+// them, and stores them with the model. These are the days that the previous model has stored, and
+// those of the data set after its training. Notes go to warn.
+func StoreTerms(ctx context.Context, opener backends.Opener, o TermsOptions, warn io.Writer) (*StoredTerms, error) {
+	c, err := loadEmbeddingModel(ctx, opener, o.Checkpoint, warn)
+	if err != nil {
+		return nil, err
+	}
+	previous := c
+	if from := cmp.Or(o.Previous, c.Job.What.Start.From); from != "" {
+		if previous, err = loadEmbeddingModel(ctx, opener, from, warn); err != nil {
+			return nil, fmt.Errorf("previous model: %w", err)
+		}
+	}
+	t, err := readTerms(ctx, opener, previous)
+	if err != nil {
+		return nil, err
+	}
+	if t.Days, err = scoreNewDays(ctx, opener, previous, o.Data, t.Days, warn); err != nil {
+		return nil, err
+	}
+	t.Terms = evaluation.BestTerms(t.Days)
+	text, err := json.Marshal(t)
+	if err != nil {
+		return nil, err
+	}
+	store, _, err := opener.OpenRun(ctx, c.URL)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	return &t, backends.WithStoreCode(checkpoints.WriteObject(ctx, store, termsName(c), text, false))
+}
+
+// scoreNewDays adds the days of a data set that follow both a model's training and the scored days.
+func scoreNewDays(
+	ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dataURL string, days []evaluation.TermScores,
+	warn io.Writer,
+) (_ []evaluation.TermScores, err error) {
+	data, err := openPresent(ctx, opener, dataURL, asOfEnd, !c.Job.What.HasProgram())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, data.close()) }()
+	f, err := fitToData(ctx, opener, c, data.Dataset, warn)
+	if err != nil {
+		return nil, err
+	}
+	m := data.Meta()
+	fromMS := max(f.trainedUntilMS, data.asOfMS-(m.EvalEndMS()-m.CutMS))
+	if n := len(days); n > 0 {
+		fromMS = max(fromMS, days[n-1].UntilMS)
+	}
+	if fromMS >= data.asOfMS && len(days) == 0 {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("%s was trained up to %s, and data set %s has no later action: "+
+			"want an earlier model as --previous", c.URL, time.UnixMilli(f.trainedUntilMS).UTC().Format(time.RFC3339), m.Name))
+	} else if fromMS >= data.asOfMS {
+		return days, nil
+	}
+	dev, err := cpu.Open(cpu.Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, dev.Close()) }()
+	towers, closeProgram, err := openTowers(ctx, opener, c, data.Dataset, warn)
+	if err != nil {
+		return nil, err
+	}
+	defer closeProgram()
+	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers}
+	unseen, err := evaluation.OpenDays(o, o.Data, fromMS, data.asOfMS)
+	if err != nil {
+		return nil, err
+	}
+	scores, err := unseen.ScoreTerms(ctx, o)
+	return evaluation.KeepRecent(append(days, scores)), err
+}
