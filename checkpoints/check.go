@@ -11,8 +11,11 @@ import (
 
 // Digest returns the digest of the state. Its input are the words of all parameters, then of m,
 // then of v, then the exponents, then the scalars, each hashed with its index in that order. Digest
-// reads the whole state once.
+// reads the whole state once. The hash of Own takes the place of parameters and moments.
 func (s *State) Digest() ringleader.Digest {
+	if s.Own != nil {
+		return s.finishDigest(s.Own.hash(), 0)
+	}
 	var sum, at uint64
 	for _, tensors := range [][]Tensor{s.Params, s.Moment1, s.Moment2} {
 		for _, t := range tensors {
@@ -77,6 +80,9 @@ func (s *State) Check() error { return s.check(true) }
 func (s *State) check(hasData bool) error {
 	if s.Step < 0 {
 		return fmt.Errorf("check state: step %d is negative", s.Step)
+	}
+	if s.Own != nil { // the program knows how many elements it sums
+		return checkExponents(s.Exponents, len(s.Exponents)*exact.BlockElements)
 	}
 	if err := s.Match(s.Params); err != nil {
 		return fmt.Errorf("check state: %w", err)

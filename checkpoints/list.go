@@ -137,7 +137,7 @@ func IsDamage(err error) bool {
 
 // Delete removes a checkpoint, the manifest first, so that an interrupted deletion leaves no
 // checkpoint that looks complete. A file that cannot be deleted does not keep the others. Deleting
-// again finishes the work.
+// again finishes the work. Shared constants go with the last checkpoint that refers to them.
 func Delete(ctx context.Context, store Store, dir string) error {
 	dir = strings.Trim(dir, "/")
 	if _, ok := parseDir(dir); !ok {
@@ -147,6 +147,7 @@ func Delete(ctx context.Context, store Store, dir string) error {
 	if err != nil {
 		return fmt.Errorf("delete checkpoint: %w", err)
 	}
+	shared, _ := listShared(ctx, store, dir) // without a readable index, the shared files stay
 	if err := store.Delete(ctx, joinPath(dir, ManifestName)); err != nil {
 		return fmt.Errorf("delete checkpoint: %w", err)
 	}
@@ -157,7 +158,10 @@ func Delete(ctx context.Context, store Store, dir string) error {
 			break
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err = errors.Join(errs...); err == nil {
+		err = deleteShared(ctx, store, dir, shared)
+	}
+	if err != nil {
 		return fmt.Errorf("delete checkpoint: %w", err)
 	}
 	return nil
@@ -180,7 +184,7 @@ func listFiles(ctx context.Context, store Store, dir string) ([]Info, error) {
 	for _, f := range m.Files {
 		objects = append(objects, Info{Name: joinPath(dir, f.Name)})
 	}
-	return objects, nil
+	return append(objects, Info{Name: joinPath(dir, ConstantsName)}), nil
 }
 
 // IsDir reports whether the last element of a path is the name of a checkpoint's directory.

@@ -17,7 +17,7 @@ import (
 
 // Load reads the checkpoint in dir. It verifies the manifest, the size and hash of every file, and
 // the digest of the state, so that the returned state equals the saved one bit by bit. Damage is
-// ErrCorrupt or ErrNotExist; other errors come from the store.
+// ErrCorrupt or ErrNotExist; other errors come from the store. WholeModel adds what is Frozen.
 func Load(ctx context.Context, store Store, dir string) (*State, *Manifest, error) {
 	m, _, err := ReadManifest(ctx, store, dir)
 	if err != nil {
@@ -86,8 +86,12 @@ type hashedTensor struct {
 const chunkElements = 1 << 16
 
 func newLoader(ctx context.Context, store Store, dir string, m *Manifest, keep bool) *loader {
+	st := &State{Job: m.Job, Step: m.Step}
+	if hasTree(m.Files) {
+		st.Own = &OwnState{}
+	}
 	return &loader{
-		ctx: ctx, store: store, dir: dir, m: m, st: &State{Job: m.Job, Step: m.Step},
+		ctx: ctx, store: store, dir: dir, m: m, st: st,
 		moments: map[string]hashedTensor{}, scalars: map[string]safetensors.Data{},
 		keep: keep, buffer: make([]float32, chunkElements), places: map[string]uint64{},
 	}
@@ -134,6 +138,9 @@ func (l *loader) readFile(file string) (err error) {
 // readTensors reads the tensors of a file. Errors about the content wrap ErrCorrupt or
 // safetensors.ErrFormat.
 func (l *loader) readTensors(f FileInfo, r io.Reader) error {
+	if f.Name == TreeName {
+		return l.readTree(r)
+	}
 	model := strings.HasPrefix(f.Name, "model-")
 	if !model && !strings.HasPrefix(f.Name, "optimizer-") {
 		return nil
@@ -144,6 +151,8 @@ func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 	}
 	for _, e := range tensors.Entries() {
 		switch {
+		case l.st.Own != nil && (model || strings.HasPrefix(e.Name, OptimizerPrefix)):
+			err = l.readOwnTensor(tensors, e)
 		case e.Type == safetensors.I8 && e.Name == exponentsName && !model:
 			l.st.Exponents = make([]int8, e.Len())
 			err = tensors.Read(safetensors.Int8s(l.st.Exponents))
@@ -236,6 +245,9 @@ func (l *loader) buildState() (*State, error) {
 	}
 	if d := st.finishDigest(l.sum, 3*l.size); d != l.m.State {
 		return nil, fmt.Errorf("%w: the files hold state %s, the manifest says %s", ErrCorrupt, d, l.m.State)
+	}
+	if st.Own != nil {
+		st.Params = st.Own.floats()
 	}
 	return st, nil
 }

@@ -18,16 +18,28 @@ import (
 	"github.com/ringleader-dev/ringleader"
 )
 
-// ManifestVersion is the version of the layout of a manifest without Inputs.
+// ManifestVersion is the oldest version of the layout that this package writes and reads.
 const ManifestVersion = 2
 
-// versionWith returns the version of a manifest with these inputs. Earlier programs would take the
-// field for damage and skip the checkpoint, so a manifest with inputs has the next version.
-func versionWith(inputs json.RawMessage) int {
-	if len(inputs) > 0 {
-		return ManifestVersion + 1
+// Later versions. Earlier programs would take what they add for damage, and skip the checkpoint.
+const (
+	inputsVersion = 3 // the manifest has Inputs
+	ownVersion    = 4 // the state is an OwnState
+)
+
+// versionOf returns the lowest version that can have these inputs and files.
+func versionOf(inputs json.RawMessage, files []FileInfo) int {
+	switch {
+	case hasTree(files):
+		return ownVersion
+	case len(inputs) > 0:
+		return inputsVersion
 	}
 	return ManifestVersion
+}
+
+func hasTree(files []FileInfo) bool {
+	return slices.ContainsFunc(files, func(f FileInfo) bool { return f.Name == TreeName })
 }
 
 // ErrVersion means that a newer or older program wrote the checkpoint. The checkpoint is not
@@ -153,7 +165,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 	v.Time = v.Time.UTC().Round(0)
 	v.Host, v.Program = strings.ToValidUTF8(v.Host, "?"), strings.ToValidUTF8(v.Program, "?")
 	j := manifestJSON{
-		versionWith(m.Inputs), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, m.Inputs,
+		versionOf(m.Inputs, files), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, m.Inputs,
 		files, v, "",
 	}
 	b, err := j.encodeWithSum()
@@ -175,20 +187,20 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	var v struct {
 		Version  int
-		Inputs   json.RawMessage
 		Volatile struct{ Program string }
 	}
 	if err := json.Unmarshal(b, &v); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
-	if v.Version != versionWith(v.Inputs) {
-		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d; ringleader %q wrote it",
-			ErrVersion, v.Version, versionWith(v.Inputs), v.Volatile.Program)
+	if v.Version < ManifestVersion || v.Version > ownVersion {
+		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d to %d; ringleader %q wrote it",
+			ErrVersion, v.Version, ManifestVersion, ownVersion, v.Volatile.Program)
 	}
 	var j manifestJSON
 	if err := json.Unmarshal(b, &j); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
+	j.Version = versionOf(j.Inputs, j.Files)
 	// Two encodings of one manifest would have two hashes.
 	if again, err := j.encodeWithSum(); err != nil || !bytes.Equal(again, b) {
 		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content",
@@ -240,6 +252,9 @@ func partNames(files []FileInfo) (names []string) {
 		for i := range n {
 			names = append(names, name(i, n))
 		}
+	}
+	if hasTree(files) {
+		names = append(names, TreeName)
 	}
 	return names
 }

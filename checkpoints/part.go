@@ -22,7 +22,11 @@ const (
 	ManifestName = "manifest.json"
 	IndexName    = "index.json"
 	JobName      = "job.json"
+	TreeName     = "state.json" // only with an OwnState
 )
+
+// torchMetadata is the metadata of each file of tensors. PyTorch's loaders need it.
+var torchMetadata = map[string]string{"format": "pt"}
 
 // Names of the tensors in the optimizer's files. PyTorch's optimizers use the same suffixes.
 const (
@@ -45,6 +49,19 @@ type Part struct {
 	Size int64
 
 	content io.ReaderAt
+	frozen  *Frozen // whose files come before this part, which refers to them; nil: none
+}
+
+// Names returns the files in the checkpoint's directory that WriteParts may write for the part.
+func (p *Part) Names() []string {
+	if p.frozen != nil {
+		return []string{p.Name, ConstantsName}
+	}
+	return []string{p.Name}
+}
+
+func textPart(name string, text []byte) *Part {
+	return &Part{Name: name, Size: int64(len(text)), content: bytes.NewReader(text)}
 }
 
 // Reader returns a reader of the part from its start.
@@ -69,17 +86,20 @@ func planParts(st *State, spec []byte, maxPart int64) ([]*Part, error) {
 	if !json.Valid(spec) {
 		return nil, fmt.Errorf("plan checkpoint of step %d: the job's spec is not JSON", st.Step)
 	}
-	model := splitTensors(st.modelTensors(), maxPart)
+	model := splitTensors(rawsForFile(st.ModelTensors()), maxPart)
 	parts, errModel := layOutFiles(modelFile, model)
 	optimizer, errOptimizer := layOutFiles(optimizerFile, splitTensors(st.optimizerTensors(), maxPart))
-	index, errIndex := encodeIndex(model)
+	index, errIndex := encodeIndex(model, st.Frozen)
 	if err := cmp.Or(errModel, errOptimizer, errIndex); err != nil {
 		return nil, fmt.Errorf("plan checkpoint of step %d: %w", st.Step, err)
 	}
 	parts = append(parts, optimizer...)
-	return append(parts,
-		&Part{IndexName, int64(len(index)), bytes.NewReader(index)},
-		&Part{JobName, int64(len(spec)), bytes.NewReader(spec)}), nil
+	if st.Own != nil {
+		parts = append(parts, textPart(TreeName, []byte(st.Own.Tree)))
+	}
+	indexPart := textPart(IndexName, index)
+	indexPart.frozen = st.Frozen
+	return append(parts, indexPart, textPart(JobName, spec)), nil
 }
 
 func modelFile(i, n int) string     { return fmt.Sprintf("model-%05d-of-%05d.safetensors", i+1, n) }
@@ -90,16 +110,8 @@ func Dir(step ringleader.Step, digest ringleader.Digest) string {
 	return fmt.Sprintf("step-%08d-%s", step, digest.String()[:8])
 }
 
-func (s *State) modelTensors() []safetensors.Tensor {
-	list := make([]safetensors.Tensor, 0, len(s.Params))
-	for _, p := range s.Params {
-		list = append(list, safetensors.Tensor{Name: p.Name, Shape: p.Shape, Data: safetensors.Float32s(p.Data)})
-	}
-	return list
-}
-
 // optimizerTensors lists the optimizer's tensors: the scalars first, so that they are in the first
-// part, then both moments of each parameter.
+// part, then both moments of each parameter, or the tensors of a program's optimizer.
 func (s *State) optimizerTensors() []safetensors.Tensor {
 	x := s.Scalars
 	list := []safetensors.Tensor{
@@ -110,7 +122,11 @@ func (s *State) optimizerTensors() []safetensors.Tensor {
 		{Name: usersName, Data: safetensors.Uint64s{x.Users}},
 		{Name: tokensName, Data: safetensors.Uint64s{x.Tokens}},
 	}
-	for i, p := range s.Params {
+	if s.Own != nil {
+		list = append(list, rawsForFile(s.Own.Optimizer)...)
+	}
+	for i := range s.Moment1 {
+		p := s.Params[i]
 		list = append(list, []safetensors.Tensor{
 			{Name: p.Name + moment1Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment1[i].Data)},
 			{Name: p.Name + moment2Suffix, Shape: p.Shape, Data: safetensors.Float32s(s.Moment2[i].Data)},
@@ -145,15 +161,15 @@ func splitTensors(tensors []safetensors.Tensor, maxPart int64) [][]safetensors.T
 	return parts
 }
 
-// layOutFiles makes a file of each part. PyTorch's loaders need the metadata.
+// layOutFiles makes a file of each part.
 func layOutFiles(name func(i, n int) string, cuts [][]safetensors.Tensor) ([]*Part, error) {
 	parts := make([]*Part, 0, len(cuts))
 	for i, tensors := range cuts {
-		f, err := safetensors.NewFile(map[string]string{"format": "pt"}, tensors...)
+		f, err := safetensors.NewFile(torchMetadata, tensors...)
 		if err != nil {
 			return nil, fmt.Errorf("lay out %s: %w", name(i, len(cuts)), err)
 		}
-		parts = append(parts, &Part{name(i, len(cuts)), f.Size(), f})
+		parts = append(parts, &Part{Name: name(i, len(cuts)), Size: f.Size(), content: f})
 	}
 	return parts, nil
 }
@@ -164,15 +180,25 @@ type index struct {
 		TotalSize int64 `json:"total_size"`
 	} `json:"metadata"`
 	WeightMap map[string]string `json:"weight_map"`
+	// of Frozen. The manifest has the hash of the index, and the index those of the constants.
+	Constants []Constant        `json:"constants,omitempty"`
+	Aliases   map[string]string `json:"aliases,omitempty"`
 }
 
-func encodeIndex(model [][]safetensors.Tensor) ([]byte, error) {
+func encodeIndex(model [][]safetensors.Tensor, frozen *Frozen) ([]byte, error) {
 	x := index{WeightMap: map[string]string{}}
 	for i, tensors := range model {
 		for _, t := range tensors {
 			x.Metadata.TotalSize += tensorBytes(t)
 			x.WeightMap[t.Name] = modelFile(i, len(model))
 		}
+	}
+	if frozen != nil {
+		x.Constants, x.Aliases = frozen.Constants, frozen.Aliases
+	}
+	for _, c := range x.Constants {
+		x.Metadata.TotalSize += c.Bytes()
+		x.WeightMap[c.Name] = c.file()
 	}
 	return encodeJSON("index", x)
 }

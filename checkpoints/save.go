@@ -36,6 +36,11 @@ func Write(ctx context.Context, store Store, under string, st *State, spec []byt
 func WriteParts(ctx context.Context, store Store, dir string, parts []*Part) ([]FileInfo, error) {
 	infos := make([]FileInfo, 0, len(parts))
 	for _, p := range parts {
+		if p.frozen != nil {
+			if err := p.frozen.writeFiles(ctx, store, dir); err != nil {
+				return infos, fmt.Errorf("write checkpoint: %w", err)
+			}
+		}
 		body := &hashingReader{ReadSeeker: p.Reader(), hash: sha256.New()}
 		if err := store.Put(ctx, joinPath(dir, p.Name), body, p.Size, nil, false); err != nil {
 			return infos, fmt.Errorf("write checkpoint: %w", err)
@@ -124,18 +129,24 @@ func ReadManifest(ctx context.Context, store Store, dir string) (*Manifest, stri
 
 // ReadJob reads the job's spec, canonical JSON, from a checkpoint.
 func ReadJob(ctx context.Context, store Store, dir string, m *Manifest) ([]byte, error) {
-	f, ok := m.findFile(JobName)
-	if !ok {
-		return nil, fmt.Errorf("read job of checkpoint: %w: the manifest does not list %s", ErrCorrupt, JobName)
-	}
-	b, err := ReadObject(ctx, store, joinPath(dir, JobName), maxSmall)
-	if err == nil && hexSum(b) != f.SHA256 {
-		err = wrongHash(joinPath(dir, JobName), f.SHA256)
-	}
+	b, err := readListed(ctx, store, dir, m, JobName)
 	if err != nil {
 		return nil, fmt.Errorf("read job of checkpoint: %w", err)
 	}
 	return b, nil
+}
+
+// readListed reads a small file of a checkpoint, and compares it with the manifest.
+func readListed(ctx context.Context, store Store, dir string, m *Manifest, name string) ([]byte, error) {
+	f, ok := m.findFile(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: the manifest does not list %s", ErrCorrupt, name)
+	}
+	b, err := ReadObject(ctx, store, joinPath(dir, name), maxSmall)
+	if err == nil && hexSum(b) != f.SHA256 {
+		err = wrongHash(joinPath(dir, name), f.SHA256)
+	}
+	return b, err
 }
 
 // ReadObject reads a whole object into memory. An object of more than most bytes is ErrCorrupt.

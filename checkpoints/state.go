@@ -1,6 +1,10 @@
 package checkpoints
 
-import "github.com/ringleader-dev/ringleader"
+import (
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
+)
 
 // State is everything on the host that the next step reads and that is neither in the job nor in
 // the data. The order of the tensors is canonical: the digest, the transfer to a joining worker and
@@ -15,6 +19,24 @@ type State struct {
 	// whose reduction needs them have exponents.
 	Exponents []int8
 	Scalars   Scalars
+
+	// Own is the state of a program that has its own optimizer, or nil. With it there are no
+	// moments, and Params does not count: Load sets it to the float32 tensors of Own.Model.
+	Own *OwnState
+	// Frozen is the rest of the model, for Plan; nil: there is none. Load leaves it out.
+	Frozen *Frozen
+}
+
+// ModelTensors returns the tensors of the model that the state has. They share its memory.
+func (s *State) ModelTensors() []RawTensor {
+	if s.Own != nil {
+		return s.Own.Model
+	}
+	list := make([]RawTensor, 0, len(s.Params))
+	for _, p := range s.Params {
+		list = append(list, RawTensor{p.Name, safetensors.F32, p.Shape, littleendian.Bytes(p.Data)})
+	}
+	return list
 }
 
 // Tensor is a named float32 array, row-major.

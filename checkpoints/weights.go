@@ -14,7 +14,12 @@ import (
 // WriteWeights writes parameters as one safetensors file, which PyTorch and other programs read.
 func WriteWeights(w io.Writer, params []Tensor) error {
 	st := State{Params: params}
-	f, err := safetensors.NewFile(map[string]string{"format": "pt"}, st.modelTensors()...)
+	return WriteTensors(w, st.ModelTensors())
+}
+
+// WriteTensors is WriteWeights for tensors of any type.
+func WriteTensors(w io.Writer, tensors []RawTensor) error {
+	f, err := safetensors.NewFile(torchMetadata, rawsForFile(tensors)...)
 	if err == nil {
 		_, err = f.WriteTo(w)
 	}

@@ -23,25 +23,37 @@ const (
 	F64 DType = "F64"
 	I64 DType = "I64"
 	U64 DType = "U64"
+
+	// These have no Data but Raw.
+	Bool   DType = "BOOL"
+	U8     DType = "U8"
+	F8E4M3 DType = "F8_E4M3"
+	F8E5M2 DType = "F8_E5M2"
+	I16    DType = "I16"
+	U16    DType = "U16"
+	BF16   DType = "BF16"
+	I32    DType = "I32"
+	U32    DType = "U32"
+	C64    DType = "C64" // two F32
 )
 
 // Size returns the number of bytes of one element, or 0 for an unknown type.
 func (d DType) Size() int {
 	switch d {
-	case I8:
+	case I8, Bool, U8, F8E4M3, F8E5M2:
 		return 1
-	case F16:
+	case F16, I16, U16, BF16:
 		return 2
-	case F32:
+	case F32, I32, U32:
 		return 4
-	case F64, I64, U64:
+	case F64, I64, U64, C64:
 		return 8
 	}
 	return 0
 }
 
 // Data holds the elements of a tensor, row-major. It is one of Int8s, Float16s, Float32s, Float64s,
-// Int64s and Uint64s.
+// Int64s, Uint64s and Raw.
 type Data interface {
 	Type() DType
 	Len() int
@@ -57,6 +69,16 @@ type (
 	Int64s   []int64
 	Uint64s  []uint64
 )
+
+// Raw is Data of any known type, as its encoding.
+type Raw struct {
+	DType DType
+	Bytes []byte
+}
+
+func (x Raw) Type() DType   { return x.DType }
+func (x Raw) Len() int      { return len(x.Bytes) / max(x.DType.Size(), 1) }
+func (x Raw) bytes() []byte { return x.Bytes }
 
 var little = binary.LittleEndian
 

@@ -99,6 +99,22 @@ func (r *Reader) ReadChunks(buffer Float32s, use func(chunk Float32s)) error {
 	return nil
 }
 
+// Copy writes the bytes of the next tensor to w.
+func (r *Reader) Copy(w io.Writer) error {
+	e, err := r.nextEntry()
+	if err != nil {
+		return err
+	}
+	if _, err = io.CopyN(w, r.r, e.End-e.Begin); err == io.EOF { // not errors.Is: see readFull
+		err = formatError("the file ends early")
+	}
+	if err != nil {
+		return fmt.Errorf("read tensor %q: %w", e.Name, err)
+	}
+	r.next++
+	return nil
+}
+
 func (r *Reader) nextEntry() (Entry, error) {
 	if r.next == len(r.entries) {
 		return Entry{}, fmt.Errorf("read tensor %d: the file has %d", r.next+1, len(r.entries))

@@ -196,7 +196,7 @@ func TestStrict(t *testing.T) {
 		"metadata twice":    {`{"__metadata__":{},"__metadata__":{}}`, 0},
 		"metadata number":   {`{"__metadata__":{"a":1}}`, 0},
 		"unknown key":       {`{"a":{` + one + `,"x":1}}`, 4},
-		"unknown type":      {`{"a":{"dtype":"BF16","shape":[2],"data_offsets":[0,4]}}`, 4},
+		"unknown type":      {`{"a":{"dtype":"F17","shape":[2],"data_offsets":[0,4]}}`, 4},
 		"no type":           {`{"a":{"shape":[1],"data_offsets":[0,4]}}`, 4},
 		"no shape":          {`{"a":{"dtype":"F32","data_offsets":[0,4]}}`, 4},
 		"null shape":        {`{"a":{"dtype":"F32","shape":null,"data_offsets":[0,4]}}`, 4},

@@ -115,7 +115,7 @@ func (s *Saver) writeFiles(cp *checkpoint) error {
 		return err
 	}
 	for _, p := range mine {
-		cp.names = append(cp.names, p.Name) // a failed attempt may have written the file
+		cp.names = append(cp.names, p.Names()...) // a failed attempt may have written the files
 		if err := s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) error {
 			files, err := checkpoints.WriteParts(ctx, store, cp.dir, []*checkpoints.Part{p})
 			cp.files = append(cp.files, files...)
@@ -167,8 +167,8 @@ func (s *Saver) reportParts(cp *checkpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	parameters := 0
-	for _, t := range cp.state.Params {
-		parameters += len(t.Data)
+	for _, t := range cp.state.ModelTensors() {
+		parameters += len(t.Data) / 4
 	}
 	cp.expectedBy = time.Now().Add(s.Patience(parameters))
 	cp.partsWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_PartsWritten{PartsWritten: m}}
