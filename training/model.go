@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
 // Model describes a flat vector of parameters, and how the trainer must treat it.
@@ -28,6 +29,17 @@ type Model struct {
 	Outliers bool
 	// EvaluatesLast says that the last step is evaluated also without how.evaluate.every.
 	EvaluatesLast bool
+
+	// Keeper, if it is not nil, holds and updates the state. The source then needs no Init and no
+	// Evaluate, and its lanes get no Params. It needs SharedMemory and Figures.
+	Keeper Keeper
+	// OneLane says that gradients are computed one after the other, whatever lanes the device has.
+	OneLane bool
+	// Frozen is what checkpoints have beside Tensors; nil: nothing.
+	Frozen *checkpoints.Frozen
+	// Figures, if it is not nil, returns further points of the curves for a step, by name. It gets
+	// Result.Extra by shard, and the sum of the counts. Only then do extras reach other workers.
+	Figures func(extras []string, count int64) map[string]float64
 
 	// The settings of the job that decide how much memory the state needs, and how much a lane
 	// needs for a shard. Errors name them when a device has too little memory.

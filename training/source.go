@@ -80,15 +80,29 @@ type Result struct {
 	Examples int    // that were visited; some may not count, since they have no target
 	Tokens   int    // for the speed in reports
 	Ledger   uint64 // of the visited examples and the step, mod 2^64: tells which were trained when
+	Extra    string // any bytes, for Model.Figures and Model.Keeper
 }
 
 // Evaluation is the score of a state.
 type Evaluation struct {
 	Text  string  // for the job's history
-	Score float64 // higher is better; retention uses it to choose the checkpoints to keep
+	Score float64 // higher is better, NaN: none; retention chooses the checkpoints to keep by it
 	// Figures are points of further curves of the run, by name. Names that end in _low and _high
 	// are the ends of an interval.
 	Figures map[string]float64
+}
+
+type stepKey struct{}
+
+// WithStep returns the context of an evaluation of the state after a number of steps.
+func WithStep(ctx context.Context, step ringleader.Step) context.Context {
+	return context.WithValue(ctx, stepKey{}, step)
+}
+
+// StepOf returns the step that WithStep has put in the context, or 0.
+func StepOf(ctx context.Context) ringleader.Step {
+	step, _ := ctx.Value(stepKey{}).(ringleader.Step)
+	return step
 }
 
 // Open opens the source of a job. ctx limits only the opening. A machine whose gradients would have

@@ -33,13 +33,18 @@ func (g *generation) beginCurves() (end func()) {
 // recordStep adds a completed step to the curves.
 func (g *generation) recordStep(s StepReport) {
 	users, _ := g.speed.perSecond()
-	g.agent.curves.AddStep(curves.Entry{Step: s.Step, Time: time.Now(), Values: []curves.Value{
+	values := []curves.Value{
 		{Name: curves.Loss, Value: s.Loss},
 		{Name: curves.LearningRate, Value: s.LearningRate},
 		{Name: curves.GradientNorm, Value: s.GradientNorm},
 		{Name: curves.UsersPerSecond, Value: users},
 		{Name: curves.WorkerSeconds, Value: s.Seconds * float64(s.Size)},
-	}})
+	}
+	if _, known := g.replica.LearningRate(); !known {
+		values = slices.Delete(values, 1, 2)
+	}
+	values = append(values, sortFigures(g.replica.Figures(g.trailer))...)
+	g.agent.curves.AddStep(curves.Entry{Step: s.Step, Time: time.Now(), Values: values})
 	if s.Step == g.lastStep() {
 		g.agent.curves.StoreNow() // so that a job that has succeeded has its whole curves
 	}
@@ -47,11 +52,14 @@ func (g *generation) recordStep(s StepReport) {
 
 // recordEvaluation adds the result of an evaluation to the curves.
 func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluation) {
-	entry := curves.Entry{Step: step, Time: time.Now()}
-	for _, name := range slices.Sorted(maps.Keys(e.Figures)) {
-		entry.Values = append(entry.Values, curves.Value{Name: name, Value: e.Figures[name]})
+	if len(e.Figures) > 0 {
+		g.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Values: sortFigures(e.Figures)})
 	}
-	if len(entry.Values) > 0 {
-		g.agent.curves.AddEvaluation(entry)
+}
+
+func sortFigures(figures map[string]float64) (values []curves.Value) {
+	for _, name := range slices.Sorted(maps.Keys(figures)) {
+		values = append(values, curves.Value{Name: name, Value: figures[name]})
 	}
+	return values
 }

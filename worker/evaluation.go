@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"math"
+
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -23,21 +25,25 @@ func (g *generation) startEvaluation() error {
 		g.reportEvaluation(step, "skipped: the one before it is still running", nil)
 		return nil
 	}
-	params, err := r.CopyParams()
+	evaluate, err := r.BeginEvaluation(g.ctx)
 	if err != nil {
-		return err
+		return g.blameSelf(err)
 	}
 	g.evaluating.Add(1)
 	g.evaluations.Go(func() {
 		defer g.evaluating.Add(-1)
 		g.evaluator.Lock()
 		defer g.evaluator.Unlock()
-		switch e, err := r.source.Evaluate(g.ctx, params); {
+		switch e, err := evaluate(g.ctx); {
 		case g.ctx.Err() != nil:
 		case err != nil:
 			g.reportEvaluation(step, "failed: "+err.Error(), nil)
 		default:
-			g.reportEvaluation(step, e.Text, &e.Score)
+			score := &e.Score
+			if math.IsNaN(e.Score) {
+				score = nil
+			}
+			g.reportEvaluation(step, e.Text, score)
 			g.recordEvaluation(step, e)
 			r.evaluated.Store(int64(step))
 		}

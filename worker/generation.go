@@ -44,6 +44,7 @@ type generation struct {
 	flags       atomic.Uint32  // bits of the flags that this member raises in every trailer
 	storeTime   atomic.Int64   // nanoseconds that a drain may take longer, for a large state
 	trailer     *exact.Trailer // of the newest step
+	uncounted   int            // steps in which nothing counted
 	speed       speed
 	evaluating  atomic.Int32 // evaluations that have not ended
 	evaluator   sync.Mutex   // makes one evaluation at a time
@@ -214,6 +215,13 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	tr := result.Trailer
 	g.trailer = tr
 	metrics.addStep(time.Since(began), tr.Pace(g.rank)*time.Duration(len(g.shards)), result.Updating)
+	if tr.ValidUsers() == 0 && g.rank == 0 {
+		if g.uncounted++; g.uncounted&(g.uncounted-1) == 0 { // ever more rarely
+			g.agent.cfg.Log.Warn("nothing counts in this step: the count of each shard is 0, and so is the loss",
+				"job", g.assign.JobId, "step", g.replica.StateStep(), "such steps", g.uncounted)
+		}
+	}
+	rate, _ := g.replica.LearningRate()
 	return StepReport{
 		Membership: g.membership(),
 		Step:       g.replica.StateStep(),
@@ -223,7 +231,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 		Seconds:    time.Since(began).Seconds(),
 		Widened:    result.Widened,
 		// of the update that led to this step
-		LearningRate: training.LearningRate(g.spec.What.Optimizer, int64(g.replica.StateStep())-1, int64(g.replica.Steps())),
+		LearningRate: rate,
 		GradientNorm: result.GradientNorm,
 	}, nil
 }
@@ -248,6 +256,10 @@ func (g *generation) keepState(ctx context.Context, err error) error {
 	if step == 0 { // the job can begin again without a checkpoint
 		g.group.Close(nil)
 		return err
+	}
+	if step == engine.NoState { // the update of a program has failed half-way
+		g.group.Close(nil)
+		return &training.JobError{Err: fmt.Errorf("%w; the state of this step is lost, and earlier checkpoints stay", err)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.saver.Patience(g.replica.Size()))
 	defer cancel()

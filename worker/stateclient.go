@@ -29,6 +29,10 @@ func (g *generation) fetchState(ctx context.Context, step ringleader.Step) error
 	if len(holders) == 0 {
 		return fmt.Errorf("state at step %d: this worker is the only holder, and has lost it", step)
 	}
+	if g.replica.IsKept() {
+		_, err := g.fetchRun(ctx, holders, int(g.rank), wordRun{step: step})
+		return err
+	}
 	transfer := g.replica.BeginTransfer()
 	words, runs := g.replica.StateWords(), min(len(holders), maxSources)
 	headers := make([]*rpcpb.StateHeader, runs)
@@ -46,7 +50,7 @@ func (g *generation) fetchState(ctx context.Context, step ringleader.Step) error
 	return transfer.Finish(headers[0], step) // if the headers differ, the digest will be wrong
 }
 
-// wordRun is the words first..end-1 of a state.
+// wordRun is the words first..end-1 of a state, or a whole packed state if to is nil.
 type wordRun struct {
 	step       ringleader.Step
 	first, end int
@@ -98,6 +102,9 @@ func (g *generation) fetchRunFrom(
 	if header, err = g.receiveHeader(ctx, l, &tag); err != nil {
 		return nil, err
 	}
+	if run.to == nil {
+		return header, g.receivePacked(ctx, l, tag, header, run.step)
+	}
 	for at := run.first; at < run.end; at += frameWords {
 		tag.Chunk++
 		if err := g.receiveWords(ctx, l, tag, run.to, at, min(frameWords, run.end-at)); err != nil {
@@ -120,7 +127,7 @@ func (g *generation) receiveHeader(
 		return nil, err
 	}
 	h, n := answer.Header, g.replica.Size()
-	if h == nil || h.Parameters != uint64(n) {
+	if h == nil || h.Parameters != uint64(n) && !g.replica.IsKept() {
 		return nil, fmt.Errorf("header %v: want %d parameters", h, n)
 	}
 	return h, nil

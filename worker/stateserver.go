@@ -64,6 +64,9 @@ func (s *stateServer) sendState(
 	if r == nil {
 		return errors.New("this worker holds no state of the job")
 	}
+	if r.IsKept() {
+		return sendPacked(ctx, l, r, tag)
+	}
 	if n := uint64(r.StateWords()); req.First >= n || req.Count > n-req.First {
 		return fmt.Errorf("words %d to %d of a state that has %d", req.First, req.First+req.Count, n)
 	}

@@ -3333,15 +3333,19 @@ func (x *FetchStateResponse) GetHeader() *StateHeader {
 }
 
 type StateHeader struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          int64                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
-	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	Beta1Power    float64                `protobuf:"fixed64,3,opt,name=beta1_power,json=beta1Power,proto3" json:"beta1_power,omitempty"`
-	Beta2Power    float64                `protobuf:"fixed64,4,opt,name=beta2_power,json=beta2Power,proto3" json:"beta2_power,omitempty"`
-	Ledger        uint64                 `protobuf:"varint,5,opt,name=ledger,proto3" json:"ledger,omitempty"`
-	Users         uint64                 `protobuf:"varint,6,opt,name=users,proto3" json:"users,omitempty"`
-	Tokens        uint64                 `protobuf:"varint,7,opt,name=tokens,proto3" json:"tokens,omitempty"`
-	Parameters    uint64                 `protobuf:"varint,8,opt,name=parameters,proto3" json:"parameters,omitempty"` // elements
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Step       int64                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	Digest     string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	Beta1Power float64                `protobuf:"fixed64,3,opt,name=beta1_power,json=beta1Power,proto3" json:"beta1_power,omitempty"`
+	Beta2Power float64                `protobuf:"fixed64,4,opt,name=beta2_power,json=beta2Power,proto3" json:"beta2_power,omitempty"`
+	Ledger     uint64                 `protobuf:"varint,5,opt,name=ledger,proto3" json:"ledger,omitempty"`
+	Users      uint64                 `protobuf:"varint,6,opt,name=users,proto3" json:"users,omitempty"`
+	Tokens     uint64                 `protobuf:"varint,7,opt,name=tokens,proto3" json:"tokens,omitempty"`
+	Parameters uint64                 `protobuf:"varint,8,opt,name=parameters,proto3" json:"parameters,omitempty"` // elements
+	// Of a state that a program keeps: the bytes of a safetensors file and of the exponents, which
+	// follow in the place of words.
+	PackedBytes   uint64 `protobuf:"varint,9,opt,name=packed_bytes,json=packedBytes,proto3" json:"packed_bytes,omitempty"`
+	Exponents     uint64 `protobuf:"varint,10,opt,name=exponents,proto3" json:"exponents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3428,6 +3432,20 @@ func (x *StateHeader) GetTokens() uint64 {
 func (x *StateHeader) GetParameters() uint64 {
 	if x != nil {
 		return x.Parameters
+	}
+	return 0
+}
+
+func (x *StateHeader) GetPackedBytes() uint64 {
+	if x != nil {
+		return x.PackedBytes
+	}
+	return 0
+}
+
+func (x *StateHeader) GetExponents() uint64 {
+	if x != nil {
+		return x.Exponents
 	}
 	return 0
 }
@@ -3714,7 +3732,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\"X\n" +
 	"\x12FetchStateResponse\x126\n" +
-	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xe1\x01\n" +
+	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xa2\x02\n" +
 	"\vStateHeader\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1f\n" +
@@ -3727,7 +3745,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06tokens\x18\a \x01(\x04R\x06tokens\x12\x1e\n" +
 	"\n" +
 	"parameters\x18\b \x01(\x04R\n" +
-	"parameters*t\n" +
+	"parameters\x12!\n" +
+	"\fpacked_bytes\x18\t \x01(\x04R\vpackedBytes\x12\x1c\n" +
+	"\texponents\x18\n" +
+	" \x01(\x04R\texponents*t\n" +
 	"\n" +
 	"LeftReason\x12\x1b\n" +
 	"\x17LEFT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +

@@ -8,7 +8,9 @@ import (
 // Numbers of the sums that carry no gradient. Numbers from FirstFreeBucket on are free for sums of
 // the engine's user.
 const (
-	statisticsBucket = 1<<30 + iota - 3
+	lengthsBucket = 1<<30 + iota - 5
+	extrasBucket
+	statisticsBucket
 	failureBucket
 	outlierBucket
 	trailerBucket

@@ -27,6 +27,9 @@ func (e *Engine) Digest() ringleader.Digest { return e.digestForPass(false) }
 // digestForPass is Digest for a pass over the step's shards. The second pass of a step converts
 // gradients by other exponents, so its digest has those in the place of the state's own.
 func (e *Engine) digestForPass(wide bool) ringleader.Digest {
+	if e.kept != nil {
+		return e.hashKept(wide)
+	}
 	e.read = stateHash{e.hashVector(e.params, 0), e.written.moments}
 	if e.watchMemory {
 		e.read.moments = e.hashMoments()
@@ -37,13 +40,19 @@ func (e *Engine) digestForPass(wide bool) ringleader.Digest {
 // FullDigest returns the digest of every word of the state, which a checkpoint stores. Only the
 // goroutine that trains calls FullDigest.
 func (e *Engine) FullDigest() ringleader.Digest {
+	if e.kept != nil {
+		return e.digestKept()
+	}
 	e.read = e.hashState()
 	return e.finishDigest(e.read, false)
 }
 
 // CheckMemory returns a *ChangedError if the last Digest or FullDigest has read another state than
-// the engine wrote.
+// the engine wrote. It returns the error of a training.Keeper that could not read the state.
 func (e *Engine) CheckMemory() error {
+	if e.kept != nil {
+		return e.kept.failure
+	}
 	if Fenced && (e.read.moments != e.written.moments || e.watchMemory && e.read.params != e.written.params) {
 		return &ChangedError{e.step}
 	}

@@ -29,8 +29,10 @@ type Engine struct {
 	model     training.Model
 	size      int // number of parameters
 	optimizer *training.Optimizer
-	lanes     []*lane     // all of them work on the state
-	reserved  int         // number of the first lanes that have memory for shards
+	lanes     []*lane // all of them work on the state
+	reserved  int     // number of the first lanes that have memory for shards
+	wanted    int     // the largest number of shards for which lanes were asked
+	heartbeat *atomic.Uint64
 	spare     *lane       // sums buckets while the lanes compute
 	helpers   []*lane     // work on the state beside the lanes: see device.Threads
 	copier    device.Lane // copies the state out while the lanes compute; guarded by mu
@@ -47,12 +49,16 @@ type Engine struct {
 	watchMemory    bool            // see WatchMemory
 	hashSums       device.U64      // of what an update writes: see training.State
 	hashSumsHost   []uint64        // room for a copy of hashSums
+	// Not nil if the source has a training.Keeper. There are no vectors then, and size and
+	// model.Tensors may change with the state.
+	kept *keptState
 
 	sum         *gradientSum // used by the goroutine that trains
 	statistics  statistics
 	bucketSize  int                        // elements that the ring sums at a time
 	keepHashes  bool                       // see Work.KeepHashes
 	shardHashes []int64                    // of the gradients computed in this step, by shard
+	extras      []string                   // training.Result.Extra of this pass, by shard
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
 }
 
@@ -76,15 +82,11 @@ func Open(cfg Config) (*Engine, error) { return openWithBuckets(cfg, 0) }
 // exponents, or 0 for the size that suits the reduction.
 func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	m := cfg.Source.Model()
-	optimizer, err := training.NewOptimizer(cfg.What.Optimizer, m.Tensors)
-	if err != nil {
-		return nil, err
-	}
 	e := &Engine{
 		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
-		size: m.Size(), step: NoState, optimizer: optimizer, bucketSize: bucketSize,
-		shardHashes: make([]int64, cfg.What.Shards),
-		statistics:  statistics{tensors: training.Statistics(m.Tensors)},
+		size: m.Size(), step: NoState, bucketSize: bucketSize, heartbeat: cfg.Heartbeat,
+		shardHashes: make([]int64, cfg.What.Shards), extras: make([]string, cfg.What.Shards),
+		statistics: statistics{tensors: training.Statistics(m.Tensors)},
 	}
 	defer func() {
 		if err != nil {
@@ -92,11 +94,13 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 			err = adviseOnMemory(err, m.StateSettings)
 		}
 	}()
-	if err := e.reserveState(); err != nil {
+	if m.Keeper != nil {
+		e.kept = &keptState{keeper: m.Keeper}
+	} else if err := e.reserveState(); err != nil {
 		return nil, err
 	}
-	if e.sum, err = e.openSum(); err != nil {
-		return nil, fmt.Errorf("reserve sum of %d parameters: %w", e.size, err)
+	if err := e.reserveSums(); err != nil {
+		return nil, err
 	}
 	if err := e.openLanes(&cfg); err != nil {
 		return nil, err
@@ -106,6 +110,9 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 
 func (e *Engine) reserveState() (err error) {
 	n := e.size
+	if e.optimizer, err = training.NewOptimizer(e.what.Optimizer, e.model.Tensors); err != nil {
+		return err
+	}
 	if e.params, err = e.allocVector(); err != nil {
 		return fmt.Errorf("reserve state of %d parameters: %w", n, err)
 	}
@@ -118,10 +125,31 @@ func (e *Engine) reserveState() (err error) {
 		return fmt.Errorf("reserve hashes of %d parameters: %w", n, err)
 	}
 	e.hashSumsHost = make([]uint64, e.hashSums.N)
+	return nil
+}
+
+// reserveSums reserves what the sum of a gradient needs, except for the memory of the lanes.
+func (e *Engine) reserveSums() (err error) {
 	if e.exponents, err = e.openExponents(); err != nil {
-		return fmt.Errorf("reserve exponents of %d parameters: %w", n, err)
+		return fmt.Errorf("reserve exponents of %d parameters: %w", e.size, err)
+	}
+	if e.sum, err = e.openSum(); err != nil {
+		return fmt.Errorf("reserve sum of %d parameters: %w", e.size, err)
 	}
 	return nil
+}
+
+// releaseSums undoes reserveSums and reserveLanes.
+func (e *Engine) releaseSums() {
+	for _, l := range e.lanes {
+		_ = l.ops.Sync() // waits for operators that use the memory; the lane keeps an error
+		l.release(e.dev)
+	}
+	if e.sum != nil {
+		e.sum.free()
+	}
+	e.exponents.free(e.dev)
+	e.sum, e.exponents, e.reserved = nil, nil, 0
 }
 
 // allocVector reserves a vector that the source reads or writes: of parameters, or a gradient.
@@ -161,7 +189,11 @@ func (e *Engine) ReserveLanes(shards int) error {
 }
 
 func (e *Engine) reserveLanes(shards int) error {
-	for ; e.reserved < min(shards, len(e.lanes)); e.reserved++ {
+	if e.model.OneLane {
+		shards = min(shards, 1)
+	}
+	e.wanted = max(e.wanted, shards)
+	for ; e.sum != nil && e.reserved < min(shards, len(e.lanes)); e.reserved++ {
 		if err := e.lanes[e.reserved].reserve(e); err != nil {
 			return fmt.Errorf("open lane %d of %s: %w", e.reserved, e.dev.Name(), err)
 		}
@@ -179,17 +211,13 @@ func (e *Engine) Close() {
 		_ = e.copier.Close()
 		e.copier = nil
 	}
+	e.releaseSums()
 	for _, l := range append(append(e.lanes, e.spare), e.helpers...) {
 		if l != nil {
-			l.close(e.dev)
+			_ = l.ops.Close() // Sync has reported the lane's errors
 		}
 	}
 	e.lanes, e.spare, e.helpers = nil, nil, nil
-	if e.sum != nil {
-		e.sum.free()
-		e.sum = nil
-	}
-	e.exponents.free(e.dev)
 	for _, vector := range []*device.F32{&e.params, &e.m1, &e.m2} {
 		freeBuffer(e.dev, vector)
 	}
@@ -217,7 +245,7 @@ func (e *Engine) DeviceError() error {
 	return nil
 }
 
-// Size returns the number of parameters.
+// Size returns the number of parameters that are summed.
 func (e *Engine) Size() int { return e.size }
 
 // Steps returns the number of steps of the whole job.

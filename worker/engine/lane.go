@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"math"
 
 	"github.com/ringleader-dev/ringleader"
@@ -59,13 +60,14 @@ func (l *lane) reserve(e *Engine) (err error) {
 	return err
 }
 
-func (l *lane) close(dev device.Device) {
+// release undoes reserve, except for the lane's sum.
+func (l *lane) release(dev device.Device) {
 	if l.gradients != nil {
 		l.gradients.Close()
+		l.gradients = nil
 	}
 	freeBuffer(dev, &l.grad)
 	freeBuffer(dev, &l.counts)
-	_ = l.ops.Close() // Sync has reported the lane's errors
 }
 
 // addShard adds one shard's gradient for the coming update to the lane's sum. If the shard is the
@@ -116,6 +118,9 @@ func (l *lane) hashShard(res training.Result) uint64 {
 	rest := []uint32{
 		uint32(loss), uint32(loss >> 32), uint32(res.Ledger), uint32(res.Ledger >> 32), uint32(res.Count),
 		uint32(res.Examples), uint32(res.Tokens),
+	}
+	if res.Extra != "" {
+		rest = append(rest, crc32.ChecksumIEEE([]byte(res.Extra)))
 	}
 	return l.ops.Hash(l.grad, 0) + exact.HashWords(rest, uint64(l.grad.N))
 }

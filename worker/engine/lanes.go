@@ -51,7 +51,7 @@ func (e *Engine) spreadOperators(n int, do func(l *lane, lo, hi int)) {
 }
 
 // sharesMemory reports whether the host can access the device's memory.
-func (e *Engine) sharesMemory() bool { return device.View(e.dev, e.params) != nil }
+func (e *Engine) sharesMemory() bool { return e.kept != nil || device.View(e.dev, e.params) != nil }
 
 // chunkSize returns how many elements of a sum are converted or copied at a time: what fits into a
 // core's cache, or a whole bucket on a device with memory of its own.

@@ -14,13 +14,23 @@ import (
 // computeShards adds the gradients of the shards to the lanes' sums, and writes the results of the
 // shards to the trailer. When ctx ends, it leaves shards unfinished.
 func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []ringleader.Shard) error {
-	var mu sync.Mutex // of tr, e.shardHashes and e.failures
+	var mu sync.Mutex // of tr, e.shardHashes, e.extras and e.failures
 	clear(e.shardHashes)
+	clear(e.extras)
 	e.failures = map[ringleader.Shard]error{}
 	return e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error {
 		defer e.sum.finishLane(l)
+		summer, err := e.beginSummer(ctx, l)
+		if err != nil {
+			return err
+		}
 		for s := range mine {
-			res, err := l.addShard(ctx, e, s, isLast)
+			var res shardResult
+			if summer != nil {
+				res, err = e.addToSummer(ctx, summer, s)
+			} else {
+				res, err = l.addShard(ctx, e, s, isLast)
+			}
 			failed := training.IsJobError(err)
 			if err != nil && !failed {
 				return err
@@ -31,9 +41,12 @@ func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []
 				e.failures[s] = err
 			} else {
 				recordShard(tr, s, res)
-				e.shardHashes[s] = int64(res.hash)
+				e.shardHashes[s], e.extras[s] = int64(res.hash), res.Extra
 			}
 			mu.Unlock()
+		}
+		if summer != nil {
+			return e.takeFromSummer(ctx, l, summer)
 		}
 		return nil
 	})

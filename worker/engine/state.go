@@ -34,6 +34,9 @@ func (e *Engine) DropState() {
 
 // InitialiseState makes the state at step 0, which is a pure function of the job.
 func (e *Engine) InitialiseState() error {
+	if e.kept != nil {
+		return e.restoreKept(&checkpoints.State{})
+	}
 	return e.installState(&checkpoints.State{Scalars: checkpoints.Scalars{Beta1Power: 1, Beta2Power: 1}},
 		func(ops device.Lane) error {
 			for _, vector := range []device.F32{e.params, e.m1, e.m2} {
@@ -54,6 +57,12 @@ func (e *Engine) InitialiseState() error {
 // LoadState replaces the state by the state of a checkpoint. A checkpoint of another job (a fork)
 // may lack exponents, or have exponents that this job does not need.
 func (e *Engine) LoadState(st *checkpoints.State) error {
+	if (st.Own != nil) != (e.kept != nil) {
+		return &training.JobError{Err: fmt.Errorf("the state at step %d is that of another optimizer than %s", st.Step, e.what.Optimizer.Name)}
+	}
+	if e.kept != nil {
+		return e.restoreKept(st)
+	}
 	if err := st.Match(e.namedTensors(nil)); err != nil {
 		return &training.JobError{Err: err}
 	}
@@ -93,7 +102,7 @@ func (e *Engine) installState(st *checkpoints.State, writeVectors func(device.La
 func (e *Engine) CopyParams() ([]checkpoints.Tensor, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.step == NoState {
+	if e.step == NoState || e.kept != nil {
 		return nil, errors.New("copy parameters: this worker holds none")
 	}
 	return e.copyVector(e.params, nil), e.copier.Sync()
@@ -108,13 +117,17 @@ func (e *Engine) Snapshot(old *checkpoints.State) (*checkpoints.State, error) {
 	if e.step == NoState {
 		return nil, errors.New("copy state: this worker holds none")
 	}
+	if e.kept != nil {
+		err := e.dumpKept()
+		return e.kept.dump, err
+	}
 	if old == nil {
 		old = &checkpoints.State{}
 	}
 	return &checkpoints.State{
 		Job: e.digest, Step: e.step, Exponents: e.exponents.cloneState(), Scalars: e.scalars,
 		Params: e.copyVector(e.params, old.Params), Moment1: e.copyVector(e.m1, old.Moment1),
-		Moment2: e.copyVector(e.m2, old.Moment2),
+		Moment2: e.copyVector(e.m2, old.Moment2), Frozen: e.model.Frozen,
 	}, e.copier.Sync()
 }
 

@@ -47,17 +47,12 @@ func (s *statistics) takeShard(l *lane, examples int) error {
 	return nil
 }
 
-func (s *statistics) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step) error {
+func (s *statistics) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step) (err error) {
 	if len(s.tensors) == 0 {
 		return nil
 	}
-	// The last word makes the sum of all words 0, so that a changed word is noticed.
-	s.sums = append(s.sums, -exact.SumInt64(s.sums))
-	if err := group.SumInt64(ctx, step, statisticsBucket, s.sums); err != nil {
-		return err
-	}
-	if total := exact.SumInt64(s.sums); total != 0 {
-		return fmt.Errorf("running statistics changed on their way: they add up to %016x, want 0", uint64(total))
+	if s.sums, err = sumChecked(ctx, group, step, statisticsBucket, s.sums); err != nil {
+		return fmt.Errorf("sum running statistics: %w", err)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ type Result struct {
 //  4. check the sums; repeat from 1 with larger exponents if a gradient did not fit
 //  5. apply the mean gradient
 //
-// After an error in 1 to 4 the state is unchanged.
+// After an error in 1 to 4 the state is unchanged, unless a training.Keeper has lost it.
 func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (Result, error) {
 	if work.Flags == nil {
 		work.Flags = func() []exact.Flag { return nil }
@@ -90,6 +90,9 @@ func (e *Engine) sumGradients(
 		return nil, err
 	}
 	if err := e.statistics.sumOverMembers(ctx, group, e.step); err != nil {
+		return nil, err
+	}
+	if err := e.gatherExtras(ctx, group); err != nil {
 		return nil, err
 	}
 	if err := SumTrailer(ctx, group, e.step, trailerBucket, tr); err != nil {

@@ -25,9 +25,14 @@ func (e *Engine) StateHeader(step ringleader.Step) (*rpcpb.StateHeader, error) {
 	if err := e.checkStep(step); err != nil {
 		return nil, err
 	}
-	digest, s := e.finishDigest(stateHash{e.copier.Hash(e.params, 0), e.written.moments}, false), e.scalars
-	return &rpcpb.StateHeader{Step: int64(step), Digest: digest.String(), Parameters: uint64(e.size),
-		Beta1Power: s.Beta1Power, Beta2Power: s.Beta2Power, Ledger: s.Ledger, Users: s.Users, Tokens: s.Tokens}, e.copier.Sync()
+	digest := e.finishDigest(stateHash{e.copier.Hash(e.params, 0), e.written.moments}, false)
+	return e.describeState(digest), e.copier.Sync()
+}
+
+func (e *Engine) describeState(digest ringleader.Digest) *rpcpb.StateHeader {
+	s := e.scalars
+	return &rpcpb.StateHeader{Step: int64(e.step), Digest: digest.String(), Parameters: uint64(e.size),
+		Beta1Power: s.Beta1Power, Beta2Power: s.Beta2Power, Ledger: s.Ledger, Users: s.Users, Tokens: s.Tokens}
 }
 
 func (e *Engine) checkStep(step ringleader.Step) error {

@@ -25,6 +25,9 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 	}
 	value := fmt.Sprintf("infinity or a value beyond the range of %s (%g)", e.what.Reduction, e.sum.maxLimit())
 	advice := "lower what.optimizer.lr"
+	if e.kept != nil {
+		advice = "lower the learning rate"
+	}
 	if e.model.EarlyOverflow != "" {
 		advice += ", or, in the first steps, " + e.model.EarlyOverflow
 	}
@@ -38,6 +41,9 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.kept != nil {
+		return e.updateKept(tr)
+	}
 	grad := e.lanes[0].grad
 	norm = e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
 	e.statistics.writeMeans(e.lanes[0], e.params, tr.Users()) // the update hashes them
@@ -57,10 +63,15 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 		return norm, fmt.Errorf("update: %w", err)
 	}
 	e.scalars.Beta1Power, e.scalars.Beta2Power = st.Beta1Power, st.Beta2Power
+	e.finishStep(tr)
+	return norm, nil
+}
+
+// finishStep advances the parts of the state that no optimizer changes.
+func (e *Engine) finishStep(tr *exact.Trailer) {
 	e.scalars.Ledger += tr.Ledger()
 	e.scalars.Users += uint64(tr.Users())
 	e.scalars.Tokens += uint64(tr.Tokens())
 	e.exponents.finishStep()
 	e.step++
-	return norm, nil
 }

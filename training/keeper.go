@@ -1,0 +1,50 @@
+package training
+
+import (
+	"context"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/device"
+)
+
+// Keeper holds and updates the state of a model in the place of the trainer, as a program with its
+// own optimizer does. The trainer then has no parameters: it sums gradients, compares hashes, and
+// moves the state between workers and stores. It calls one method at a time, and only Hash and Dump
+// while gradients are computed.
+//
+// After any error the keeper has no state until Restore. A *JobError ends the job with its last
+// checkpoint. After another error the worker gets the state as a joiner does.
+type Keeper interface {
+	// Restore replaces the state by one that Dump has returned, or by the first state if st is nil.
+	Restore(ctx context.Context, st *checkpoints.OwnState) (Kept, error)
+	// Update applies the mean gradient of a step.
+	Update(ctx context.Context, u Update) (Kept, error)
+	// Hash reads the model again. It returns the last Kept.Hash, unless the memory has changed.
+	Hash(ctx context.Context) (uint64, error)
+	// Dump copies the state out. All workers with the same state get the same bytes.
+	Dump(ctx context.Context) (*checkpoints.OwnState, *checkpoints.Frozen, error)
+	// BeginEvaluation returns a function that scores the present state while training goes on.
+	// The caller calls the function once. Its errors leave the state as it is.
+	BeginEvaluation(ctx context.Context) (func(context.Context) (Evaluation, error), error)
+}
+
+// Update is the step that a Keeper applies.
+type Update struct {
+	Step   ringleader.Step // from which it leads to the next
+	Device device.Device
+	Grad   device.F32 // mean gradient, in memory of device.AllocShared; the keeper may change it
+	Extras []string   // Result.Extra, by shard
+}
+
+// Kept describes the state that a Keeper has written.
+type Kept struct {
+	Hash uint64 // of the model; equal on all workers with the same state
+	// Tensors and Spans take the place of those of Model: the gradient of the next step has these
+	// parts. The trainer closes and opens its lanes when they change.
+	Tensors []Tensor
+	Spans   []Span
+	// LearningRate is that of the update, for the curves, if HasRate is set.
+	LearningRate float64
+	HasRate      bool
+}

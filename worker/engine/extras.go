@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
+)
+
+// gatherExtras gives all members the training.Result.Extra of all shards. This all-gather is two
+// sums, of the lengths and of the bytes, in which only the owner of a shard has words other than 0.
+func (e *Engine) gatherExtras(ctx context.Context, group *allreduce.Group) error {
+	if e.model.Figures == nil || group.Size() == 1 {
+		return nil
+	}
+	lengths := make([]int64, len(e.extras))
+	for s, extra := range e.extras {
+		lengths[s] = int64(len(extra))
+	}
+	lengths, err := sumChecked(ctx, group, e.step, lengthsBucket, lengths)
+	if err != nil {
+		return fmt.Errorf("gather extras of the shards: %w", err)
+	}
+	starts := make([]int64, len(lengths)+1) // in words
+	for s, n := range lengths {
+		starts[s+1] = starts[s] + (n+7)/8
+	}
+	words := make([]int64, starts[len(lengths)], starts[len(lengths)]+1)
+	for s, extra := range e.extras {
+		copy(littleendian.Bytes(words[starts[s]:]), extra)
+	}
+	if words, err = sumChecked(ctx, group, e.step, extrasBucket, words); err != nil {
+		return fmt.Errorf("gather extras of the shards: %w", err)
+	}
+	for s, n := range lengths {
+		e.extras[s] = string(littleendian.Bytes(words[starts[s]:])[:n])
+	}
+	return nil
+}
+
+// sumChecked returns the sum of words over the members, and fails if a word changes on its way: a
+// further word makes the total of all words 0.
+func sumChecked(
+	ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, words []int64,
+) ([]int64, error) {
+	words = append(words, -exact.SumInt64(words))
+	if err := group.SumInt64(ctx, step, bucket, words); err != nil {
+		return nil, err
+	}
+	if total := exact.SumInt64(words); total != 0 {
+		return nil, fmt.Errorf("words changed on their way: they add up to %016x, want 0", uint64(total))
+	}
+	return words[:len(words)-1], nil
+}
+
+// Figures returns further points of the curves for the step that had this trailer, by name. Only
+// the goroutine that trains calls it, before the next step.
+func (e *Engine) Figures(tr *exact.Trailer) map[string]float64 {
+	if e.model.Figures == nil {
+		return nil
+	}
+	return e.model.Figures(e.extras, max(tr.ValidUsers(), 1))
+}
