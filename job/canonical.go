@@ -69,7 +69,7 @@ const draws = 3
 // content of the data (DataDigest), the sizes and the text of the program are.
 func (w What) Digest() ringleader.Digest {
 	w.Data, w.Model.Preset, w.Program.File, w.Program.Numerics = "", "", "", ""
-	w.Start.From = ""
+	w.Start.From, w.Program.DataSample = "", ""
 	text, err := json.Marshal(w)
 	if err != nil {
 		// A field is NaN or infinite, so the job was not validated. It also gets a digest.

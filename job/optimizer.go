@@ -1,10 +1,13 @@
 package job
 
-import "fmt"
+import (
+	"fmt"
+	"reflect"
+)
 
 // Optimizer describes the update. Fields that the named optimizer does not have are 0.
 type Optimizer struct {
-	// adamw, adam (without weight decay), sgd or lion
+	// adamw, adam (without weight decay), sgd, lion, or program, which has none of the other fields
 	Name  string  `yaml:"name" json:"name"`
 	LR    float64 `yaml:"lr" json:"lr"`
 	Beta1 float64 `yaml:"beta1" json:"beta1"` // not for sgd
@@ -28,6 +31,8 @@ const (
 	Adam  = "adam"
 	SGD   = "sgd"
 	Lion  = "lion"
+	// OfProgram leaves the update to the functions optimizer and update of what.program.
+	OfProgram = "program"
 )
 
 // IsAdam tells whether the optimizer is Adam or AdamW, which have two moments.
@@ -54,6 +59,12 @@ func (o *Optimizer) setDefaultsOfName(open func(field string) bool) {
 		defaults = Optimizer{LR: 1e-3}
 	case Lion:
 		defaults = Optimizer{LR: 1e-4, Beta1: .9, Beta2: .99}
+	case OfProgram:
+		set("warmup", &o.Warmup, 0)
+		set("clip", &o.Clip, 0)
+		if open("what.optimizer.schedule") {
+			o.Schedule = ""
+		}
 	default:
 		return
 	}
@@ -75,8 +86,12 @@ func (o *Optimizer) maxLR() float64 {
 
 func (c *checker) checkOptimizer(o *Optimizer) {
 	const at = "what.optimizer."
+	if o.Name == OfProgram {
+		c.checkOptimizerOfProgram(o)
+		return
+	}
 	known := len(c.errs)
-	c.checkChoice(at+"name", o.Name, AdamW, Adam, SGD, Lion)
+	c.checkChoice(at+"name", o.Name, AdamW, Adam, SGD, Lion, OfProgram)
 	isNamed := known == len(c.errs)
 	// check checks a field that only some optimizers have.
 	check := func(field string, has bool, x float64, ok bool, want string) {
@@ -100,6 +115,16 @@ func (c *checker) checkOptimizer(o *Optimizer) {
 	c.checkNumber(at+"warmup", o.Warmup, o.Warmup >= 0 && o.Warmup < 1, "a fraction of the steps: "+fraction)
 	c.checkNumber(at+"clip", o.Clip, o.Clip >= 0 && o.Clip <= 1e6, "a norm, at most 1e6, or 0 for none")
 	c.checkGroups(at+"groups", o)
+}
+
+// checkOptimizerOfProgram refuses each field but the name, since none would have an effect.
+func (c *checker) checkOptimizerOfProgram(o *Optimizer) {
+	for field, value := range reflect.ValueOf(*o).Fields() {
+		if field.Name != "Name" && !value.IsZero() {
+			c.addError("what.optimizer."+field.Tag.Get("yaml"), "is %s; want no value, because the program has its own "+
+				"optimizer: pass values to it in what.program.config", clipText(fmt.Sprint(value)))
+		}
+	}
 }
 
 func (c *checker) checkDecay(field string, decay float64, o *Optimizer) {

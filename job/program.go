@@ -15,6 +15,8 @@ type Program struct {
 	// shard or all: the examples among which an epoch's order is random. Empty means shard, but
 	// submitting a network with running statistics fills in all.
 	Shuffle string `yaml:"shuffle" json:"shuffle,omitzero"`
+	// every batch has examples_per_shard examples: an epoch leaves out those that fill no step
+	DropLast bool `yaml:"drop_last" json:"drop_last,omitzero"`
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
@@ -22,6 +24,9 @@ type Program struct {
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
+	// Hashes of ever more examples, as "64:1a2b 256:3c4d", where the job was submitted. Workers and
+	// resumed runs must have the same. It is not part of the digest.
+	DataSample string `yaml:"data_sample" json:"data_sample,omitzero"`
 }
 
 // ShuffleAll is the value of what.program.shuffle with which each batch is a random sample of the
@@ -33,6 +38,9 @@ const NoPrograms = "this worker runs no programs; start it with --allow-programs
 
 // HasProgram tells whether a program computes the gradients.
 func (w *What) HasProgram() bool { return w.Program != (Program{}) }
+
+// HasOwnOptimizer tells whether the program also updates the parameters.
+func (w *What) HasOwnOptimizer() bool { return w.Optimizer.Name == OfProgram }
 
 // ExampleNoun returns what people call the examples of the job.
 func (w *What) ExampleNoun() string {
@@ -69,8 +77,38 @@ func (c *checker) checkProgram(w *What) {
 		c.checkChoice("what.program.shuffle", p.Shuffle, "shard", ShuffleAll)
 	}
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
+	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {
+		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
+	}
+	if w.HasOwnOptimizer() && w.Mixed == "allow" {
+		c.addError("what.mixed", "is \"allow\" with the optimizer of a program; want refuse, because unlike workers would update to other bits")
+	}
 	if w.Precision != "float32" {
 		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products",
 			clipText(w.Precision))
+	}
+}
+
+// Best names the number of a program's evaluate by which keep_best chooses. One field has a name.
+type Best struct {
+	Min string `yaml:"min" json:"min,omitzero"` // the lowest value is best
+	Max string `yaml:"max" json:"max,omitzero"` // the highest value is best
+}
+
+// checkFieldsOfPrograms checks the fields outside of what.program that only programs have.
+func (c *checker) checkFieldsOfPrograms(s *Spec) {
+	best := s.How.Checkpoint.Best
+	if s.What.HasOwnOptimizer() && !s.What.HasProgram() {
+		c.addError("what.optimizer.name", "is %q without what.program; want a program, or %s, %s, %s or %s",
+			OfProgram, AdamW, Adam, SGD, Lion)
+	}
+	switch name := best.Min + best.Max; {
+	case name == "":
+	case !s.What.HasProgram():
+		c.addError("how.checkpoint.best", "names %q without what.program; want no value: the score of this model is fixed", clipText(name))
+	case best.Min != "" && best.Max != "":
+		c.addError("how.checkpoint.best", "has min %q and max %q; want one of them", clipText(best.Min), clipText(best.Max))
+	case len(name) > 256 || !isPrintable(name):
+		c.addError("how.checkpoint.best", "names %q; want the name of a number that evaluate returns", clipText(name))
 	}
 }

@@ -151,6 +151,8 @@ type Checkpoint struct {
 	KeepEvery int64 `yaml:"keep_every" json:"keep_every"`
 	// number of checkpoints with the best score that are kept; 0 = none
 	KeepBest int `yaml:"keep_best" json:"keep_best"`
+	// the score of a program; empty: the first number of its evaluate
+	Best Best `yaml:"best" json:"best,omitzero"`
 }
 
 // Evaluate says how often the model is evaluated during training. A program's function evaluate is

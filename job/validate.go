@@ -38,6 +38,7 @@ func (s *Spec) listProblems() []error {
 		c.addError("what.task", "is %q; allowed: %s, or nothing for embeddings", clipText(s.What.Task), TaskRank)
 	}
 	c.checkOptimizer(&s.What.Optimizer)
+	c.checkFieldsOfPrograms(s)
 	c.checkHow(&s.How, &s.What)
 	return c.errs
 }
