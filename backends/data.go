@@ -122,7 +122,7 @@ func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, e
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if from := spec.What.Start.From; from != "" {
-		notes, err := o.pinStart(ctx, &spec.What, m.Tensors())
+		notes, err := o.pinStart(ctx, &spec.What, m)
 		if err != nil {
 			return nil, fmt.Errorf("what.start.from %s: %w", from, err)
 		}

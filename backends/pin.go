@@ -24,6 +24,6 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 	p := &spec.What.Program
 	return job.Pin{
 		DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, Shuffle: p.Shuffle,
-		Start: spec.What.Start, ResumeURL: from.URL, ResumeStep: from.Step,
+		DataSample: p.DataSample, Start: spec.What.Start, ResumeURL: from.URL, ResumeStep: from.Step,
 	}, err
 }

@@ -40,21 +40,24 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if elsewhere && o.CountGPUs() > 0 {
 		o.ProgramDevice, elsewhere = "cuda", false
 	}
-	p, err := o.OpenProgram(ctx, *spec, data)
+	options := o.programOptions(*spec, data)
+	options.Advise, options.What.Program.DataSample = true, ""
+	p, err := program.Open(ctx, options)
 	if err != nil {
-		return nil, err
+		return nil, exitcode.With(exitcode.Input, err)
 	}
 	defer p.Close()
 	if spec.How.Evaluate.Every > 0 && !p.Evaluates && (data == nil || !p.Embeds) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: %s has no function evaluate; want 0", spec.How.Evaluate.Every, w.Program.File))
 	}
-	if w.Program.Shuffle == "" && len(training.Statistics(p.ModelTensors())) > 0 {
+	if w.Program.Shuffle == "" && p.Statistics {
 		w.Program.Shuffle = job.ShuffleAll // neighbouring examples often have the same class
 	}
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
+		w.Program.DataSample = p.DataSample
 	}
-	return programModel(p.ModelTensors()), nil
+	return programModel{p.ModelTensors(), p.Description}, nil
 }
 
 // openProgramData opens the data set of Ringleader on which a program trains. The data set is nil
@@ -68,16 +71,21 @@ func (o Opener) openProgramData(ctx context.Context, dataURL string) (*dataset.D
 
 // OpenProgram opens the program of a job, on a data set of Ringleader unless data is nil.
 func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Dataset) (*program.Program, error) {
-	limits := spec.How.Deadlines
-	p, err := program.Open(ctx, program.Options{
-		What: spec.What, Python: spec.How.Python, Data: data,
-		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
-		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment,
-	})
+	spec.What.Program.DataSample = "" // only workers compare it
+	p, err := program.Open(ctx, o.programOptions(spec, data))
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	return p, nil
+}
+
+func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
+	limits := spec.How.Deadlines
+	return program.Options{
+		What: spec.What, Python: spec.How.Python, Data: data,
+		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
+		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment,
+	}
 }
 
 // embedderOpener is an opened program, or the source of a job with one.
@@ -92,13 +100,16 @@ func TowersOf(p embedderOpener, params []checkpoints.Tensor) func(context.Contex
 }
 
 // programModel implements model.Trainable for a program that is closed again.
-type programModel []training.Tensor
+type programModel struct {
+	tensors     []training.Tensor
+	description program.Description
+}
 
-func (m programModel) Size() int                  { return training.SizeOf(m) }
-func (m programModel) Tensors() []training.Tensor { return m }
-func (m programModel) Groups() []training.Group   { return training.GroupTensors(m, nil) }
+func (m programModel) Size() int                  { return training.SizeOf(m.tensors) }
+func (m programModel) Tensors() []training.Tensor { return m.tensors }
+func (m programModel) Groups() []training.Group   { return training.GroupTensors(m.tensors, nil) }
 func (m programModel) Spans() []training.Span     { return []training.Span{{Lo: 0, Hi: m.Size()}} }
-func (m programModel) Notes() []string            { return nil }
+func (m programModel) Notes() []string            { return m.description.Notes }
 
 // Init implements model.Trainable.
 func (m programModel) Init([]float32) error {

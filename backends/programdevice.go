@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/device"
@@ -68,10 +70,20 @@ func openProgramDevice(o DeviceOptions, ordinal int) (device.Device, error) {
 	return programDevice{host, fmt.Sprintf("cuda:%d", ordinal)}, nil
 }
 
+// gpuName matches an entry of CUDA_VISIBLE_DEVICES: a number, or the UUID of a GPU or an instance.
+var gpuName = regexp.MustCompile(`^ *(\d+|GPU-.+|MIG-.+) *$`)
+
 // CountGPUs returns the number of NVIDIA GPUs that programs can use on this machine.
 func (o Opener) CountGPUs() int {
-	if visible := o.Getenv("CUDA_VISIBLE_DEVICES"); visible != "" {
-		return strings.Count(visible, ",") + 1
+	for _, entry := range slices.Backward(o.Environment) {
+		if visible, isSet := strings.CutPrefix(entry, "CUDA_VISIBLE_DEVICES="); isSet {
+			names := strings.Split(visible, ",")
+			// CUDA ignores an invalid name, such as -1, and all after it.
+			if i := slices.IndexFunc(names, func(name string) bool { return !gpuName.MatchString(name) }); i >= 0 {
+				return i
+			}
+			return len(names)
+		}
 	}
 	found, _ := filepath.Glob("/dev/nvidia[0-9]*") // the pattern is valid
 	return len(found)

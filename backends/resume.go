@@ -46,7 +46,13 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 			needs += fmt.Sprintf(", and more steps: the checkpoint is at step %d, and the job ends at %d", c.Manifest.Step, last)
 		}
 		return Resume{}, exitcode.With(exitcode.Input,
-			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s: another \"what\" needs %s", runURL, c.Manifest.Job, digest, needs))
+			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s%s: another \"what\" needs %s",
+				runURL, c.Manifest.Job, digest, o.describeDifference(ctx, spec.What, c), needs))
+	}
+	if !fork {
+		if err := o.compareSamples(ctx, spec.What.Program, c); err != nil {
+			return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
+		}
 	}
 	if c.Manifest.Job != digest {
 		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
@@ -68,7 +74,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 // ended learns little from new data.
 func noteSchedule(warn io.Writer, w job.What, step int64) {
 	rate := ""
-	if w.Steps > 0 {
+	if w.Steps > 0 && !w.HasOwnOptimizer() {
 		rate = fmt.Sprintf(", with a learning rate of %.3g", training.LearningRate(w.Optimizer, step, w.Steps))
 	}
 	fmt.Fprintf(warn, "ringleader: note: the fork continues the schedule at step %d%s; --start-from begins a new schedule\n", step, rate)

@@ -11,12 +11,11 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
-	"github.com/ringleader-dev/ringleader/training"
 )
 
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.
-func (o Opener) pinStart(ctx context.Context, w *job.What, tensors []training.Tensor) (notes []string, err error) {
+func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
 	var skipped strings.Builder
 	c, err := o.LoadCheckpoint(ctx, w.Start.From, &skipped)
 	if err != nil {
@@ -44,11 +43,14 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, tensors []training.Te
 		}
 		notes = append(notes, more...)
 	}
-	weights, err := model.MatchStart(*w, tensors, c.State.Params, was, now)
+	w.Start = job.Start{From: c.URL, State: state}
+	if w.HasOwnOptimizer() {
+		return notes, o.checkOwnStart(ctx, DescribeProgram(m), c, now != nil)
+	}
+	weights, err := model.MatchStart(*w, m.Tensors(), c.State.Params, was, now)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	w.Start = job.Start{From: c.URL, State: state}
 	return append(notes, weights.Notes...), nil
 }
 

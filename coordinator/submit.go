@@ -73,7 +73,7 @@ func (s *service) proposeJob(
 		return state.Result{}, fmt.Errorf("%w: %w", state.ErrInvalid, err)
 	}
 	text := req.Spec
-	if named.How.Store != spec.How.Store {
+	if named.What.Program.DataSample = repeatSample(named, old); named != spec {
 		if text, err = job.Canonical(named); err != nil {
 			return state.Result{}, err
 		}
@@ -85,6 +85,29 @@ func (s *service) proposeJob(
 		JobId: id, Key: req.Key, Spec: text, Demand: demand, ResumeUrl: req.ResumeUrl, ResumeStep: req.ResumeStep,
 		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry,
 		Earlier: earlierCheckpoints(req)}}})
+}
+
+// repeatSample returns the data sample with which a submission is compared with the old job of its
+// key, which may be nil. Samples of the same data differ in their length: a faster machine hashes
+// more examples, and an earlier version none.
+func repeatSample(spec job.Spec, old *logpb.Job) string {
+	own := spec.What.Program.DataSample
+	if old == nil || own == "" {
+		return own
+	}
+	for sample := own; ; sample = sample[:max(0, strings.LastIndexByte(sample, ' '))] {
+		spec.What.Program.DataSample = sample
+		if text, err := job.Canonical(spec); err == nil && state.HasSpec(old, text) {
+			return sample
+		}
+		if sample == "" {
+			break
+		}
+	}
+	if first, err := job.FromCanonical(old.Spec); err == nil && strings.HasPrefix(first.What.Program.DataSample, own) {
+		return first.What.Program.DataSample
+	}
+	return own
 }
 
 // nameStore returns the spec with the final how.store. A repeated submission without how.store gets

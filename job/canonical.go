@@ -68,8 +68,7 @@ const draws = 3
 // a program's file and the versions with which it was submitted are not part of the digest. The
 // content of the data (DataDigest), the sizes and the text of the program are.
 func (w What) Digest() ringleader.Digest {
-	w.Data, w.Model.Preset, w.Program.File, w.Program.Numerics = "", "", "", ""
-	w.Start.From, w.Program.DataSample = "", ""
+	w = w.Decisive()
 	text, err := json.Marshal(w)
 	if err != nil {
 		// A field is NaN or infinite, so the job was not validated. It also gets a digest.
@@ -77,4 +76,11 @@ func (w What) Digest() ringleader.Digest {
 	}
 	sum := sha256.Sum256(fmt.Appendf(text, "draws %d", draws))
 	return ringleader.Digest(binary.BigEndian.Uint64(sum[:8]))
+}
+
+// Decisive returns w without the fields that are no part of its digest.
+func (w What) Decisive() What {
+	w.Data, w.Model.Preset, w.Start.From = "", "", ""
+	w.Program.File, w.Program.Numerics, w.Program.DataSample = "", "", ""
+	return w
 }

@@ -75,7 +75,8 @@ func TestDigestCoversEveryFieldOfWhatButThePlace(t *testing.T) {
 		change(v)
 		d := s.What.Digest()
 		v.Set(old)
-		if path == "what.data" || path == "what.start.from" || path == "what.model.preset" || path == "what.program.file" || path == "what.program.numerics" {
+		if path == "what.data" || path == "what.start.from" || path == "what.model.preset" || path == "what.program.file" || path == "what.program.numerics" ||
+			path == "what.program.data_sample" {
 			if d != base {
 				t.Errorf("%s is part of the digest", path)
 			}

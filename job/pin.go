@@ -8,6 +8,7 @@ type Pin struct {
 	Examples   int    // for What.Program
 	Numerics   string // for What.Program
 	Shuffle    string // for What.Program
+	DataSample string // for What.Program
 	Start      Start  // for What
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
 // itemsAtATime is the number of items that a program embeds at a time.
@@ -22,50 +21,44 @@ const itemsAtATime = 4096
 // its own. One goroutine uses it at a time. It implements model.Towers.
 type Embedder struct {
 	lane   *Lane
-	params *os.File
+	params *os.File // closed with the embedder; may be nil
 	items  int
 	dim    int
 }
 
 // NewEmbedder opens an embedder with the parameters of a checkpoint, in the order of Tensors. Close
-// it before the program.
+// it before the program. The program must not have its own optimizer.
 func (p *Program) NewEmbedder(ctx context.Context, params []checkpoints.Tensor) (*Embedder, error) {
-	if !p.Embeds || p.options.sequences == nil {
-		return nil, errors.New("the program makes no vectors; want the functions users(model, histories) and items(model, index), and a job with what.data")
-	}
-	file, err := p.shareParameters(params)
+	return p.NewEmbedderOfState(ctx, &checkpoints.State{Params: params})
+}
+
+// NewEmbedderOfState is NewEmbedder for the state of any program.
+func (p *Program) NewEmbedderOfState(ctx context.Context, st *checkpoints.State) (*Embedder, error) {
+	file, err := p.shareModel(st)
 	if err != nil {
 		return nil, err
 	}
-	e := &Embedder{lane: &Lane{program: p, memory: []*os.File{file}}, params: file, items: p.options.sequences.items}
+	e, err := p.openEmbedder(ctx, file)
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	e.params = file
+	return e, nil
+}
+
+// openEmbedder opens an embedder with the model in a file, which stays open until Close.
+func (p *Program) openEmbedder(ctx context.Context, model *os.File) (*Embedder, error) {
+	if !p.Embeds || p.options.sequences == nil {
+		return nil, errors.New("the program makes no vectors; want the functions users(model, histories) and items(model, index), and a job with what.data")
+	}
+	e := &Embedder{lane: &Lane{program: p, params: model}, items: p.options.sequences.items}
 	first, err := e.embed(ctx, map[string]any{"op": "embed_items", "from": 0, "to": 1}, 1)
 	if err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
 	e.dim = len(first)
 	return e, nil
-}
-
-// shareParameters copies parameters to memory that the program can map. It refuses those of another
-// network.
-func (p *Program) shareParameters(params []checkpoints.Tensor) (*os.File, error) {
-	if len(params) != len(p.Tensors) {
-		return nil, fmt.Errorf("parameters: %d tensors; the program's network has %d", len(params), len(p.Tensors))
-	}
-	file, err := memoryFile("parameters")
-	for i, t := range p.Tensors {
-		if err == nil && (params[i].Name != t.Name || !slices.Equal(params[i].Shape, t.Shape)) {
-			err = fmt.Errorf("parameters: tensor %d is %s %v; the program's network has %s %v",
-				i, params[i].Name, params[i].Shape, t.Name, t.Shape)
-		}
-		if err == nil {
-			_, err = file.Write(littleendian.Bytes(params[i].Data))
-		}
-	}
-	if err != nil && file != nil {
-		file.Close()
-	}
-	return file, err
 }
 
 // Dim returns the length of a vector.
@@ -141,5 +134,8 @@ func (e *Embedder) embed(ctx context.Context, request any, rows int, files ...*o
 // Close ends the embedder's process.
 func (e *Embedder) Close() error {
 	e.lane.Close()
+	if e.params == nil {
+		return nil
+	}
 	return e.params.Close()
 }

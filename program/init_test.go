@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // TestGlobalsOfInit: gradient has no config, so init may leave values for it in global variables.
@@ -55,5 +56,21 @@ func TestRandomInInit(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), "import random"+replaced(t, "[0.5]", "[random.random()]"))
 	if a, b := open(t, o), open(t, o); a.Fingerprint != b.Fingerprint {
 		t.Errorf("first parameters %x and %x", a.FirstParameters(), b.FirstParameters())
+	}
+}
+
+// TestFirstParametersAgain: they are released after step 0, and a job can still go back to it.
+func TestFirstParametersAgain(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), regression)
+	o.What.Reduction, o.What.Optimizer = "exact32", job.Optimizer{Name: job.SGD, LR: 0.01, Schedule: "constant"}
+	p := open(t, o)
+	tr := newTrainer(t, p, 1)
+	want := tr.finish(t).Digest()
+	if p.FirstParameters() != nil {
+		t.Error("the first parameters are still there")
+	}
+	tr.DropState()
+	if got := tr.finish(t).Digest(); got != want {
+		t.Errorf("digest %s in the second run, %s in the first", got, want)
 	}
 }

@@ -2,13 +2,14 @@ package program
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -16,13 +17,16 @@ import (
 // Lane computes gradients, one after another, in a process of its own. The process starts with the
 // first gradient. If it dies, another one takes its place.
 type Lane struct {
-	program  *Program
-	memory   []*os.File
-	steps    ringleader.Step // of the job
-	process  *process        // nil: none
-	early    func(span int)
-	patience patience // of the present request
-	reload   bool     // the parameters may have changed since the last gradient
+	program *Program
+	// params has the parameters, or, with an optimizer of the program, the keeper's memory or a
+	// state. Without grad the lane only evaluates, and without both it has no model.
+	params, grad *os.File
+	keeper       *keeper   // that publishes the parameters; nil: the worker does
+	settings     *settings // of the keeper, which the process has
+	process      *process  // nil: none
+	early        func(span int)
+	patience     patience // of the present request
+	reload       bool     // the parameters may have changed since the last gradient
 
 	// an error that ends the job, and its shard; Reload forgets it
 	failure     error
@@ -31,16 +35,16 @@ type Lane struct {
 
 // NewLane returns a lane that reads parameters from the memory of one file, and adds gradients to
 // the memory of another. Both have the parameters as float32, in the order of Tensors. The caller
-// keeps the files open until it closes the lane.
+// keeps the files open until it closes the lane. The program must not have its own optimizer.
 func (p *Program) NewLane(params, grad *os.File) *Lane {
-	steps := NewSampler(p.options.What, p.Examples).Steps()
-	return &Lane{program: p, memory: []*os.File{params, grad}, steps: steps}
+	return &Lane{program: p, params: params, grad: grad}
 }
 
 // Gradient is the answer to a shard.
 type Gradient struct {
 	Loss  uint64 `json:"loss"`  // bits of a float64: the sum over the examples
 	Count int    `json:"count"` // by which the update divides
+	Extra string `json:"extra"` // JSON with named sums, and with what the program's update needs
 }
 
 // shardRequest asks for the gradient of a shard.
@@ -55,11 +59,31 @@ type shardRequest struct {
 
 	Repeated bool    `json:"repeated"` // the answer must have a checksum
 	Want     *uint32 `json:"want"`     // the checksum of another process; nil: none
+
+	// for a program with its own optimizer
+	Lowest   bool            `json:"lowest"`   // no lower shard has examples in this step
+	Settings json.RawMessage `json:"settings"` // of the keeper; nil: as before
+	Summed   bool            `json:"summed"`   // the process adds the gradient to its own sum
+}
+
+// shardAnswer is the answer to a shardRequest.
+type shardAnswer struct {
+	Gradient
+	Checksum      *uint32 // of the result, if the shard is to be repeated
+	NaN, Overflow int     // see training.Unfit
 }
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	seed := seedOf(w, uint64(step), uint64(s))
 	return shardRequest{Op: "gradient", Step: uint64(step), Seed: seed, Indices: indices}
+}
+
+// askForShard is newShardRequest for a shard of the training.
+func (p *Program) askForShard(step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
+	request := newShardRequest(&p.options.What, step, s, indices)
+	request.Lowest = p.sampler.isLowest(step, s)
+	request.Repeated = request.Lowest && p.isChecked(step)
+	return request
 }
 
 // maxAttempts is how many processes may die in one shard.
@@ -77,17 +101,12 @@ const maxAttempts = 3
 func (l *Lane) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int),
 ) (Gradient, error) {
-	request := newShardRequest(&l.program.options.What, step, s, indices)
+	request := l.program.askForShard(step, s, indices)
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
-	request.Repeated = l.isRepeated(step, s)
 	for attempt := 1; ; attempt++ {
-		var answer struct {
-			Gradient
-			Checksum *uint32 // of the result, if the shard is to be repeated
-		}
 		began := time.Now()
-		err := l.ask(ctx, request, &answer)
+		answer, err := l.computeShard(ctx, request)
 		if err == nil {
 			l.program.recordShard(time.Since(began))
 			if answer.Checksum != nil {
@@ -103,10 +122,24 @@ func (l *Lane) Gradient(
 				"step", step, "shard", s, "attempt", attempt, "error", err)
 		}
 		if attempt == maxAttempts {
-			return answer.Gradient, &Error{fmt.Sprintf("%v (%d attempts)", err, attempt), true}
+			if !errors.As(err, new(*Error)) {
+				err = &Error{err.Error(), true}
+			}
+			return answer.Gradient, fmt.Errorf("%w (%d attempts)", err, attempt)
 		}
 		request.Clear = true
 	}
+}
+
+// computeShard makes one attempt at a shard.
+func (l *Lane) computeShard(ctx context.Context, request shardRequest) (answer shardAnswer, err error) {
+	if l.keeper == nil {
+		return answer, l.ask(ctx, request, &answer)
+	}
+	if now := l.keeper.settings.Load(); l.process == nil || now != l.settings {
+		l.settings, request.Settings = now, now.text
+	}
+	return answer, l.ask(ctx, request, &answer, l.grad)
 }
 
 // ask sends a request to the lane's process, which it starts if there is none. After an error that
@@ -116,22 +149,45 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 		if l.process, err = l.program.fork(ctx); err != nil {
 			return err
 		}
-		_, sizes := cutSpans(l.program.ModelTensors())
 		l.process.starting = true
-		bind := map[string]any{"op": "bind", "tensors": l.program.Tensors, "spans": sizes}
-		err = l.process.call(ctx, bind, nil, l.memory...)
+		err = l.bindProcess(ctx)
 	}
 	l.process.starting = false
 	if err == nil {
 		l.process.early, l.process.patience = l.early, l.patience
-		err = l.process.call(ctx, request, answer, files...)
+		if err = l.process.call(ctx, request, answer, files...); err == nil || errors.As(err, new(*Error)) {
+			return err
+		}
 	}
-	if err == nil || errors.As(err, new(*Error)) {
-		return err
+	ended := l.process
+	l.process, err = nil, ended.endAfter(ctx, err)
+	if ended.signal == syscall.SIGSEGV {
+		l.program.careful.Store(true)
 	}
-	err = l.process.endAfter(ctx, err)
-	l.process = nil
 	return err
+}
+
+// bindProcess gives a new process its model.
+func (l *Lane) bindProcess(ctx context.Context) error {
+	p := l.program
+	// evaluate and export may write to the model.
+	bind := map[string]any{"op": "bind", "careful": l.grad == nil || p.careful.Load(), "extras": p.Extras, "spans": nil}
+	files := []*os.File{l.params}
+	switch {
+	case l.params == nil:
+		return nil
+	case l.keeper != nil:
+		bind["spans"] = l.settings.spans
+	case p.options.What.HasOwnOptimizer():
+		bind["op"] = "load"
+	case l.grad != nil:
+		_, bind["spans"] = cutSpans(p.ModelTensors())
+		files = append(files, l.grad)
+		fallthrough
+	default:
+		bind["tensors"] = p.Tensors
+	}
+	return l.process.call(ctx, bind, nil, files...)
 }
 
 // Reload implements training.Reloader.
@@ -143,26 +199,6 @@ func (l *Lane) Close() {
 		l.process.end()
 		l.process = nil
 	}
-}
-
-// Number is a result of the program's evaluate.
-type Number struct {
-	Name  string  `json:"name"`
-	Value float64 `json:"value"`
-}
-
-// Evaluate calls the program's evaluate with parameters, in the order of Tensors.
-func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]Number, error) {
-	file, err := p.shareParameters(params)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	l := Lane{program: p, memory: []*os.File{file}}
-	defer l.Close()
-	var answer struct{ Numbers []Number }
-	err = l.ask(ctx, map[string]any{"op": "evaluate"}, &answer)
-	return answer.Numbers, err
 }
 
 // seedOf returns a seed for the generators of a program. PyTorch wants a signed number.

@@ -11,12 +11,15 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // process is a Python process: the one that has opened the program, or a lane.
@@ -29,6 +32,9 @@ type process struct {
 	program   string        // the user's file, for errors
 	heartbeat *atomic.Uint64
 	hang      time.Duration
+	threads   []string       // that the program had started before the fork, by name
+	signal    syscall.Signal // that has ended the process; 0: none, or unknown
+	sleeps    bool           // the process may wait for a GPU without using a processor
 
 	// In this call the process may wait for openLimit: for the driver of a GPU, or for another lane
 	// that compiles the same kernel.
@@ -89,12 +95,16 @@ func (p *process) fork(o *Options) (*process, error) {
 		lane.close()
 		return nil, fmt.Errorf("start a process for the program: it has the number %d", forked.Pid)
 	}
-	lane.pid = forked.Pid
+	lane.pid, lane.threads, lane.sleeps = forked.Pid, p.threads, o.torchDevice() == "cuda"
 	lane.wait = func() string {
-		var ended struct{ How string }
+		var ended struct {
+			How    string
+			Signal syscall.Signal
+		}
 		if err := p.call(context.Background(), map[string]any{"op": "wait", "pid": lane.pid}, &ended); err != nil {
 			return "the process that had opened the program has ended"
 		}
+		lane.signal = ended.Signal
 		return ended.How
 	}
 	return lane, nil
@@ -110,7 +120,7 @@ func (p *process) kill(s syscall.Signal) { _ = syscall.Kill(-p.pid, s) }
 
 // end ends the process. It says where the program was if the process had crashed, and how the
 // process has ended.
-func (p *process) end() (place, how string) {
+func (p *process) end() (_ crash, how string) {
 	defer p.close()
 	p.kill(syscall.SIGKILL) // until wait, no other process can have this number
 	how = p.wait()
@@ -120,15 +130,27 @@ func (p *process) end() (place, how string) {
 // endAfter ends the process after a call that has failed, and returns the error of the call. If
 // there was no answer, the error says where the program was and how the process has ended.
 func (p *process) endAfter(ctx context.Context, err error) error {
-	place, how := p.end()
+	c, how := p.end()
 	if ctx.Err() != nil || errors.As(err, new(*Error)) {
 		return err
 	}
 	if !errors.Is(err, errEnded) {
 		how = err.Error()
 	}
-	return &Error{cmp.Or(place, filepath.Base(p.program)) + ": " + how, true}
+	idle := errors.Is(err, errIdle)
+	if idle && len(p.threads) > 0 {
+		how += fmt.Sprintf("; a lane is a fork and lacks the program's threads (%s): start them in data[i]",
+			printable.Escape(strings.Join(p.threads[:min(len(p.threads), 4)], ", ")))
+	}
+	failed := &Error{cmp.Or(c.place, filepath.Base(p.program)) + ": " + how, true}
+	if idle && c.reading {
+		return awayError{failed}
+	}
+	return failed
 }
+
+// errIdle is the error of a call whose process has waited for too long.
+var errIdle = errors.New("the program has not computed")
 
 // errEnded is the error of a call whose process has ended on its own.
 var errEnded = errors.New("the program's process has ended")
@@ -165,6 +187,7 @@ func (p *process) takeNotice(text []byte) bool {
 	var notice struct {
 		Span      *int // is complete
 		Compiling bool
+		Reading   bool // an example has arrived
 	}
 	if json.Unmarshal(text, &notice) != nil {
 		return false
@@ -173,16 +196,22 @@ func (p *process) takeNotice(text []byte) bool {
 		p.early(*notice.Span)
 	}
 	p.starting = p.starting || notice.Compiling
-	return notice.Span != nil || notice.Compiling
+	if notice.Reading && p.heartbeat != nil {
+		p.heartbeat.Add(1)
+	}
+	return notice.Span != nil || notice.Compiling || notice.Reading
 }
 
 func decodeAnswer(text []byte, answer any) error {
 	var failed struct {
-		Error string
-		Local bool
+		Error       string
+		Local, Away bool
 	}
 	if err := json.Unmarshal(text, &failed); err != nil {
 		return fmt.Errorf("read the program's answer: %w", err)
+	}
+	if failed.Away {
+		return awayError{&Error{failed.Error, true}}
 	}
 	if failed.Error != "" {
 		return &Error{failed.Error, failed.Local}
@@ -258,7 +287,7 @@ func (r watchedReader) Read(b []byte) (int, error) {
 // watch advances the heartbeat if the process is busy or starting. It aborts a process that has
 // been idle for too long, or that computes without end.
 func (p *process) watch() error {
-	isBusy := p.activity.isBusy(p.pid)
+	isBusy := p.sleeps || p.activity.isBusy(p.pid)
 	if isBusy {
 		p.at = time.Now()
 	}
@@ -275,7 +304,7 @@ func (p *process) watch() error {
 	switch {
 	case p.hang > 0 && time.Since(p.at) >= limit:
 		p.abort()
-		return fmt.Errorf("the program has not computed for %v; end its wait, or raise how.deadlines.hang if it waits for data", limit)
+		return fmt.Errorf("%w for %v; end its wait, or raise how.deadlines.hang if it waits for data", errIdle, limit)
 	case p.patience.endsWithin(p.waited):
 		p.abort()
 		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.%s",

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +20,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // Options describe a program and how to run it.
@@ -41,6 +45,13 @@ type Options struct {
 	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.
 	// Only Open reads it.
 	Data *dataset.Dataset
+	// Advise fills in Description.Notes and DataSample, which takes some further shards' time.
+	Advise bool
+	// Checkpoint says which number of evaluate is the score.
+	Checkpoint job.Checkpoint
+	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
+	// It may be nil.
+	MeasureTowers func(context.Context, func(context.Context) (*Embedder, error)) (training.Evaluation, error)
 
 	sequences *sequences // of Data
 }
@@ -53,9 +64,22 @@ type Description struct {
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes
 	// hash of the first gradient: machines that compute other bits get another one
-	Gradient  string `json:"gradient"`
-	Evaluates bool   `json:"evaluates"` // the program has a function evaluate
-	Embeds    bool   `json:"embeds"`    // it has the functions users and items
+	Gradient   string `json:"gradient"`
+	Evaluates  bool   `json:"evaluates"`  // the program has a function evaluate
+	Embeds     bool   `json:"embeds"`     // it has the functions users and items
+	Exports    bool   `json:"exports"`    // it has a function export
+	Statistics bool   `json:"statistics"` // its model has running statistics
+	Extras     bool   `json:"extras"`     // its shards have a Gradient.Extra
+
+	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
+	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen
+	// With its own optimizer: all tensors of the model, without hashes, and the parts of the first
+	// gradient.
+	Model  []checkpoints.Constant `json:"model"`
+	Summed []Tensor               `json:"summed"`
+
+	Notes      []string `json:"notes"`  // what the user should know
+	DataSample string   `json:"sample"` // see job.Program
 
 	inspection time.Duration // how long the first gradients took
 }
@@ -71,9 +95,15 @@ type Tensor struct {
 type Program struct {
 	Description
 	options Options
-	first   []byte // the first parameters, as float32
+	first   []byte // the first parameters, as float32; nil if released, or with its own optimizer
+	sampler *Sampler
+	steps   ringleader.Step // of the job
 
-	mu     sync.Mutex // of opener
+	constants checkpoints.ConstantSource
+	// A lane has written to protected memory, so new ones compare the model after each shard.
+	careful atomic.Bool
+
+	mu     sync.Mutex // of opener and first
 	opener *process
 
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
@@ -121,8 +151,15 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 		p.options.sequences.close()
 		return nil, err
 	}
-	p.recordShard(p.inspection)
+	p.followDescription()
 	return p, nil
+}
+
+// followDescription sets the fields that follow from the description.
+func (p *Program) followDescription() {
+	p.recordShard(p.inspection)
+	p.sampler, p.constants.Read = NewSampler(p.options.What, p.Examples), p.readConstants
+	p.steps, p.sampler.heartbeat = p.sampler.Steps(), p.options.Heartbeat
 }
 
 // openProgram starts a process that opens the program. The first parameters are mapped memory.
@@ -137,7 +174,7 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 	if err != nil {
 		return nil, d, nil, opener.endAfter(ctx, err)
 	}
-	opener.hang, opener.patience = o.Hang, patience{}
+	opener.patience = patience{} // its hang stays long: a lane with a GPU may need seconds to end
 	return opener, d, first, nil
 }
 
@@ -147,7 +184,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	w := &o.What.Program
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
-		"device": o.torchDevice(),
+		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
 	}
 	var files []*os.File
 	if s := o.sequences; s != nil {
@@ -158,16 +195,28 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		return d, nil, err
 	}
 	d.Examples = opened.Examples
+	what := o.What
+	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
+	sampler := NewSampler(what, d.Examples)
+	sampler.heartbeat = o.Heartbeat
+	if sampler.stepsOfEpoch() == 0 {
+		return d, nil, &Error{Text: fmt.Sprintf("what.program.drop_last leaves no step: dataset has %d examples; "+
+			"want at least shards x examples_per_shard, which is %d", d.Examples, what.Shards*what.UsersPerShard)}
+	}
+	var left struct { // open by the program
+		Threads []string
+		Sockets int
+	}
+	if err := p.call(ctx, map[string]any{"op": "model", "steps": sampler.Steps()}, &left); err != nil {
+		return d, nil, err
+	}
+	p.threads = left.Threads
 	file, err := memoryFile("first parameters")
 	if err != nil {
 		return d, nil, err
 	}
 	defer file.Close()
 	var shards []shardRequest
-	what := o.What
-	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
-	sampler := NewSampler(what, d.Examples)
-	sampler.heartbeat = o.Heartbeat
 	// A small data set leaves the first shards empty.
 	for s := ringleader.Shard(0); int(s) < what.Shards && len(shards) < 2; s++ {
 		indices, err := sampler.drawIndices(ctx, 0, s)
@@ -184,12 +233,22 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	}
 	lane.patience = p.patience
 	began := time.Now()
-	if err := lane.call(ctx, map[string]any{"op": "inspect", "shards": shards}, &d, file); err != nil {
+	request = map[string]any{
+		"op": "inspect", "shards": shards, "advise": o.Advise,
+		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard,
+	}
+	if err := lane.call(ctx, request, &d, file); err != nil {
 		return d, nil, lane.endAfter(ctx, err)
 	}
 	d.inspection = time.Since(began)
 	lane.end()
-	first, err = mapFile(file)
+	if o.Advise && left.Sockets > 0 {
+		d.Notes = append(d.Notes, filepath.Base(w.File)+" keeps a socket open, which all lanes share; "+
+			"if examples come through it, open it in data[i], once for each process")
+	}
+	if !o.What.HasOwnOptimizer() {
+		first, err = mapFile(file)
+	}
 	return d, first, err
 }
 
@@ -216,18 +275,71 @@ func (p *Program) fork(ctx context.Context) (*process, error) {
 	if err == nil {
 		return lane, nil
 	}
+	forgotten := p.first == nil
+	if err := p.reopen(ctx); err != nil {
+		return nil, err
+	}
+	if forgotten {
+		p.forgetFirstLocked()
+	}
+	return p.opener.fork(&p.options)
+}
+
+// reopen replaces the process that has opened the program, and so ends all lanes. The caller
+// holds mu.
+func (p *Program) reopen(ctx context.Context) error {
 	opener, again, first, err := openProgram(ctx, &p.options)
 	if err != nil {
-		return nil, fmt.Errorf("open the program again: %w", err)
+		return fmt.Errorf("open the program again: %w", err)
+	}
+	if p.first == nil {
+		p.first, first = first, nil
 	}
 	_ = unix.Munmap(first) // the same as before
-	if again.Fingerprint != p.Fingerprint {
+	if again.Fingerprint != p.Fingerprint || !SameData(again.DataSample, p.DataSample) {
 		opener.end()
-		return nil, fmt.Errorf("open the program again: its examples, first parameters or constants have changed: digest %s, before %s", again.Fingerprint, p.Fingerprint)
+		p.forgetFirstLocked()
+		return fmt.Errorf("open the program again: its examples, first parameters or constants have changed: digest %s, before %s", again.Fingerprint, p.Fingerprint)
 	}
 	p.opener.end()
 	p.opener = opener
-	return opener.fork(&p.options)
+	return nil
+}
+
+// forgetFirst releases the first parameters, here and in Python. Only step 0 needs them.
+func (p *Program) forgetFirst() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.forgetFirstLocked()
+}
+
+func (p *Program) forgetFirstLocked() {
+	if p.first != nil {
+		_ = unix.Munmap(p.first)
+		p.first = nil
+		// If the process is dead, the next fork finds that out.
+		_ = p.opener.call(context.Background(), map[string]any{"op": "forget"}, nil)
+	}
+}
+
+// copyFirst writes the first parameters. If they were released, it opens the program again.
+func (p *Program) copyFirst(to []byte) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.first == nil {
+		if err := p.reopen(context.Background()); err != nil {
+			return err
+		}
+	}
+	if len(p.first) != len(to) {
+		return fmt.Errorf("initialise %d parameters: the program has %d bytes", len(to)/4, len(p.first))
+	}
+	// Go cannot interrupt a copy. One of gigabytes would hold up the garbage collector, and with it
+	// all goroutines, for longer than the worker's lease.
+	for chunk := range slices.Chunk(p.first, 1<<20) {
+		to = to[copy(to, chunk):]
+	}
+	return nil
 }
 
 func memoryFile(name string) (*os.File, error) {

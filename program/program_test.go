@@ -167,7 +167,7 @@ func TestShardsAfterAFailure(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", "    assert params['line']['weight'] != 7\n    error ="))
 	p := open(t, o)
 	l, params, _ := openLane(t, p)
-	g := &gradients{&Source{sampler: NewSampler(o.What, p.Examples)}, l}
+	g := &gradients{source: &Source{program: p}, Lane: l}
 	params[0] = 7
 	_, first := g.Gradient(t.Context(), 0, 0, nil)
 	params[0] = 1
@@ -314,8 +314,9 @@ func TestEvaluate(t *testing.T) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}
 	params[0].Data[0] = float32(math.NaN())
-	if _, err := s.Evaluate(t.Context(), params); err == nil || !strings.Contains(err.Error(), "evaluate returned accuracy as nan; want a finite number") {
-		t.Errorf("NaN: %v", err)
+	got, err = s.Evaluate(t.Context(), params)
+	if err != nil || got.Text != "accuracy NaN, loss 2" || !math.IsNaN(got.Score) || len(got.Figures) != 1 {
+		t.Errorf("%+v, %v; want no score, and only the curve of loss", got, err)
 	}
 }
 

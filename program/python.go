@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"os/user"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
 //go:embed python/*.py python/ringleader_lane/*.py
@@ -63,10 +64,14 @@ func startPython(o *Options) (*process, error) {
 	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's signals do not reach it
-	if o.User != "" {
-		if err := runAs(cmd, o.User); err != nil {
-			p.close()
-			return nil, err
+	var home *scratch.Dir
+	if home, err = chooseUser(cmd, o.User); err != nil {
+		p.close()
+		return nil, err
+	}
+	removeHome := func() {
+		if home != nil {
+			_ = home.Remove() // the next process removes what stays
 		}
 	}
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
@@ -75,6 +80,7 @@ func startPython(o *Options) (*process, error) {
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	if err := cmd.Start(); err != nil {
 		log.Close(time.Second)
+		removeHome()
 		p.close()
 		advice := "install Python there, or name the interpreter of a virtual environment"
 		if o.User != "" && errors.Is(err, os.ErrPermission) {
@@ -84,9 +90,10 @@ func startPython(o *Options) (*process, error) {
 	}
 	p.pid, p.wait = cmd.Process.Pid, func() string {
 		_ = cmd.Wait() // the state says more
+		removeHome()
 		printed.endLine()
 		log.Close(time.Second)
-		if findCrash(p.crashes, p.program) != "" && cmd.ProcessState.ExitCode() >= 0 {
+		if findCrash(p.crashes, p.program).place != "" && cmd.ProcessState.ExitCode() >= 0 {
 			return cmd.ProcessState.String() + "; the program must not end its process"
 		}
 		return cmd.ProcessState.String()
@@ -99,23 +106,35 @@ var secrets = []string{
 	"AWS_", "RINGLEADER_", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "CREDENTIAL", "API_KEY", "PRIVATE",
 }
 
+// harmless are words that only look like those of secrets.
+var harmless = strings.NewReplacer("TOKENIZER", "", "MAX_TOKENS", "", "NEW_TOKENS", "", "NUM_TOKENS", "", "TOKENS_PER_", "")
+
+// isSecret tells whether a program must not get an entry NAME=VALUE of the environment.
+func isSecret(entry string) bool {
+	name, _, _ := strings.Cut(entry, "=")
+	name = harmless.Replace(strings.ToUpper(name))
+	return slices.ContainsFunc(secrets, func(part string) bool { return strings.Contains(name, part) })
+}
+
+// listSecrets returns the names of the variables that environment leaves out.
+func listSecrets(all []string) []string {
+	names := []string{}
+	for _, entry := range all {
+		if name, _, _ := strings.Cut(entry, "="); isSecret(entry) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // environment returns the variables for a program: those of this process without secrets, and
 // settings that make libraries compute the same bits each time.
 func environment(all []string) []string {
-	var env []string
-	for _, entry := range all {
-		name, _, _ := strings.Cut(entry, "=")
-		isSecret := false
-		for _, part := range secrets {
-			isSecret = isSecret || strings.Contains(strings.ToUpper(name), part)
-		}
-		if !isSecret {
-			env = append(env, entry)
-		}
-	}
-	return append(env,
+	return append(slices.DeleteFunc(slices.Clone(all), isSecret),
 		"OMP_NUM_THREADS=1", "MKL_NUM_THREADS=1", "OPENBLAS_NUM_THREADS=1", // a lane is one thread
-		"XLA_FLAGS=--xla_cpu_multi_thread_eigen=false intra_op_parallelism_threads=1 --xla_gpu_deterministic_ops=true",
+		// XLA reads no flag after a word without a dash.
+		"XLA_FLAGS=--xla_gpu_deterministic_ops=true --xla_cpu_multi_thread_eigen=false intra_op_parallelism_threads=1",
+		"TORCHINDUCTOR_DETERMINISTIC=1",       // the compiler does not choose kernels by their time
 		"XLA_PYTHON_CLIENT_PREALLOCATE=false", // several lanes share a GPU
 		"PYTORCH_NVML_BASED_CUDA_CHECK=1",     // torch.cuda.is_available works before a fork
 		"PYTHONHASHSEED=0",                    // the order of sets
@@ -143,26 +162,14 @@ func visibleGPU(o *Options) string {
 	return strconv.Itoa(i)
 }
 
+// isOnHost tells whether the program computes in the host's memory. Tests let "cpu:0" stand for a
+// GPU.
+func (o *Options) isOnHost() bool { return o.torchDevice() == "cpu" }
+
 // torchDevice returns the device as PyTorch names it. A GPU is the only one that it sees.
 func (o *Options) torchDevice() string {
 	if strings.HasPrefix(o.Device, "cuda") {
 		return "cuda"
 	}
 	return cmp.Or(o.Device, "cpu")
-}
-
-// runAs makes a command run as another user, which only root can do.
-func runAs(cmd *exec.Cmd, name string) error {
-	u, err := user.Lookup(name)
-	if err != nil {
-		return fmt.Errorf("run the program as another user: %w", err)
-	}
-	uid, uidErr := strconv.ParseUint(u.Uid, 10, 32)
-	gid, gidErr := strconv.ParseUint(u.Gid, 10, 32)
-	if uidErr != nil || gidErr != nil {
-		return fmt.Errorf("run the program as %s: user %s and group %s: want numbers", name, u.Uid, u.Gid)
-	}
-	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-	cmd.Env = append(cmd.Env, "HOME="+u.HomeDir, "USER="+name, "LOGNAME="+name)
-	return nil
 }

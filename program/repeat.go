@@ -3,38 +3,44 @@ package program
 import (
 	"context"
 	"errors"
+	"io"
 	"math/bits"
 	"os"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/counter"
 )
 
-// A program may keep state from shard to shard that changes its gradients, and the inspection sees
-// only the first ones. So some shards are repeated in a new process, which has no such state. They
-// become ever rarer, since a new process may take as long as the inspection. The steps are fixed,
-// so that all clusters check the same ones.
+// A program may keep state that the job does not know, and the inspection sees only the first
+// gradients. So at some steps a new process, which has no such state, repeats the first shard and
+// the program's own update. These steps become ever rarer, since a new process may take as long as
+// the inspection. They follow from the seed: all clusters check the same ones, and no period of a
+// program hides from them.
 
-// isRepeated reports whether a shard is the first one of step 8, 64, 512 and so on, or of the
-// last step.
-func (l *Lane) isRepeated(step ringleader.Step, s ringleader.Shard) bool {
-	n := uint64(step)
-	isPower := n > 1 && n&(n-1) == 0 && bits.TrailingZeros64(n)%3 == 0
-	return s == 0 && (isPower || step+1 == l.steps)
+// isChecked reports whether a step is the last one, or the chosen one among the steps 8 to 15, 64
+// to 127, 512 to 1023 and so on.
+func (p *Program) isChecked(step ringleader.Step) bool {
+	if step+1 == p.steps {
+		return true
+	}
+	power := bits.Len64(uint64(step)) - 1
+	if power < 3 || power%3 != 0 {
+		return false
+	}
+	key := counter.Key(p.options.What.Seed, counter.Program)
+	return int(step) == 1<<power+counter.Below(key, uint64(power), 1<<power)
 }
 
 // repeatShard computes a shard in a new process, which refuses the program if its result has
 // another checksum. The lane's process and gradient stay as they are.
 func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *uint32) error {
-	grad, err := memoryFile("gradient")
+	grad, err := memoryFileLike(l.grad)
 	if err == nil {
 		defer grad.Close()
-		err = grad.Truncate(int64(len(l.program.first)))
-	}
-	if err == nil {
-		fresh := Lane{program: l.program, memory: []*os.File{l.memory[0], grad}, patience: l.patience}
+		fresh := Lane{program: l.program, params: l.params, grad: grad, keeper: l.keeper, patience: l.patience}
 		defer fresh.Close()
-		request.Repeated, request.Want = true, checksum
-		err = fresh.ask(ctx, request, nil)
+		request.Want, request.Early = checksum, false
+		_, err = fresh.computeShard(ctx, request)
 	}
 	if failed := (*Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &failed) && !failed.Local {
 		return err
@@ -44,4 +50,63 @@ func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *
 		log.Warn("a shard could not be checked in a new process", "step", request.Step, "error", err)
 	}
 	return nil
+}
+
+// updateTwice makes an update, and repeats it in a new process that has loaded the state from
+// before. That process refuses the program if it gets another state, and otherwise goes on.
+func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *os.File) (answer published, err error) {
+	state, err := k.dumpState(ctx, true)
+	if err != nil {
+		return answer, err
+	}
+	defer state.Close()
+	mean, err := memoryFileLike(grad)
+	if err != nil {
+		return answer, err
+	}
+	defer mean.Close()
+	// The update may change the gradient, as clipping does.
+	if err := k.source.program.copyFile(mean, grad); err != nil {
+		return answer, err
+	}
+	request.Check = true
+	var first published
+	if err := k.change(ctx, request, &first, grad); err != nil {
+		return answer, err
+	}
+	if err := k.startProcess(ctx, state); err != nil {
+		return answer, err
+	}
+	if repeat := k.repeat; repeat != nil && repeat.Step == request.Step {
+		if err := k.change(ctx, repeat, nil, grad); err != nil {
+			return answer, err
+		}
+	}
+	if err := k.source.program.copyFile(grad, mean); err != nil {
+		return answer, err
+	}
+	request.Want = first.Proof
+	return answer, k.change(ctx, request, &answer, grad)
+}
+
+// memoryFileLike returns a file of zeros that has the size of another one.
+func memoryFileLike(other *os.File) (*os.File, error) {
+	info, err := other.Stat()
+	if err != nil {
+		return nil, err
+	}
+	file, err := memoryFile("gradient")
+	if err == nil {
+		if err = file.Truncate(info.Size()); err != nil {
+			file.Close()
+		}
+	}
+	return file, err
+}
+
+// copyFile overwrites a file from its start.
+func (p *Program) copyFile(to, from *os.File) error {
+	content := beatingReader{io.NewSectionReader(from, 0, 1<<62), p.options.Heartbeat}
+	_, err := io.CopyBuffer(io.NewOffsetWriter(to, 0), content, make([]byte, beatBytes))
+	return err
 }

@@ -1,7 +1,6 @@
 package program
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,11 +11,11 @@ import (
 
 const keepsState = "gives another gradient in a new process"
 
-// findRefusal computes the first shard of 80 steps. It returns the step that is refused for state
+// findRefusal computes the first shard of 130 steps. It returns the step that is refused for state
 // of the program, or -1.
 func findRefusal(t *testing.T, o Options) int {
 	t.Helper()
-	o.What.Steps = 80
+	o.What.Steps = 130
 	l, _, grad := openLane(t, open(t, o))
 	for step := range o.What.Steps {
 		clear(grad)
@@ -45,14 +44,15 @@ def make_counter(n=0):
     return count
 count = make_counter()
 `
+	checked := checkedSteps(0, 130)
 	for name, c := range map[string]struct {
 		line string
 		want int
 	}{
-		"list":          {"if step > 3: kept.append(1); batch *= len(kept)", 8},
-		"nonlocal":      {"if step > 20: batch *= count()", 64},
-		"generator":     {"if step > 3: batch *= rng.random()", 8},
-		"array, late":   {"bank[0] += step == 70; batch += bank", 79},
+		"list":          {"if step > 3: kept.append(1); batch *= len(kept)", checked[0]},
+		"nonlocal":      {"if step > 20: batch *= count()", checked[1]},
+		"generator":     {"if step > 3: batch *= rng.random()", checked[0]},
+		"array, late":   {"bank[0] += step == 128; batch += bank", 129},
 		"cache and log": {"if step: batch *= scale(step % 7); kept.append(step)", -1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,20 +78,39 @@ def loss(model, batch, step):
     y = model(batch[0])
     return ((y - y.detach()) * (torch.rand(1, generator=model[0].noise) if step > 3 else 1)).sum()
 `
-	if got := findRefusal(t, optionsFor(pythontest.Torch(t), source)); got != 8 {
-		t.Errorf("refused at step %d, want 8", got)
+	want := checkedSteps(0, 130)[0]
+	if got := findRefusal(t, optionsFor(pythontest.Torch(t), source)); got != want {
+		t.Errorf("refused at step %d, want %d", got, want)
 	}
 }
 
-func TestRepeatedShards(t *testing.T) {
-	l := Lane{steps: 5000}
-	var got []ringleader.Step
-	for step := range l.steps {
-		if l.isRepeated(step, 0) || l.isRepeated(step, 1) {
-			got = append(got, step)
+// TestCheckedSteps: one step is checked in each range, and no period hides from all seeds.
+func TestCheckedSteps(t *testing.T) {
+	residues := map[int]bool{}
+	for seed := range uint64(40) {
+		got := checkedSteps(seed, 9000)
+		if len(got) != 5 || got[4] != 8999 {
+			t.Fatalf("seed %d: steps %v, want 4 and the last", seed, got)
+		}
+		for i, step := range got[:4] {
+			if first := 8 << (3 * i); step < first || step >= 2*first {
+				t.Errorf("seed %d: step %d, want one from %d to %d", seed, step, first, 2*first-1)
+			}
+			residues[step%8] = true
 		}
 	}
-	if want := []ringleader.Step{8, 64, 512, 4096, 4999}; !slices.Equal(got, want) {
-		t.Errorf("steps %v, want %v", got, want)
+	if len(residues) != 8 {
+		t.Errorf("steps mod 8: %v, want all", residues)
 	}
+}
+
+func checkedSteps(seed uint64, steps ringleader.Step) (checked []int) {
+	p := Program{steps: steps}
+	p.options.What.Seed = seed
+	for step := range steps {
+		if p.isChecked(step) {
+			checked = append(checked, int(step))
+		}
+	}
+	return checked
 }

@@ -16,7 +16,7 @@ import (
 // By default a shard has neighbouring examples, in random order, so that a worker reads only a part
 // of the data. All shards begin an epoch at the same step, so its last step may have fewer
 // examples. With job.ShuffleAll an epoch has one random order, which is cut into batches whose
-// sizes differ by at most 1.
+// sizes differ by at most 1. With DropLast an epoch ends before the first step that is not full.
 type Sampler struct {
 	what     job.What
 	examples int
@@ -47,35 +47,52 @@ func (s *Sampler) Steps() ringleader.Step {
 
 func (s *Sampler) stepsOfEpoch() int64 {
 	perStep := s.what.Shards * s.what.UsersPerShard
+	if s.what.Program.DropLast {
+		return int64(s.examples / perStep)
+	}
 	return int64((s.examples + perStep - 1) / perStep)
+}
+
+// findPlaces returns where the examples of a shard are at a step: at the places first..end-1 of an
+// order of the examples from..to-1. Orders are numbered like shards.
+func (s *Sampler) findPlaces(step ringleader.Step, shard ringleader.Shard) (order, from, to, first, end int) {
+	k, size := int(int64(step)%s.stepsOfEpoch()), s.what.UsersPerShard
+	if s.what.Program.Shuffle != job.ShuffleAll {
+		from, to = int(shard)*s.examples/s.what.Shards, (int(shard)+1)*s.examples/s.what.Shards
+		return int(shard), from, to, k * size, min((k+1)*size, to-from)
+	}
+	b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
+	trained := min(s.examples, batches*size)
+	return 0, 0, s.examples, b * trained / batches, (b + 1) * trained / batches
+}
+
+// isLowest tells whether all shards before one have no examples at a step.
+func (s *Sampler) isLowest(step ringleader.Step, shard ringleader.Shard) bool {
+	for lower := range shard {
+		if _, _, _, first, end := s.findPlaces(step, lower); first < end {
+			return false
+		}
+	}
+	return true
 }
 
 // drawIndices returns the examples of a shard at a step. Several goroutines may call it. It fails
 // only if ctx ends: the order of a large data set takes seconds.
 func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
-	epoch, k := int64(step)/s.stepsOfEpoch(), int(int64(step)%s.stepsOfEpoch())
-	if s.what.Program.Shuffle == job.ShuffleAll {
-		b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
-		return s.readOrder(ctx, epoch, 0, 1, b*s.examples/batches, (b+1)*s.examples/batches)
-	}
-	return s.readOrder(ctx, epoch, int(shard), s.what.Shards, k*s.what.UsersPerShard, (k+1)*s.what.UsersPerShard)
-}
-
-// readOrder returns the examples at the places first..end-1 of a shard's order, if the data set is
-// cut into the given number of shards.
-func (s *Sampler) readOrder(ctx context.Context, epoch int64, shard, shards, first, end int) ([]int, error) {
-	from, to := shard*s.examples/shards, (shard+1)*s.examples/shards
-	end = min(end, to-from)
+	order, from, to, first, end := s.findPlaces(step, shard)
 	if first >= end {
 		return nil, nil
 	}
-	o := &s.shards[shard]
+	epoch, o, orders := int64(step)/s.stepsOfEpoch(), &s.shards[order], len(s.shards)
+	if s.what.Program.Shuffle == job.ShuffleAll {
+		orders = 1
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.epoch != epoch || end > len(o.perm) {
 		o.perm = nil // may be collected meanwhile
-		key := counter.Key(s.what.Seed, counter.Order, uint64(epoch), uint64(shard))
-		places := min(to-from, max(placesAhead*end, minPlaces/shards))
+		key := counter.Key(s.what.Seed, counter.Order, uint64(epoch), uint64(order))
+		places := min(to-from, max(placesAhead*end, minPlaces/orders))
 		perm, err := s.drawPlaces(ctx, key, to-from, places)
 		if err != nil {
 			return nil, err

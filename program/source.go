@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/job"
@@ -22,8 +19,9 @@ import (
 // Source implements training.Source with an opened program.
 type Source struct {
 	program *Program
-	sampler *Sampler
 	model   training.Model
+	keeper  *keeper                               // nil unless the program has its own optimizer
+	start   func() (*checkpoints.OwnState, error) // see StartFrom
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -40,24 +38,48 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 	if err != nil {
 		return nil, asTrainingError(err)
 	}
-	if err := p.compare(&o.What); err != nil {
-		p.Close()
-		return nil, err
+	var s *Source
+	if err = p.compare(&o.What); err == nil {
+		s, err = newSource(p)
 	}
-	s := &Source{program: p, sampler: NewSampler(o.What, p.Examples)}
-	s.sampler.heartbeat = o.Heartbeat
-	tensors := p.ModelTensors()
+	if err != nil {
+		p.Close()
+	}
+	return s, err
+}
+
+func newSource(p *Program) (_ *Source, err error) {
+	o := &p.options
+	s, tensors := &Source{program: p}, p.ModelTensors()
+	if o.What.HasOwnOptimizer() {
+		tensors = layOutTensors(p.Summed)
+		if s.keeper, err = newKeeper(s); err != nil {
+			return nil, err
+		}
+	}
 	spans, _ := cutSpans(tensors)
 	s.model = training.Model{
-		Tensors: tensors, Spans: spans, Steps: s.sampler.Steps(),
+		Tensors: tensors, Spans: spans, Steps: p.steps,
 		SharedMemory:  true,
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard",
 	}
+	if p.Extras {
+		s.model.Figures = averageSums
+	}
+	if s.keeper != nil {
+		s.model.Keeper, s.model.OneLane = s.keeper, !o.isOnHost()
+	} else {
+		s.model.Frozen = p.frozenBeside(nil)
+	}
 	return s, nil
 }
+
+// StartFrom gives a program with its own optimizer the weights with which it begins at step 0, as a
+// state without a tree. An error of weights ends the job. Call it before the source is used.
+func (s *Source) StartFrom(weights func() (*checkpoints.OwnState, error)) { s.start = weights }
 
 // compare refuses a program that is not the one which was submitted.
 func (p *Program) compare(w *job.What) error {
@@ -67,6 +89,9 @@ func (p *Program) compare(w *job.What) error {
 	}
 	if p.Fingerprint != w.DataDigest {
 		return fmt.Errorf("%s: examples, first parameters or constants differ on this worker: digest %s, and %s where the job was submitted; give all workers the same data and files", file, p.Fingerprint, w.DataDigest)
+	}
+	if !SameData(p.DataSample, w.Program.DataSample) {
+		return fmt.Errorf("%s: examples differ on this worker: their hashes are %s, and %s where the job was submitted; give all workers the same data and files", file, p.DataSample, w.Program.DataSample)
 	}
 	if here := p.Numerics(); here != w.Program.Numerics && w.Mixed != "allow" {
 		return fmt.Errorf("how.python: this worker computes other bits: %s, and %s where the job was submitted; want the same versions and the same kind of processor, or what.mixed: allow", here, w.Program.Numerics)
@@ -79,9 +104,10 @@ func (p *Program) Numerics() string { return p.Versions + " gradient " + p.Gradi
 
 // ModelTensors returns the parameters as the trainer sees them. Weight decay applies to matrices
 // and larger tensors.
-func (p *Program) ModelTensors() []training.Tensor {
-	var list []training.Tensor
-	for _, t := range p.Tensors {
+func (p *Program) ModelTensors() []training.Tensor { return layOutTensors(p.Tensors) }
+
+func layOutTensors(tensors []Tensor) (list []training.Tensor) {
+	for _, t := range tensors {
 		list = append(list, training.Tensor{
 			Name: t.Name, Shape: t.Shape, Offset: training.SizeOf(list),
 			Decay: len(t.Shape) > 1 && !t.Statistic, Statistic: t.Statistic,
@@ -102,19 +128,7 @@ func asTrainingError(err error) error {
 func (s *Source) Model() training.Model { return s.model }
 
 // Init implements training.Source.
-func (s *Source) Init(params []float32) error {
-	first := s.program.FirstParameters()
-	if len(first) != 4*len(params) {
-		return fmt.Errorf("initialise %d parameters: the program has %d bytes", len(params), len(first))
-	}
-	// Go cannot interrupt a copy. One of gigabytes would hold up the garbage collector, and with it
-	// all goroutines, for longer than the worker's lease.
-	to := littleendian.Bytes(params)
-	for chunk := range slices.Chunk(first, 1<<20) {
-		to = to[copy(to, chunk):]
-	}
-	return nil
-}
+func (s *Source) Init(params []float32) error { return s.program.copyFirst(littleendian.Bytes(params)) }
 
 // OpenShards does nothing: the program has opened its whole data set.
 func (s *Source) OpenShards(context.Context, ...ringleader.Shard) error { return nil }
@@ -125,33 +139,20 @@ func (s *Source) CloseOthers(...ringleader.Shard) error { return nil }
 // OpenLane implements training.Source.
 func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	params, grad := device.SharedFile(l.Device, l.Params), device.SharedFile(l.Device, l.Grad)
-	if params == nil || grad == nil {
+	if grad == nil || params == nil && s.keeper == nil {
 		return nil, fmt.Errorf("what.program: other processes cannot map memory of %s; want how.device cpu", l.Device.Name())
 	}
-	return &gradients{s, s.program.NewLane(params, grad)}, nil
+	switch {
+	case s.keeper == nil:
+		return &gradients{source: s, Lane: s.program.NewLane(params, grad)}, nil
+	case s.keeper.memory == nil:
+		return &gpuLane{keeper: s.keeper, grad: grad, readers: newReaders(s.program, l.Device.Lanes())}, nil
+	}
+	return &gradients{source: s, Lane: &Lane{program: s.program, params: s.keeper.memory, grad: grad, keeper: s.keeper}}, nil
 }
 
-// Evaluate calls the program's evaluate. The first of its numbers is the score.
-func (s *Source) Evaluate(ctx context.Context, params []checkpoints.Tensor) (e training.Evaluation, err error) {
-	if !s.program.Evaluates {
-		return e, errors.New("the program has no function evaluate")
-	}
-	numbers, err := s.program.Evaluate(ctx, params)
-	if err != nil || len(numbers) == 0 {
-		return e, err
-	}
-	var texts []string
-	e.Score, e.Figures = numbers[0].Value, map[string]float64{}
-	for _, n := range numbers {
-		texts = append(texts, fmt.Sprintf("%s %.4g", n.Name, n.Value))
-		if !curves.IsScore(n.Name) {
-			n.Name = "evaluated " + n.Name // the job has another curve of this name
-		}
-		e.Figures[n.Name] = n.Value
-	}
-	e.Text = strings.Join(texts, ", ")
-	return e, nil
-}
+// Describe returns what the program is.
+func (s *Source) Describe() *Description { return &s.program.Description }
 
 // Evaluates tells whether the program has a function evaluate.
 func (s *Source) Evaluates() bool { return s.program.Evaluates }
@@ -162,23 +163,33 @@ func (s *Source) NewEmbedder(ctx context.Context, params []checkpoints.Tensor) (
 }
 
 // Close implements training.Source.
-func (s *Source) Close() { s.program.Close() }
+func (s *Source) Close() {
+	if s.keeper != nil {
+		s.keeper.close()
+	}
+	s.program.Close()
+}
 
 // gradients implements training.Gradients with a lane.
 type gradients struct {
 	source *Source
 	*Lane
+	isLate bool // it has computed a step after the first
 }
 
 // Gradient implements training.Gradients.
 func (g *gradients) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
 ) (training.Result, error) {
-	indices, err := g.source.sampler.drawIndices(ctx, step, s)
+	if step > 0 && !g.isLate {
+		g.isLate = true
+		g.program.forgetFirst()
+	}
+	indices, err := g.program.sampler.drawIndices(ctx, step, s)
 	if err != nil {
 		return training.Result{}, err
 	}
-	res := training.Result{Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step)}
+	res := Gradient{}.result(indices, step)
 	if len(indices) == 0 {
 		return res, nil
 	}
@@ -202,11 +213,22 @@ func (g *gradients) Gradient(
 		}
 		return res, err
 	}
-	res.Loss, res.Count = math.Float64frombits(answer.Loss), answer.Count
-	for ; final != nil && known < len(g.source.model.Spans); known++ {
+	spans := len(g.source.model.Spans)
+	if g.settings != nil {
+		spans = len(g.settings.spans)
+	}
+	for ; final != nil && known < spans; known++ {
 		final(known)
 	}
-	return res, nil
+	return answer.result(indices, step), nil
+}
+
+// result returns the result of the shard that has these examples at a step.
+func (g Gradient) result(indices []int, step ringleader.Step) training.Result {
+	return training.Result{
+		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra,
+		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
+	}
 }
 
 // maxFailures is how often this machine may fail to compute a shard until the program is to blame.
@@ -215,6 +237,9 @@ const maxFailures = 4
 
 // explainFailure tells the trainer why a shard has no gradient.
 func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleader.Shard) error {
+	if errors.As(err, new(awayError)) {
+		return &training.MachineError{Err: err}
+	}
 	failed := (*Error)(nil)
 	if !errors.As(err, &failed) || !failed.Local {
 		return asTrainingError(err)

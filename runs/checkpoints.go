@@ -104,7 +104,11 @@ func VerifyCheckpoints(ctx context.Context, opener backends.Opener, runURL strin
 			break
 		}
 		checkpointURL, began := backends.JoinURL(store.URL(), dir), time.Now()
-		if problems := checkpoints.Verify(ctx, store, dir); len(problems) > 0 {
+		problems := checkpoints.Verify(ctx, store, dir)
+		if len(problems) == 0 {
+			problems = checkpoints.VerifyConstants(ctx, store, dir)
+		}
+		if len(problems) > 0 {
 			damaged = append(damaged, fmt.Errorf("%s: %w", checkpointURL, errors.Join(problems...)))
 		} else if _, err := fmt.Fprintf(out, "%s: all files match the manifest (%.1f s)\n", checkpointURL, time.Since(began).Seconds()); err != nil {
 			return err

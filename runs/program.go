@@ -34,5 +34,5 @@ func openTowers(ctx context.Context, opener backends.Opener, c *backends.Checkpo
 	if err != nil {
 		return nil, nil, err
 	}
-	return backends.TowersOf(p, c.State.Params), p.Close, nil
+	return backends.TowersOfState(p, c.State), p.Close, nil
 }

@@ -137,7 +137,7 @@ func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*s
 				return nil, err
 			}
 		}
-		m.OpenTowers = backends.TowersOf(s.program, m.Params)
+		m.OpenTowers = backends.TowersOfState(s.program, c.State)
 	}
 	if s.served == nil || m.State != s.served.State {
 		if err := s.chooseTerms(ctx, f, m, warn); err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/model"
 )
 
-// ExportWeights writes the parameters of a checkpoint to a new safetensors file.
+// ExportWeights writes the float32 tensors of a checkpoint's state to a new safetensors file.
+// ExportModel writes the whole model.
 func ExportWeights(c *backends.Checkpoint, file string) error {
 	err := atomicfile.Write(file, 0o666, true, func(w io.Writer) error { return checkpoints.WriteWeights(w, c.State.Params) })
 	if err != nil {
@@ -26,7 +27,7 @@ func ExportWeights(c *backends.Checkpoint, file string) error {
 // ImportWeights reads the parameters of a job's model from a safetensors file, writes a checkpoint
 // at step 0 with them, and returns its URL.
 func ImportWeights(ctx context.Context, opener backends.Opener, file string, spec job.Spec, m model.Trainable, storeURL, program string) (checkpointURL string, err error) {
-	params, err := readWeights(file, m)
+	st, err := readWeights(file, &spec.What, m)
 	if err != nil {
 		return "", exitcode.With(exitcode.Input, fmt.Errorf("%s: %w", file, err))
 	}
@@ -40,14 +41,15 @@ func ImportWeights(ctx context.Context, opener backends.Opener, file string, spe
 	}
 	defer store.Close()
 	manifest := checkpoints.Manifest{Volatile: checkpoints.Volatile{Program: program}}
-	dir, err := checkpoints.Write(ctx, store, "", checkpoints.Start(spec.What.Digest(), params), text, manifest)
+	dir, err := checkpoints.Write(ctx, store, "", st, text, manifest)
 	if err != nil {
 		return "", backends.WithStoreCode(err)
 	}
 	return backends.JoinURL(store.URL(), dir), nil
 }
 
-func readWeights(file string, m model.Trainable) ([]checkpoints.Tensor, error) {
+// readWeights returns the state at step 0 that has the weights in a file.
+func readWeights(file string, w *job.What, m model.Trainable) (*checkpoints.State, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
@@ -57,9 +59,27 @@ func readWeights(file string, m model.Trainable) ([]checkpoints.Tensor, error) {
 	if err != nil {
 		return nil, err
 	}
+	content := io.NewSectionReader(f, 0, info.Size())
+	if d := backends.DescribeProgram(m); d != nil { // the file may have its whole model
+		whole, err := checkpoints.UnpackOwnState(content, content.Size())
+		if err != nil {
+			return nil, err
+		}
+		if w.HasOwnOptimizer() {
+			own, err := d.MatchWeights(whole.Model, false)
+			return &checkpoints.State{Job: w.Digest(), Own: own}, err
+		}
+		whole.Model = d.DropFrozen(whole.Model)
+		trained, err := whole.Pack()
+		if err != nil {
+			return nil, err
+		}
+		content = io.NewSectionReader(trained, 0, trained.Size())
+	}
 	var want []checkpoints.Tensor
 	for _, t := range m.Tensors() {
 		want = append(want, checkpoints.Tensor{Name: t.Name, Shape: t.Shape})
 	}
-	return checkpoints.ReadWeights(f, info.Size(), want)
+	params, err := checkpoints.ReadWeights(content, content.Size(), want)
+	return checkpoints.Start(w.Digest(), params), err
 }

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -22,7 +21,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	options := program.Options{
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
 		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log,
-		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment,
+		User: o.ProgramUser, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
 	}
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)
@@ -36,6 +35,10 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 		return nil, err
 	}
 	options.Data = set.data
+	options.MeasureTowers = func(ctx context.Context, open func(context.Context) (*program.Embedder, error)) (training.Evaluation, error) {
+		openTowers := func(ctx context.Context) (model.Towers, error) { return open(ctx) }
+		return set.measureRecall(ctx, evaluation.Options{OpenTowers: openTowers})
+	}
 	s, err := program.OpenSource(ctx, options)
 	if err != nil {
 		set.Close()
@@ -49,14 +52,6 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 type programOnData struct {
 	*program.Source
 	set *dataSet
-}
-
-// Evaluate implements training.Source. A program without a function evaluate has Recall@10.
-func (p *programOnData) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
-	if p.Evaluates() {
-		return p.Source.Evaluate(ctx, params)
-	}
-	return p.set.measureRecall(ctx, evaluation.Options{OpenTowers: backends.TowersOf(p, params)})
 }
 
 // Close implements training.Source.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -46,7 +47,7 @@ func startSource(ctx context.Context, source training.Source, w job.What, host t
 	if w.Start == (job.Start{}) {
 		return source, nil
 	}
-	weights, err := loadStart(ctx, source.Model(), w, host)
+	weights, own, err := loadStart(ctx, source, w, host)
 	if err != nil {
 		err = fmt.Errorf("what.start.from %s: %w", w.Start.From, err)
 	}
@@ -54,33 +55,56 @@ func startSource(ctx context.Context, source training.Source, w job.What, host t
 		source.Close()
 		return nil, err // another worker, or a later attempt, may succeed
 	}
+	if p, isProgram := source.(startedProgram); isProgram && w.HasOwnOptimizer() {
+		p.StartFrom(func() (*checkpoints.OwnState, error) { return own, err })
+		return source, nil
+	}
 	return &started{source, weights, err}, nil
 }
 
-func loadStart(ctx context.Context, m training.Model, w job.What, host training.Host) (*model.StartWeights, error) {
+// startedProgram is a source that embeds a *program.Source.
+type startedProgram interface {
+	StartFrom(weights func() (*checkpoints.OwnState, error))
+	Describe() *program.Description
+}
+
+// loadStart returns the first weights of a job, or, if it has its own optimizer, its first state.
+func loadStart(
+	ctx context.Context, source training.Source, w job.What, host training.Host,
+) (*model.StartWeights, *checkpoints.OwnState, error) {
+	m := source.Model()
 	if w.Start.State == "" {
-		return nil, errors.New("what.start.state is empty; want the checkpoint's state digest, " +
+		return nil, nil, errors.New("what.start.state is empty; want the checkpoint's state digest, " +
 			"or a job without what.data_digest, so that a worker fills in both")
 	}
 	parent, dir := path.Split(strings.TrimRight(w.Start.From, "/"))
 	store, err := host.OpenStore(ctx, strings.TrimSuffix(parent, "/"))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer store.Close()
 	state, manifest, err := checkpoints.Load(ctx, store, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if got := manifest.State.String(); got != w.Start.State {
-		return nil, fmt.Errorf("state digest %s, the job was submitted with %s", got, w.Start.State)
+		return nil, nil, fmt.Errorf("state digest %s, the job was submitted with %s", got, w.Start.State)
 	}
 	was, errWas := dataset.ParseInputs(manifest.Inputs)
 	now, errNow := dataset.ParseInputs(m.Inputs)
 	if err := errors.Join(errWas, errNow); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return model.MatchStart(w, m.Tensors, state.Params, was, now)
+	if p, isProgram := source.(startedProgram); isProgram && w.HasOwnOptimizer() {
+		whole, err := checkpoints.WholeModel(ctx, store, dir, state)
+		if err != nil {
+			return nil, nil, err
+		}
+		own, err := p.Describe().MatchWeights(whole, now != nil)
+		return nil, own, err
+	}
+	weights, err := model.MatchStart(w, m.Tensors, state.Params, was, now)
+	return weights, nil, err
 }
 
 // Init implements training.Source.

@@ -10,7 +10,7 @@ import (
 
 // Keeper holds and updates the state of a model in the place of the trainer, as a program with its
 // own optimizer does. The trainer then has no parameters: it sums gradients, compares hashes, and
-// moves the state between workers and stores. It calls one method at a time, and only Hash and Dump
+// moves the state between workers and stores. It calls one method at a time, and only Dump
 // while gradients are computed.
 //
 // After any error the keeper has no state until Restore. A *JobError ends the job with its last
@@ -18,6 +18,8 @@ import (
 type Keeper interface {
 	// Restore replaces the state by one that Dump has returned, or by the first state if st is nil.
 	Restore(ctx context.Context, st *checkpoints.OwnState) (Kept, error)
+	// Holds tells whether the keeper has a state. It returns at once, in any goroutine.
+	Holds() bool
 	// Update applies the mean gradient of a step.
 	Update(ctx context.Context, u Update) (Kept, error)
 	// Hash reads the model again. It returns the last Kept.Hash, unless the memory has changed.

@@ -68,6 +68,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, resume string, answer
 	pin, err := a.cfg.PinJob(ctx, spec, resume)
 	answer.Examples, answer.Numerics, answer.Shuffle = int64(pin.Examples), pin.Numerics, pin.Shuffle
 	answer.StartFrom, answer.StartState = pin.Start.From, pin.Start.State
+	answer.DataSample = pin.DataSample
 	answer.DataDigest, answer.ResumeUrl, answer.ResumeStep = pin.DataDigest, pin.ResumeURL, int64(pin.ResumeStep)
 	return err
 }

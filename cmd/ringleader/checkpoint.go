@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -9,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
@@ -76,9 +79,13 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 		fmt.Fprintf(t, "file\t%s\t%d bytes\tsha256 %s\n", f.Name, f.Size, f.SHA256)
 	}
 	parameters := 0
-	for _, p := range c.State.Params {
-		fmt.Fprintf(t, "tensor\t%s\t%v\tfloat32\n", p.Name, p.Shape)
-		parameters += len(p.Data)
+	for _, p := range c.State.ModelTensors() {
+		dtype := string(p.Type)
+		if p.Type == safetensors.F32 {
+			dtype = "float32"
+		}
+		fmt.Fprintf(t, "tensor\t%s\t%v\t%s\n", p.Name, p.Shape, dtype)
+		parameters += len(p.Data) / p.Type.Size()
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -118,21 +125,42 @@ func checkpointDigest() *cobra.Command {
 }
 
 func checkpointExport() *cobra.Command {
-	var out string
+	var out, dir string
 	cmd := &cobra.Command{
-		Use: "export URL", Short: "Write the parameters of a checkpoint to a safetensors file",
-		Long:    "Tensors are float32 and have the model's names.",
-		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors",
-		RunE: withCheckpoint(func(w io.Writer, c *backends.Checkpoint) error {
-			if err := runs.ExportWeights(c, out); err != nil {
-				return err
+		Use: "export URL", Short: "Write the model of a checkpoint to a safetensors file or a directory",
+		Long: `
+The file has all tensors of the model under their names, the frozen ones too.
+
+With --dir, the function export(model, directory) of the job's program writes
+the model in its own way, for example as an adapter of LoRA.`,
+		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors\n" +
+			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if (out == "") == (dir == "") {
+				return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
 			}
-			_, err := fmt.Fprintf(w, "%s: %d tensors of step %d, from %s\n",
-				out, len(c.State.Params), c.State.Step, c.URL)
+			load, written := opener.LoadCheckpoint, dir+": the model"
+			if dir != "" {
+				load = opener.LoadCheckpointWithJob
+			}
+			c, err := load(cmd.Context(), args[0], cmd.ErrOrStderr())
+			if err == nil && dir != "" {
+				err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
+			} else if err == nil {
+				var n int
+				n, err = runs.ExportModel(cmd.Context(), opener, c, out)
+				written = fmt.Sprintf("%s: %d tensors", out, n)
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
+			}
 			return err
-		}),
+		},
 	}
-	cmd.Flags().StringVar(&out, "out", "", "FILE: new file to write (required)")
+	f := cmd.Flags()
+	f.StringVar(&out, "out", "", "FILE: new file to write")
+	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export")
+	addProgramsFlag(cmd)
 	return cmd
 }
 
@@ -143,7 +171,7 @@ func checkpointImport() *cobra.Command {
 		Use: "import FILE", Short: "Make a checkpoint from the parameters in a safetensors file",
 		Long: `
 FILE has all parameters of the job's model as float32. "ringleader job params"
-lists them.
+lists them. It may also have the other tensors of a program's model.
 
 The checkpoint is at step 0. A job that resumes from it trains all of its steps.`,
 		Example: "  ringleader checkpoint import model.safetensors --job job.yaml --out s3://bucket/start\n" +

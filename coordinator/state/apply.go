@@ -135,7 +135,7 @@ func (s *State) editJob(id string, change func(*logpb.Job, *Result) error) (Resu
 
 func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result, error) {
 	if old := s.view.JobByKey(c.Key); old != nil {
-		if !repeatsRequest(old, c) && (!hasSpec(old, c.Spec) || !resumesAs(old, c)) {
+		if !repeatsRequest(old, c) && (!HasSpec(old, c.Spec) || !resumesAs(old, c)) {
 			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",
 				c.Key, ErrExists, old.Id)
 		}

@@ -13,8 +13,8 @@ import (
 // IsArchived reports whether the state has only the key, the id and the outcome of the job.
 func IsArchived(j *logpb.Job) bool { return len(j.SpecSha256) > 0 }
 
-// hasSpec reports whether the job was submitted with this spec.
-func hasSpec(j *logpb.Job, spec []byte) bool {
+// HasSpec reports whether the job was submitted with this spec.
+func HasSpec(j *logpb.Job, spec []byte) bool {
 	if !IsArchived(j) {
 		return bytes.Equal(j.Spec, spec)
 	}

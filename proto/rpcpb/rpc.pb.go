@@ -2143,6 +2143,7 @@ type Prepared struct {
 	Examples      int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                       // what.program.examples
 	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                        // what.program.numerics
 	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                          // what.program.shuffle
+	DataSample    string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`  // what.program.data_sample
 	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
 	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
 	unknownFields protoimpl.UnknownFields
@@ -2231,6 +2232,13 @@ func (x *Prepared) GetNumerics() string {
 func (x *Prepared) GetShuffle() string {
 	if x != nil {
 		return x.Shuffle
+	}
+	return ""
+}
+
+func (x *Prepared) GetDataSample() string {
+	if x != nil {
+		return x.DataSample
 	}
 	return ""
 }
@@ -3629,7 +3637,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xaa\x02\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xcb\x02\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3641,7 +3649,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"resumeStep\x12\x1a\n" +
 	"\bexamples\x18\x06 \x01(\x03R\bexamples\x12\x1a\n" +
 	"\bnumerics\x18\a \x01(\tR\bnumerics\x12\x18\n" +
-	"\ashuffle\x18\b \x01(\tR\ashuffle\x12\x1d\n" +
+	"\ashuffle\x18\b \x01(\tR\ashuffle\x12\x1f\n" +
+	"\vdata_sample\x18\t \x01(\tR\n" +
+	"dataSample\x12\x1d\n" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +

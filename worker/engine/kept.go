@@ -91,7 +91,12 @@ func (e *Engine) followKeeper(written training.Kept) (err error) {
 func (e *Engine) hashKept(wide bool) ringleader.Digest {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.finishDigest(stateHash{params: e.checkKept()}, wide)
+	hash := e.kept.written.Hash
+	// A shard that has failed may have changed the model, and its error says more.
+	if e.kept.failure = nil; len(e.failures) == 0 {
+		hash = e.checkKept()
+	}
+	return e.finishDigest(stateHash{params: hash}, wide)
 }
 
 // checkKept has the keeper hash the model, and sets failure. The caller holds mu.

@@ -15,6 +15,9 @@ import (
 func (e *Engine) StateStep() ringleader.Step {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.kept != nil && !e.kept.keeper.Holds() {
+		return NoState // it was lost in a shard
+	}
 	return e.step
 }
 

@@ -71,7 +71,8 @@ func addOutgrown(o *outliers, l *lane, block int, words []int32, elements []floa
 		_, over, word := exact.ToBlocks(words[k:], elements[k:k+1], []int8{exponent}, o.fraction)
 		if over > 0 {
 			var carry int32
-			carry, word, _ = exact.SplitOutlier(elements[k], exponent, o.fraction) // the summer has checked it
+			// The summer has checked that the element can be split.
+			carry, word, _ = exact.SplitOutlier(elements[k], exponent, o.fraction)
 			words[k] += int32(word)
 			o.addCarry(l.index, block, k, carry)
 		}

@@ -2,85 +2,126 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import mmap
 import sys
-from collections.abc import Callable, Iterator, Mapping
-from types import ModuleType
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy
 
+from .channel import Message
 from .errors import Refused
+from .fingerprint import checksum
+from .functions import Functions, Loss, split_loss
+from .memory import drop_writes
+from .pytrees import map_leaves, name_leaves
+from .tensorfile import TYPES, Stored, store_array
 
-Arrays = dict[str, Any]  # numpy arrays by the names of parameters
+Arrays = dict[str, Any]  # by the names of parameters
 Shapes = dict[str, list[int]]
-Keys = list[str | int]  # lead to an array in a dict of dicts
+
+TRAINED = object()  # stands for a parameter in the form of the tree
 
 
 class ArrayProgram:
     """A program with init(config) and gradient(params, batch).
 
-    Parameters are float32 arrays in a dict, which may have more dicts in it: the array at
-    params["head"]["bias"] has the name head.bias.
+    Parameters are the float32 arrays of a pytree: the one at params["head"]["bias"] has the name
+    head.bias. Other leaves, such as integers and functions, stay as they are.
     """
 
     function = "gradient"  # computes the loss
+    may_stack = True  # see stack_lists
 
-    def __init__(self, module: ModuleType, config: Any) -> None:
-        self.module, self.config = module, config
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        self.functions, self.config, self.on_gpu = functions, config, device != "cpu"
+        self.needs_gpu = device == "cuda"
         # A copy of a process with JAX's threads would wait for them for ever.
         if "jax" in sys.modules and sys.modules["jax._src.xla_bridge"].backends_are_initialized():
             raise Refused(
                 "uses JAX before init is called; want NumPy at the top of the file and in dataset"
             )
-        self.parameters: Arrays = {}
+        self.notes: list[tuple[str, str]] = []
+        self.shapes: Shapes = {}
+        self.form: Any = None  # the tree without its parameters
+        self.stacks = False
+        self.parameters: Any = None
         self.gradients: Arrays = {}
-        self.keys: dict[str, Keys] = {}  # by name; a key may have a dot itself
 
     def describe_versions(self) -> str:
         """Names what decides the bits of a gradient."""
-        if jax := sys.modules.get("jax"):
-            device = jax.devices()[0]
-            kind = "" if device.platform == "cpu" else f" {device.device_kind}"
-            return f"jax {jax.__version__}{kind}"
-        return f"numpy {numpy.__version__}"
+        jax = sys.modules.get("jax")
+        if jax is None:
+            return f"numpy {numpy.__version__}"
+        device = jax.devices()[0]
+        if device.platform == "cpu" and self.needs_gpu:
+            raise Refused(
+                f"cannot use the GPU: jax {jax.__version__} finds none; "
+                "install a JAX with CUDA for how.python",
+                local=True,
+            )
+        return f"jax {jax.__version__}" + (
+            "" if device.platform == "cpu" else f" {device.device_kind}"
+        )
 
     def first_values(self) -> Arrays:
         """Returns the parameters with which the training begins."""
+        tree = self.functions.call("init", self.config)
+        stacked = stack_lists(tree) if self.may_stack else None
+        self.stacks = stacked is not None
+        tree = tree if stacked is None else stacked
         first = {}
-        for name, keys, value in flatten(self.module.init(self.config), []):
-            if name in first:
-                raise Refused(f"init returned two arrays with the name {name}; want one", "init")
-            first[name], self.keys[name] = numpy.asarray(value), keys
-        for name, value in first.items():
-            if value.dtype != numpy.float32:
-                raise Refused(f"init returned {name} as {value.dtype}; want float32", "init")
+        for name, leaf in name_leaves(tree, "init").items():
+            if "float" in str(getattr(leaf, "dtype", "")):
+                first[name] = numpy.asarray(leaf)
+                if leaf.dtype != numpy.float32:
+                    raise Refused(f"init returned {name} as {leaf.dtype}; want float32", "init")
         if not first:
             raise Refused("init returned no parameters; want a dict of float32 arrays", "init")
+        self.form = map_leaves(tree, lambda name, leaf: TRAINED if name in first else leaf)
+        self.shapes = {name: list(value.shape) for name, value in first.items()}
         return first
+
+    def forget_parameters(self) -> None:
+        """Does nothing: only init has the first values."""
+
+    def fill_form(self, arrays: Arrays) -> Any:
+        """Returns the tree with these parameters."""
+        return map_leaves(self.form, arrays.get)
 
     def find_statistics(self, call: Callable[[], Any]) -> Arrays:
         return {}
 
     def constants(self) -> Arrays:
+        leaves = name_leaves(self.form, "init").items()
+        return {name: leaf for name, leaf in leaves if str(getattr(leaf, "dtype", "")) in TYPES}
+
+    def list_frozen(self) -> dict[str, Stored]:
+        if self.form is None:
+            self.first_values()
+        return {name: store_array(array) for name, array in self.constants().items()}
+
+    def list_aliases(self) -> dict[str, str]:
         return {}
 
-    def bind(
-        self, shapes: Shapes, parameters: mmap.mmap, gradient: mmap.mmap | None = None
-    ) -> None:
+    def bind(self, request: Message, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
-        self.parameters = unflatten(cut(parameters, shapes), self.keys)
-        self.gradients = {} if gradient is None else cut(gradient, shapes)
+        self.memory, self.careful = parameters, request["careful"]
+        self.parameters = self.fill_form(cut(parameters, self.shapes, writable=False))
+        self.gradients = {} if gradient is None else cut(gradient, self.shapes)
 
-    def trained_values(self) -> Arrays:
-        return self.parameters
-
-    def begin_shard(self, load: bool, clear: bool) -> None:
+    def begin_shard(self, request: Message) -> None:
         """Prepares the gradient. clear: it is not 0."""
-        if clear:
+        if request["load"] and self.careful:
+            drop_writes(self.memory)
+        if request["clear"]:
             for view in self.gradients.values():
                 view[...] = 0
+
+    def abandon_shard(self) -> None:
+        """Does nothing: a shard cannot change the parameters."""
 
     def collate(self, examples: list[Any]) -> Any:
         """Stacks the examples' arrays. Examples may be tuples or dicts of arrays."""
@@ -91,41 +132,76 @@ class ArrayProgram:
             return tuple(numpy.stack(part) for part in zip(*examples, strict=True))
         return numpy.stack(examples)
 
-    def call(self, batch: Any, **keywords: int) -> Any:
-        return self.module.gradient(self.parameters, batch, **keywords)
-
-    def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
-        """Does nothing: the whole gradient comes at once."""
-
-    def add_gradient(self, answer: Any, early: bool) -> tuple[float, Any]:
-        """Returns the loss, and by how much the update divides, if the program says so."""
+    def call(self, batch: Any) -> tuple[Loss, Any]:
+        answer = self.functions.call("gradient", self.parameters, batch)
         if not isinstance(answer, tuple) or len(answer) not in (2, 3):
             raise Refused(
                 "gradient returned no pair; want (loss, gradients), or (loss, gradients, count)",
                 "gradient",
             )
-        found = {name: value for name, _, value in flatten(answer[1], [])}
-        if found.keys() != self.gradients.keys():
+        loss = split_loss(answer[0], "gradient")
+        return loss._replace(divisor=answer[2]) if len(answer) == 3 else loss, answer[1]
+
+    def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
+        """Does nothing: the whole gradient comes at once."""
+
+    def name_gradients(self, tree: Any) -> Arrays:
+        """Returns the gradient of each parameter, in their order."""
+        stacked = stack_lists(tree, any_type=True) if self.stacks else None
+        leaves = name_leaves(tree if stacked is None else stacked, "gradient").items()
+        # JAX gives integers a gradient of the type float0, which has no bytes.
+        found = {n: x for n, x in leaves if x is not None and getattr(x, "itemsize", None) != 0}
+        if found.keys() != self.shapes.keys():
             raise Refused(
-                f"gradient returned gradients of {list_names(found, self.gradients)}; "
-                f"want {list_names(self.gradients, found)}",
+                f"gradient returned gradients of {list_names(found, self.shapes)}; "
+                f"want {list_names(self.shapes, found)}",
                 "gradient",
             )
-        for name, view in self.gradients.items():
-            value = numpy.asarray(found[name])
-            if value.shape != view.shape:
+        for name, shape in self.shapes.items():
+            if numpy.shape(found[name]) != tuple(shape):
                 raise Refused(
-                    f"gradient returned {name} with the shape {value.shape}; want {view.shape}",
+                    f"gradient returned {name} with the shape {numpy.shape(found[name])}; "
+                    f"want {tuple(shape)}",
                     "gradient",
                 )
-            numpy.add(view, value, out=view, casting="same_kind")
-        return float(answer[0]), answer[2] if len(answer) == 3 else None
+        return {name: found[name] for name in self.shapes}
+
+    def add_gradient(self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]) -> Message:
+        for name, value in self.name_gradients(tree).items():
+            view = self.gradients[name]
+            numpy.add(view, numpy.asarray(value), out=view, casting="same_kind")
+        return {}
+
+    def checksum_gradient(self) -> int:
+        return checksum(self.gradients)
 
     def evaluate(self, config: Any) -> Any:
-        return self.module.evaluate(self.parameters, config)
+        return self.functions.call("evaluate", self.parameters, config)
+
+    def export(self, directory: str) -> None:
+        self.functions.call("export", self.parameters, directory)
 
     def embed(self, function: str, argument: Any) -> Any:
-        return numpy.asarray(getattr(self.module, function)(self.parameters, argument))
+        return numpy.asarray(self.functions.call(function, self.parameters, argument))
+
+
+def stack_lists(tree: Any, any_type: bool = False) -> Any:
+    """Returns a dict of dicts of float32 arrays, or None if the tree cannot be read as one.
+
+    A list of like arrays becomes one array then, on whose name and shape checkpoints depend.
+    """
+
+    def stack(node: Any) -> Any:
+        if isinstance(node, Mapping):
+            return {key: stack(child) for key, child in node.items()}
+        array = numpy.asarray(node)
+        if array.dtype != numpy.float32 and not (any_type and array.dtype.kind in "fiu"):
+            raise ValueError(array.dtype)
+        return array
+
+    with contextlib.suppress(ValueError, TypeError):
+        return stack(tree) if isinstance(tree, Mapping) else None
+    return None
 
 
 def list_names(arrays: Arrays, others: Arrays) -> str:
@@ -136,38 +212,13 @@ def list_names(arrays: Arrays, others: Arrays) -> str:
     return ", ".join(names[:shown]) + more
 
 
-def cut(memory: mmap.mmap, shapes: Shapes) -> Arrays:
-    """Returns the arrays that lie one behind the other in memory."""
+def cut(
+    memory: Any, shapes: Shapes, sizes: dict[str, int] | None = None, writable: bool = True
+) -> Arrays:
+    """Returns the arrays that lie one behind the other in memory. sizes include their padding."""
     flat, at, parts = numpy.frombuffer(memory, dtype=numpy.float32), 0, {}
+    flat.flags.writeable &= writable
     for name, shape in shapes.items():
-        size = math.prod(shape)
-        parts[name] = flat[at : at + size].reshape(shape)
-        at += size
+        parts[name] = flat[at : at + math.prod(shape)].reshape(shape)
+        at += sizes[name] if sizes else math.prod(shape)
     return parts
-
-
-def flatten(tree: Any, above: Keys) -> Iterator[tuple[str, Keys, Any]]:
-    """Yields the arrays of a dict of dicts, with their names and keys."""
-    if not isinstance(tree, Mapping):
-        raise Refused(
-            f"has a {type(tree).__name__} in the place of parameters or gradients; "
-            "want a dict of arrays"
-        )
-    for key, value in tree.items():
-        keys = [*above, key if type(key) is int else f"{key}"]
-        if isinstance(value, Mapping):
-            yield from flatten(value, keys)
-        else:
-            yield ".".join(map(str, keys)), keys, value
-
-
-def unflatten(arrays: Arrays, keys: dict[str, Keys]) -> dict[Any, Any]:
-    """Returns the dict of dicts from which flatten made the names."""
-    tree: dict[Any, Any] = {}
-    for name, value in arrays.items():
-        *path, last = keys[name]
-        place = tree
-        for key in path:
-            place = place.setdefault(key, {})
-        place[last] = value
-    return tree

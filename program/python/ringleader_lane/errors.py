@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import errno
+import inspect
 import os
 import sys
 import traceback
 from types import TracebackType
+from typing import Any
 
 MODULE = "ringleader_program"  # the name of the program's module
 
@@ -13,13 +16,24 @@ MODULE = "ringleader_program"  # the name of the program's module
 class Refused(Exception):
     """The program cannot be trained. The text says why, and what is wanted."""
 
-    def __init__(self, text: str, function: str = "", local: bool = False) -> None:
+    def __init__(
+        self, text: str, function: str = "", local: bool = False, line: int | None = None
+    ) -> None:
         """function is the name of the program's function with which the text begins.
 
-        local: another machine may not refuse the program.
+        local: another machine may not refuse the program. line: the line to blame, if it is not the
+        first of the function.
         """
         super().__init__(text)
-        self.function, self.local = function, local
+        self.function, self.local, self.line = function, local, line
+
+
+class ExampleError(Exception):
+    """The data set has raised an error. Only the worker knows which examples it asked for."""
+
+    def __init__(self, indices: list[int], cause: Exception) -> None:
+        super().__init__(indices)
+        self.indices, self.cause = indices, cause
 
 
 def advise_step(function: str) -> str:
@@ -54,12 +68,16 @@ def advise(error: BaseException) -> str:
         return "; install the module for how.python on every worker, or put it beside the program"
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
+    if isinstance(error, FileNotFoundError) and not os.path.isabs(str(error.filename or "/")):
+        return f"; a relative path begins at {os.getcwd()}, want one that begins at __file__"
+    if "does not have a deterministic implementation" in str(error):
+        return "; a job needs deterministic operators: docs/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
 
 
 def lacks_memory(error: BaseException) -> bool:
     # PyTorch raises a RuntimeError, also if a GPU has no memory left.
-    text = str(error)
+    text = str(error).lower()
     return (
         isinstance(error, MemoryError) or "can't allocate memory" in text or "out of memory" in text
     )
@@ -68,15 +86,28 @@ def lacks_memory(error: BaseException) -> bool:
 def describe_error(error: BaseException, file: str) -> str:
     """Returns "digits.py line 12 in loss: ValueError: text". file is the program's path."""
     place = os.path.basename(file)
+    if isinstance(error, ExampleError):
+        which = ", ".join(map(str, error.indices[:8])) + (", ..." if error.indices[8:] else "")
+        return f"{describe_error(error.cause, file)} (while reading example {which})"
     if isinstance(error, Refused):
-        code = getattr(getattr(sys.modules.get(MODULE), error.function, None), "__code__", None)
-        return f"{place} line {code.co_firstlineno}: {error}" if code else f"{place} {error}"
+        found = find_place(getattr(error.__cause__, "__traceback__", None), file)
+        line = error.line or (found and found.lineno)
+        at = f"{place} line {line}" if line else find_function(file, error.function)
+        return f"{place} {error}" if at == place else f"{at}: {error}"
     name, text = type(error).__name__, " ".join(str(error).split())
     if isinstance(error, SyntaxError) and error.filename == file:
         place, text = f"{place} line {error.lineno}", error.msg
     elif found := find_place(error.__traceback__, file):
         place = f"{place} line {found.lineno} in {found.name}"
     return f"{place}: {name}: {text}{advise(error)}" if text else f"{place}: {name}{advise(error)}"
+
+
+def find_function(file: str, name: str) -> str:
+    """Returns "digits.py line 12" for a function of the program, or only the file's name."""
+    function: Any = getattr(sys.modules.get(MODULE), name, None)
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    place = os.path.basename(file)
+    return f"{place} line {code.co_firstlineno}" if code and code.co_filename == file else place
 
 
 def find_place(trace: TracebackType | None, file: str) -> traceback.FrameSummary | None:
@@ -87,6 +118,7 @@ def find_place(trace: TracebackType | None, file: str) -> traceback.FrameSummary
 
 def print_trace(error: BaseException, file: str) -> None:
     """Writes the traceback to the log, from the first call in the program's file on."""
+    error = error.cause if isinstance(error, ExampleError) else error
     trace = error.__traceback__
     while trace and trace.tb_frame.f_code.co_filename != file:
         trace = trace.tb_next
@@ -96,9 +128,20 @@ def print_trace(error: BaseException, file: str) -> None:
 
 def is_local(error: BaseException) -> bool:
     """Tells whether another machine may not have this error: it lacks a file, a module or memory."""
+    if isinstance(error, ExampleError):
+        return is_local(error.cause)
     if isinstance(error, Refused):
         return error.local
     return lacks_memory(error) or breaks_gpu(error) or isinstance(error, (OSError, ImportError))
+
+
+def is_away(error: BaseException) -> bool:
+    """Tells whether the data set says that it cannot reach its data for now."""
+    cause = error.cause if isinstance(error, ExampleError) else None
+    cause = getattr(cause, "reason", cause)  # urllib.error.URLError
+    lost = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTUNREACH, errno.ENETUNREACH)
+    is_cut = isinstance(cause, (ConnectionError, TimeoutError))
+    return is_cut or (isinstance(cause, OSError) and cause.errno in lost)
 
 
 def breaks_gpu(error: BaseException) -> bool:

@@ -40,9 +40,11 @@ def fingerprint(value: Any) -> str:
     return digest.hexdigest()
 
 
-def add_value(digest: Digest, value: Any) -> None:
+def add_value(digest: Digest, value: Any) -> None:  # noqa: PLR0912  one for each kind
     """Adds a tensor, an array, a plain value, or a structure of them."""
     torch = sys.modules.get("torch")
+    if isinstance(value, type):  # it may have the methods of an array
+        value = type(value).__qualname__.encode()
     if isinstance(value, (bytes, bytearray, memoryview)):
         digest.update(value)
     elif torch is not None and isinstance(value, torch.Tensor):

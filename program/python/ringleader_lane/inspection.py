@@ -2,88 +2,138 @@
 
 from __future__ import annotations
 
-import math
+import hashlib
 import mmap
 import os
 import sys
+from typing import TYPE_CHECKING, Any, cast
 
 from .channel import Message, map_memory
 from .errors import Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
+from .keeper import read_state
+from .notes import list_notes
 from .program import Program
+from .sample import sample_data
 from .seeds import seed_libraries
+from .tensorfile import TYPES, Stored
+
+if TYPE_CHECKING:
+    from .arrayrecipe import ArrayRecipe
+    from .arrays import ArrayProgram
+    from .torchprogram import TorchProgram
+    from .torchrecipe import TorchRecipe
 
 SAMPLED = 64  # examples in the fingerprint of a data set
 
 
-def inspect_program(program: Program, shards: list[Message], first_values: int) -> Message:
+def inspect_program(program: Program, request: Message, file: int) -> Message:
     """Describes a program, and refuses one whose gradients depend on more than their arguments.
 
-    Writes the first parameters to a file. The answer has a hash of what has to be equal on all
-    workers, and of the first gradient: machines that compute other bits differ in it.
+    The answer has a hash of what has to be equal on all workers, and of the first gradient:
+    machines that compute other bits differ in it. The file gets the first parameters, unless the
+    program has its own optimizer.
     """
-    statistics = program.network.find_statistics(lambda: program.call_network(shards[0]))
+    network, shards = program.network, request["shards"]
+    inspect = inspect_recipe if program.has_recipe else inspect_plain
+    answer, gradient = inspect(program, request, file)
+    results = check_gradients(program, shards, gradient)
+    answer |= {
+        "aliases": network.list_aliases(),
+        "versions": f"python {sys.version.split()[0]} {network.describe_versions()}",
+        "gradient": results[0]["hash"][:16],
+        "extras": any("extra" in result for result in results),
+        "evaluates": hasattr(program.module, "evaluate"),
+        "exports": program.functions.has("export"),
+        "embeds": hasattr(program.module, "users") and hasattr(program.module, "items"),
+    }
+    if request["advise"]:
+        answer["notes"] = list_notes(program, shards, results)
+    if request["advise"] or request["sample"]:
+        hashes = sample_data(program, request["batch"], request["sample"])
+        answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
+    return answer
+
+
+def inspect_plain(program: Program, request: Message, file: int) -> tuple[Message, Any]:
+    """Begins the inspection of a program that the worker updates. Also returns the gradient."""
+    network = cast("ArrayProgram | TorchProgram", program.network)
+    statistics = network.find_statistics(lambda: program.call_network(request["shards"][0]))
     first = {**statistics, **program.first_values()}
-    shapes = {name: list(value.shape) for name, value in first.items()}
-    size = 4 * sum(math.prod(shape) for shape in shapes.values())
-    os.ftruncate(first_values, size)
-    parameters = map_memory(first_values, writable=True)
-    at = 0
-    for name in shapes:
-        value = first.pop(name)  # a large network has no room for more copies
-        parameters[at : at + value.nbytes] = value.ravel().view("uint8")
-        at += value.nbytes
+    tensors = [
+        {"name": name, "shape": list(value.shape), "statistic": name in statistics}
+        for name, value in first.items()
+    ]
+    os.ftruncate(file, sum(value.nbytes for value in first.values()))
+    parameters = map_memory(os.dup(file), writable=True)
+    for name in list(first):
+        parameters.write(
+            first.pop(name).ravel().view("uint8")
+        )  # a large network has no room for more
+    frozen = {name: t for name, t in network.list_frozen().items() if name not in statistics}
+    answer = {
+        "tensors": tensors,
+        "statistics": bool(statistics),
+        "constants": describe_constants(frozen),
+        "fingerprint": fingerprint_program(program, fingerprint(memoryview(parameters))),
+    }
+    gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
+    private = mmap.mmap(file, 0, access=mmap.ACCESS_COPY)
+    network.bind({"tensors": tensors, "careful": True}, private, gradient)
+    return answer, memoryview(gradient)
+
+
+def inspect_recipe(program: Program, request: Message, file: int) -> tuple[Message, Any]:
+    """Is inspect_plain for a program with its own optimizer, which this process also holds."""
+    network = cast("ArrayRecipe | TorchRecipe", program.network)
+    first = program.first_values()
+    hashes = {name: fingerprint(value) for name, value in first.items()}
+    constants = describe_constants(network.list_frozen())
+    answer: Message = {"constants": constants, "fingerprint": fingerprint_program(program, hashes)}
+    program.begin_call(0, program.seed)
+    keeper = network.open_keeper({"job": "", "constants": {}}, None, read_state(None))
+    model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
+    answer["summed"] = summed = keeper.describe()["summed"]
+    answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]
+    answer["model"] = [describe_tensor(name, t) for name, t in keeper.list_model().items()]
+    answer["statistics"] = bool(getattr(network, "running", None))
+    os.ftruncate(file, 4 * sum(t["shape"][0] for t in summed))
+    network.gradient.map_file(os.dup(file))
+    return answer, None
+
+
+def describe_tensor(name: str, t: Stored) -> Message:
+    return {"name": name, "dtype": TYPES[t.dtype][0], "shape": t.shape}
+
+
+def describe_constants(tensors: dict[str, Stored]) -> list[Message]:
+    return [
+        {**describe_tensor(name, t), "sha256": hashlib.sha256(t.read()).hexdigest()}
+        for name, t in tensors.items()
+    ]
+
+
+def fingerprint_program(program: Program, first_values: Any) -> str:
+    """Returns the hash that is part of the job's digest, so its input must never change."""
     sampled = []
     for i in range(0, len(program.data), max(1, len(program.data) // SAMPLED)):
         seed_libraries(i)
-        sampled.append(fingerprint(program.data[i]))
+        sampled.append(fingerprint(program.read_example(i)))
     constants = {name: fingerprint(value) for name, value in program.network.constants().items()}
-    parts = [
-        program.data_digest,
-        len(program.data),
-        sampled,
-        constants,
-        fingerprint(memoryview(parameters)),
-    ]
-    gradient = check_gradients(program, shards, shapes, parameters)
-    return {
-        "tensors": [
-            {"name": name, "shape": shape, "statistic": name in statistics}
-            for name, shape in shapes.items()
-        ],
-        "fingerprint": fingerprint(parts),
-        "versions": f"python {sys.version.split()[0]} {program.network.describe_versions()}",
-        "gradient": gradient[:16],
-        "evaluates": hasattr(program.module, "evaluate"),
-        "embeds": hasattr(program.module, "users") and hasattr(program.module, "items"),
-    }
+    return fingerprint([program.data_digest, len(program.data), sampled, constants, first_values])
 
 
-def check_gradients(
-    program: Program, shards: list[Message], shapes: dict[str, list[int]], parameters: mmap.mmap
-) -> str:
-    """Computes first gradients, the first one twice, and returns its hash."""
-    network, function = program.network, program.network.function
-    variables, constants = checksum_globals(program.module), checksum_constants(program)
-    gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
-    network.bind(shapes, parameters, gradient)
-    before = checksum(network.trained_values())
-    found, first = [], ""
+def check_gradients(program: Program, shards: list[Message], gradient: Any) -> list[Message]:
+    """Computes first gradients, the first one twice. Its result has a hash of gradient and loss."""
+    function = program.network.function
+    variables = checksum_globals(program.module)
+    results: list[Message] = []
+    found = []
     for shard in [*shards, shards[0]]:
-        result = [program.add_gradient({**shard, "clear": True}), memoryview(gradient)]
-        found.append(checksum(result))
-        first = first or fingerprint(result)
-        for name, value in checksum_constants(program).items():
-            if value != constants.get(name):
-                raise Refused(
-                    f"model has {name}, which changes while a gradient is computed, so the result "
-                    "would depend on the order of the shards; want buffers that stay as they are, "
-                    "except for the running statistics of BatchNorm and InstanceNorm; "
-                    f"{advise_step(function)}",
-                    "model",
-                )
-        if checksum(network.trained_values()) != before:
-            raise Refused(f"{function} changes parameters; only the optimizer may do so", function)
+        result = program.add_gradient({**shard, "clear": True})
+        parts = [result, program.network.checksum_gradient() if gradient is None else gradient]
+        found.append(checksum(parts))
+        results.append({**result, "hash": "" if results else fingerprint(parts)})
     for name, value in checksum_globals(program.module).items():
         if value != variables.get(name):
             raise refuse_global(function, name)
@@ -94,8 +144,4 @@ def check_gradients(
             f"numpy and random; {advise_step(function)}",
             function,
         )
-    return first
-
-
-def checksum_constants(program: Program) -> dict[str, int]:
-    return {name: checksum(value) for name, value in program.network.constants().items()}
+    return results

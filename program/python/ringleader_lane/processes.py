@@ -4,17 +4,31 @@ from __future__ import annotations
 
 import ctypes
 import faulthandler
+import functools
 import gc
+import importlib
 import os
 import signal
 import sys
 from collections.abc import Callable
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn, cast
 
 from .channel import Channel, Message
-from .errors import DO_NOT_EXIT, USE_LESS_MEMORY, breaks_gpu, describe_error, is_local, print_trace
-from .inspection import inspect_program
+from .errors import (
+    DO_NOT_EXIT,
+    USE_LESS_MEMORY,
+    breaks_gpu,
+    describe_error,
+    is_away,
+    is_local,
+    print_trace,
+)
+from .forks import Heritage
 from .program import Program
+
+if TYPE_CHECKING:
+    from .arrays import ArrayProgram
+    from .torchprogram import TorchProgram
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
 
@@ -50,12 +64,22 @@ class Opener:
                 # serve notices the end of the worker, but not before the program is open.
                 end_with_parent(self.worker)
                 self.program = Program(request, files)
-                outlive_parent()
                 return {"examples": len(self.program.data)}
+            case "model":
+                assert self.program is not None
+                self.program.open_network(request["steps"])
+                importlib.import_module(".lane", __package__)  # once for all copies
+                self.heritage = Heritage(self.control.socket.fileno())
+                outlive_parent()
+                return {"threads": self.heritage.threads, "sockets": self.heritage.sockets}
+            case "forget":
+                assert self.program is not None
+                cast("ArrayProgram | TorchProgram", self.program.network).forget_parameters()
+                return {}
             case "fork":
                 return {"pid": self.fork_lane(*files)}
             case "wait":
-                return {"how": self.await_end(request["pid"])}
+                return self.await_end(request["pid"])
         raise ValueError(request["op"])
 
     def fork_lane(self, socket: int, crashes: int) -> int:
@@ -65,23 +89,23 @@ class Opener:
         pid = os.fork()
         if pid == 0:
             self.control.close()
-            run_lane(self.program, socket, crashes, parent)
+            run_lane(self.program, self.heritage, socket, crashes, parent)
         os.close(socket)
         os.close(crashes)
         self.lanes.add(pid)
         return pid
 
-    def await_end(self, pid: int) -> str:
+    def await_end(self, pid: int) -> Message:
         """Says how a lane has ended."""
         _, status = os.waitpid(pid, 0)
         self.lanes.discard(pid)
         code = os.waitstatus_to_exitcode(status)
         if code >= 0:
-            return f"exit status {code}; {DO_NOT_EXIT}"
+            return {"how": f"exit status {code}; {DO_NOT_EXIT}"}
         how = f"signal {-code}: {signal.strsignal(-code)}"
         if code == -signal.SIGKILL:  # the kernel has sent it if no memory is left
             how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
-        return how
+        return {"how": how, "signal": -code}
 
     def end_lanes(self) -> None:
         """Ends the lanes, and the processes that they have started."""
@@ -89,7 +113,9 @@ class Opener:
             os.killpg(pid, signal.SIGKILL)
 
 
-def run_lane(program: Program | None, socket: int, crashes: int, parent: int) -> NoReturn:
+def run_lane(
+    program: Program | None, heritage: Heritage, socket: int, crashes: int, parent: int
+) -> NoReturn:
     """Computes for the worker in a copy of the process that has opened the program."""
     os.setsid()  # a group for the processes that the program starts
     end_with_parent(parent)
@@ -97,30 +123,20 @@ def run_lane(program: Program | None, socket: int, crashes: int, parent: int) ->
     keep_memory()
     faulthandler.enable(crashes, all_threads=False)
     trace_exits(crashes)
+    from .lane import Lane  # it imports NumPy, which must come after the program's own imports
+
     assert program is not None
-    opened = program
-    channel = Channel(socket)
-    opened.process, opened.tell = os.getpid(), channel.send
+    channel, lane = Channel(socket), Lane(program)
+    program.tell = channel.send
+    take_over = functools.cache(heritage.take_over)  # its error is the answer to the first request
 
     def answer(request: Message, files: list[int]) -> Message:
-        match request["op"]:
-            case "bind":
-                opened.bind(request, files)
-                return {}
-            case "inspect":
-                return inspect_program(opened, request["shards"], files[0])
-            case "gradient":
-                return opened.add_gradient(request)
-            case "evaluate":
-                return opened.evaluate()
-            case "embed_users":
-                return opened.embed_users(*files)
-            case "embed_items":
-                return opened.embed_items(request["from"], request["to"], *files)
-        raise ValueError(request["op"])
+        take_over()
+        reply: Message = getattr(lane, request["op"])(request, *files)
+        return reply
 
     try:
-        serve(channel, answer, lambda: opened.file)
+        serve(channel, answer, lambda: lane.program.file)
     finally:
         os._exit(0)
 
@@ -181,7 +197,11 @@ def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
         except BaseException as error:  # SystemExit too
             if os.getpid() != own:
                 end_copy(error, file())
-            reply = {"error": describe_error(error, file()), "local": is_local(error)}
+            reply = {
+                "error": describe_error(error, file()),
+                "local": is_local(error),
+                "away": is_away(error),
+            }
             print_trace(error, file())
             broken = breaks_gpu(error)
         if os.getpid() != own:

@@ -3,65 +3,88 @@
 from __future__ import annotations
 
 import functools
-import inspect
+import json
 import linecache
-import math
 import os
+import pickle
 import struct
 import sys
+import time
 import types
 from collections.abc import Callable
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from .channel import Message, map_memory
-from .errors import MODULE, Refused, refuse_global, refuse_state
+from .errors import MODULE, ExampleError, Refused, refuse_global, refuse_state
 from .fingerprint import checksum
+from .forks import offer_to_children
+from .functions import Functions, Loss, read_number
+from .notes import watch_environment
 from .seeds import save_generators, seed_imports, seed_libraries
 
 if TYPE_CHECKING:
+    from .arrayrecipe import ArrayRecipe
     from .arrays import ArrayProgram
     from .sequences import Sequences
     from .torchprogram import TorchProgram
+    from .torchrecipe import TorchRecipe
+
+    Network = ArrayProgram | ArrayRecipe | TorchProgram | TorchRecipe
 
 # The test of an abstract class is slow, and each shard repeats it for each global.
 is_number: Callable[[type], bool] = functools.cache(lambda kind: issubclass(kind, Number))
+
+PROGRESS_INTERVAL = 0.05  # seconds between two notices that examples arrive
 
 
 class Program:
     """What the worker asks of a program."""
 
     def __init__(self, request: Message, files: list[int]) -> None:
-        """files has the memory with the sequences of a data set of Ringleader, if there is one."""
-        self.process = 0  # the lane's; set after the fork, like tell
-        self.tell: Callable[[Message], None]  # sends a message before the answer
+        """Opens the data set. files has the sequences of a data set of Ringleader, if it has one."""
+        self.tell: Callable[[Message], None] = lambda _: None  # sends a message before the answer
+        self.next_notice = 0.0  # the time from which on the worker is told that examples arrive
         self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
         self.file: str = request["file"]
         self.device: str = request["device"]
         self.config = request["config"]
         self.seed: int = request["seed"]
+        self.has_recipe: bool = request["recipe"]  # the program has its own optimizer
+        self.has_extras: bool | None = (
+            None  # the worker takes them from shards; None: not known yet
+        )
         self.sequences = [read_sequences(file) for file in files]
         self.data_digest = request.get("data", "")
         if files:
             self.config = {"items": request["items"], **self.config}
-        with seed_imports(request["seed"]):
+        self.withheld = watch_environment(request["withheld"], self.file)
+        offer_to_children(self.file, request["source"])
+        with seed_imports(self.seed):
             self.module = run_file(self.file, request["source"])
+            self.functions = Functions(self.module, self.seed)
             self.check_functions()
-            self.restore_generators = save_generators(request["seed"])
+            self.restore_generators = save_generators(self.seed)
             self.data = self.open_data()
-            seed_libraries(request["seed"])
-            self.network = self.open_network()
-        self.collate = getattr(self.module, "collate", self.network.collate)
-        self.takes_step = takes_step(getattr(self.module, self.network.function))
+
+    def open_network(self, steps: int) -> None:
+        """Ends the opening. steps are those of the job, which may follow from the data set."""
+        self.functions.steps = steps
+        with seed_imports(self.seed):
+            self.network: Network = choose_network(self)(self.functions, self.config, self.device)
 
     def check_functions(self) -> None:
         computes = ["init", "gradient"] if hasattr(self.module, "gradient") else ["model", "loss"]
         for name in ["dataset", *computes]:
-            if not callable(getattr(self.module, name, None)):
+            if not self.functions.has(name):
                 raise Refused(
                     f"has no function {name}; "
                     "want dataset, model and loss, or dataset, init and gradient"
                 )
+        if self.has_recipe and not self.functions.has("optimizer"):
+            raise Refused(
+                "has no function optimizer; want one, because what.optimizer.name is program"
+            )
 
     def open_data(self) -> Any:
         data = self.module.dataset(self.config, *self.sequences)
@@ -74,76 +97,119 @@ class Program:
             raise Refused("dataset returned no examples", "dataset")
         return data
 
-    def open_network(self) -> ArrayProgram | TorchProgram:
-        if hasattr(self.module, "gradient"):
-            from .arrays import ArrayProgram
-
-            return ArrayProgram(self.module, self.config)
-        from .torchprogram import TorchProgram
-
-        return TorchProgram(self.module, self.config, self.device)
+    def begin_call(self, step: int, seed: int) -> None:
+        """Sets what the next functions get as step and key, and their random numbers."""
+        self.functions.step, self.functions.seed = step, seed
+        seed_libraries(seed)
 
     def first_values(self) -> dict[str, Any]:
         """Returns the parameters with which the training begins."""
-        seed_libraries(self.seed)  # a fork gives the module random a seed of its own
+        self.begin_call(0, self.seed)  # a fork gives the module random a seed of its own
         return self.network.first_values()
 
-    def bind(self, request: Message, files: list[int]) -> None:
-        """Maps the worker's parameters, and its gradient if there is a second file."""
-        shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
-        if self.network.function == "gradient":
-            self.first_values()  # init may set globals, and only the inspection has called it
-        writable = [map_memory(file, writable=True) for file in files[1:]]
-        self.network.bind(shapes, map_memory(files[0], writable=False), *writable)
-        if writable:
-            self.network.watch_spans(request["spans"], lambda span: self.tell({"span": span}))
+    def watch_compiler(self) -> None:
         if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
             watch(lambda *_: self.tell({"compiling": True}))
 
     def read_examples(self, indices: list[int]) -> list[Any]:
-        if hasattr(self.data, "__getitems__"):
+        """Reads examples. The worker looks for this name in the trace of a process that hangs."""
+        if not hasattr(self.data, "__getitems__"):
+            return [self.read_example(i) for i in indices]
+        try:
             examples: list[Any] = self.data.__getitems__(indices)
-            return examples
-        return [self.data[i] for i in indices]
+        except Exception as error:
+            for i in indices:  # one of them may fail alone too
+                self.read_example(i)
+            raise ExampleError(indices, error) from error
+        return examples
 
-    def call_network(self, request: Message) -> Any:
-        """Returns what the program's loss or gradient returns for the examples of a shard."""
+    def read_example(self, index: int) -> Any:
+        try:
+            example = self.data[index]
+        except Exception as error:
+            raise ExampleError([index], error) from error
+        if time.monotonic() > self.next_notice:
+            self.tell({"reading": True})
+            self.next_notice = time.monotonic() + PROGRESS_INTERVAL
+        return example
+
+    def collate(self, examples: list[Any]) -> Any:
+        if self.functions.has("collate"):
+            return self.functions.call("collate", examples)
+        return self.network.collate(examples)
+
+    def read_batch(self, request: Message) -> Any:
         # Data and model have numbers of their own, so that data may be read ahead.
-        seed_libraries(request["seed"] ^ 1)
-        batch = self.collate(self.read_examples(request["indices"]))
-        seed_libraries(request["seed"])
-        keywords = {"step": request["step"]} if self.takes_step else {}
-        answer = self.network.call(batch, **keywords)
-        if os.getpid() != self.process:
-            os._exit(0)  # a copy that the program has made of itself
-        return answer
+        self.begin_call(request["step"], request["seed"] ^ 1)
+        return self.collate(self.read_examples(request["indices"]))
 
-    def add_gradient(self, request: Message) -> Message:
-        """Adds the gradient of some examples to the worker's memory."""
-        self.network.begin_shard(request["load"], request["clear"])
-        answer, repeated = self.call_network(request), request["repeated"]
-        # The worker may overwrite spans that it knows, before they are in the checksum.
-        loss, count = self.network.add_gradient(answer, request["early"] and not repeated)
+    def write_batch(self, request: Message, file: int) -> Message:
+        """Reads a batch ahead, for another copy of this process."""
+        with open(file, "wb") as out:
+            pickle.dump(self.read_batch(request), out, pickle.HIGHEST_PROTOCOL)
         self.check_numbers()
-        (bits,) = struct.unpack("<Q", struct.pack("<d", loss))
-        count = len(request["indices"]) if count is None else self.check_count(count)
-        result = {"loss": bits, "count": count}
+        return {}
+
+    def call_network(self, request: Message, file: int | None = None) -> tuple[Loss, Any]:
+        """Returns the loss of a shard, and the gradients of a program that computes them itself.
+
+        file has the batch, if write_batch has read it.
+        """
+        batch = self.read_batch(request) if file is None else pickle.loads(map_memory(file, False))
+        self.begin_call(request["step"], request["seed"])
+        return self.network.call(batch)
+
+    def compute_loss(self, request: Message) -> Loss:
+        loss = self.call_network(request)[0]
+        return loss._replace(total=read_number(loss.total, "the loss", self.network.function))
+
+    def add_gradient(self, request: Message, file: int | None = None) -> Message:
+        """Adds the gradient of some examples to the worker's memory."""
+        network, repeated = self.network, request["repeated"]
+        network.begin_shard(request)
+        try:
+            loss, gradients = self.call_network(request, file)
+            # The worker may overwrite spans that it knows, before they are in the checksum.
+            early = request["early"] and not repeated
+            extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
+        except BaseException:
+            network.abandon_shard()
+            raise
+        self.check_numbers()
+        result: Message = {
+            "loss": float_bits(read_number(loss.total, "the loss", network.function)),
+            "count": len(request["indices"]) if loss.divisor is None else self.check_count(loss),
+        }
+        if loss.sums is not None:
+            self.check_sums()
+            extra["sums"] = {name: float_bits(value) for name, value in loss.sums.items()}
+        if loss.sums is not None or self.has_recipe:
+            result["extra"] = json.dumps({"examples": len(request["indices"]), **extra})
         if repeated:
-            result["checksum"] = checksum([result, self.network.gradients])
+            result["checksum"] = checksum([result, network.checksum_gradient()])
             if request["want"] not in (None, result["checksum"]):
-                raise refuse_state(self.network.function)
+                raise refuse_state(network.function)
         return result
 
-    def check_count(self, count: Any) -> int:
+    def check_count(self, loss: Loss) -> int:
         """Returns a count as an int. Counts are summed exactly, and a rounded one would be wrong."""
-        function, value = self.network.function, float(count)
+        function = self.network.function
+        value = read_number(loss.divisor, "the count", function)
         if value < 0 or not value.is_integer():
             raise Refused(
                 f"{function} returned the count {value:g}; want a whole number from 0 on, such as "
                 "the number of tokens; with weights, count the examples",
                 function,
             )
-        return int(count)
+        return int(value)
+
+    def check_sums(self) -> None:
+        if self.has_extras is False:
+            raise Refused(
+                f"{self.network.function} returned named sums, and none in the first step; "
+                "want a dict in each step, whose names may change",
+                self.network.function,
+            )
 
     def check_numbers(self) -> None:
         """Refuses a global number that has changed since the shard before, such as a counter.
@@ -158,55 +224,33 @@ class Program:
             if old is not value and old != value and not name.startswith("__"):
                 raise refuse_global(self.network.function, name)
 
-    def evaluate(self) -> Message:
+    def evaluate(self, step: int) -> Message:
         """Returns the numbers of the program's evaluate."""
+        self.begin_call(step, self.seed)
         # With other numbers than dataset had, a random split would hold out trained examples.
         self.restore_generators()
         numbers = self.network.evaluate(self.config)
         if not isinstance(numbers, dict):
             numbers = {"score": numbers}
-        values = {str(name): float(value) for name, value in numbers.items()}
-        for name, value in values.items():
-            if not math.isfinite(value):
-                raise Refused(
-                    f"evaluate returned {name} as {value}; want a finite number", "evaluate"
-                )
-        return {"numbers": [{"name": name, "value": value} for name, value in values.items()]}
-
-    def embed_users(self, histories: int, vectors: int) -> Message:
-        """Writes the vectors of the users with these histories to a file."""
-        return self.write_vectors("users", list(read_sequences(histories)), vectors)
-
-    def embed_items(self, first: int, end: int, vectors: int) -> Message:
-        """Writes the vectors of some items to a file."""
-        import numpy
-
-        return self.write_vectors("items", numpy.arange(first, end), vectors)
-
-    def write_vectors(self, function: str, argument: Any, file: int) -> Message:
-        """Writes the vectors that a function of the program returns, with unit length."""
-        import numpy
-
-        seed_libraries(0)
-        vectors = self.network.embed(function, argument)
-        if vectors.ndim != 2 or len(vectors) != len(argument):
-            raise Refused(
-                f"{function} returned the shape {list(vectors.shape)}; want a row for each of the {len(argument)} {function}",
-                function,
-            )
-        lengths = numpy.sqrt(numpy.square(vectors, dtype=numpy.float64).sum(axis=1, keepdims=True))
-        unit = (vectors / numpy.maximum(lengths, 1e-30)).astype(numpy.float32)
-        with open(file, "wb") as out:
-            out.write(unit.tobytes())
-        return {}
+        values = {str(name): read_number(v, name, "evaluate") for name, v in numbers.items()}
+        return {"numbers": [{"name": n, "bits": float_bits(v)} for n, v in values.items()]}
 
 
-def takes_step(function: Callable[..., Any]) -> bool:
-    """Tells whether loss or gradient has a parameter named step after its first two."""
-    try:
-        return "step" in list(inspect.signature(function).parameters)[2:]
-    except ValueError:  # a compiled function may have no signature
-        return False
+def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]:
+    """Returns the class of a program's network. Only that one's library is imported."""
+    if hasattr(program.module, "gradient"):
+        from . import arrayrecipe, arrays
+
+        return arrayrecipe.ArrayRecipe if program.has_recipe else arrays.ArrayProgram
+    from . import torchprogram, torchrecipe
+
+    return torchrecipe.TorchRecipe if program.has_recipe else torchprogram.TorchProgram
+
+
+def float_bits(value: float) -> int:
+    """Returns the bits of a float64. JSON has no NaN."""
+    bits: int = struct.unpack("<Q", struct.pack("<d", value))[0]
+    return bits
 
 
 def read_sequences(file: int) -> Sequences:

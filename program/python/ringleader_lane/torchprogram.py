@@ -1,75 +1,43 @@
-"""Programs whose model is a torch.nn.Module."""
+"""Programs with a torch.nn.Module that the worker's optimizer updates."""
 
 from __future__ import annotations
 
 import mmap
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
-from types import ModuleType
 from typing import Any
 
-import numpy
 import torch
 
-from .errors import Refused
+from .channel import Message
+from .errors import advise_step
+from .fingerprint import checksum
+from .functions import Functions, Loss
+from .memory import drop_writes, release_memory
 from .spans import Spans
-from .vectors import CPU, Shapes, Vector, move_batch
-
-torch.set_num_threads(1)
-torch.set_num_interop_threads(1)
-# use_deterministic_algorithms does the same, and imports the compiler, which takes a second.
-torch.set_deterministic_debug_mode("error")
-# Filling new memory would cost time in each operator.
-torch.utils.deterministic.fill_uninitialized_memory = False
+from .torchmodel import TorchModel
+from .torchtensors import CPU, cut_vector, wrap_memory
+from .torchwatch import Watch
 
 
-class TorchProgram:
-    """A program with model(config) and loss(model, batch).
-
-    The module's parameters are views into a vector, and so are their gradients. The process that
-    opens the program uses no GPU, since its copies could not use one then. So the module is made on
-    the CPU, and bind moves it.
+class TorchProgram(TorchModel):
+    """On a CPU the module's parameters are views into the worker's vector, and so are their
+    gradients. On a GPU the module keeps its tensors, which are aligned and have its memory format.
     """
 
-    function = "loss"  # computes the loss
-
-    def __init__(self, module: ModuleType, config: Any, device: str) -> None:
-        """device is the name of a torch.device."""
-        self.module, self.device = module, torch.device(device)
-        self.network = module.model(config)
-        if not isinstance(self.network, torch.nn.Module):
-            raise Refused(
-                f"model returned a {type(self.network).__name__}; want a torch.nn.Module", "model"
-            )
-        self.network.train()
-        self.parameters = {n: p for n, p in self.network.named_parameters() if p.requires_grad}
-        for name, p in self.parameters.items():
-            if torch.nn.parameter.is_lazy(p):
-                raise Refused(
-                    f"model has {name} without a shape; call the module once before you return it",
-                    "model",
-                )
-            if p.dtype != torch.float32 or p.layout != torch.strided or p.device.type != "cpu":
-                raise Refused(
-                    f"model has {name} as {p.dtype} on {p.device}; want torch.float32 on the CPU",
-                    "model",
-                )
-        if not self.parameters:
-            raise Refused("model has no parameters that require a gradient", "model")
-        if torch.cuda.is_initialized():
-            raise Refused(
-                "uses the GPU before loss is called; want data and model on the CPU: "
-                "the model and each batch are moved to the GPU"
-            )
-        self.gradients: dict[str, torch.Tensor] = {}
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        super().__init__(functions, config, device)
         self.statistics: list[str] = []  # names of the buffers that are part of the state
-        self.spans: Spans | None = None  # set in a lane
+        self.aliases = super().list_aliases()
+        self.first = {name: t for name, t in self.first.items() if name not in self.parameters}
 
-    def describe_versions(self) -> str:
-        """Names what decides the bits of a gradient."""
-        if self.device.type == "cuda":
-            return f"torch {torch.__version__} {torch.cuda.get_device_name()}"
-        return f"torch {torch.__version__} {torch.backends.cpu.get_cpu_capability()}"
+    def list_aliases(self) -> dict[str, str]:
+        return self.aliases
+
+    def forget_parameters(self) -> None:
+        """Releases the first values. On a CPU, bind needs none."""
+        for p in self.parameters.values() if self.device == CPU else ():
+            p.data = torch.empty(0)
+        release_memory()
 
     def first_values(self) -> dict[str, Any]:
         """Returns the parameters with which the training begins."""
@@ -100,114 +68,101 @@ class TorchProgram:
         buffers = {n: b for n, b in self.network.named_buffers() if n not in self.statistics}
         return {**frozen, **buffers}
 
-    def move_network(self) -> None:
-        if self.device.type == "cuda" and not torch.cuda.is_available():
-            raise Refused(
-                f"cannot use the GPU: torch {torch.__version__} finds none; "
-                "install a PyTorch with CUDA for how.python",
-                local=True,
-            )
-        if self.device != CPU:
-            self.network.to(self.device)
-
-    def bind(
-        self, shapes: Shapes, parameters: mmap.mmap, gradient: mmap.mmap | None = None
-    ) -> None:
+    def bind(self, request: Message, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
         self.move_network()
+        shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
         self.statistics = [name for name in shapes if name not in self.parameters]
-        self.values = Vector(parameters, self.device)
-        self.state = self.values.cut(shapes)
-        for name, p in self.parameters.items():
-            p.data = self.state[name]
+        self.memory, self.careful = parameters, request["careful"]
+        self.state = cut_vector(wrap_memory(parameters), shapes)
+        if self.device == CPU:
+            for name, p in self.parameters.items():
+                p.data = self.state[name]
+            release_memory()
+        self.load_parameters()
         self.load_statistics()
         if gradient is None:
             return
-        self.gradient = Vector(gradient, self.device)
-        self.gradients = self.gradient.cut(shapes)
+        self.gradient = wrap_memory(gradient)
+        self.shared = cut_vector(self.gradient, shapes)
         for name, p in self.parameters.items():
-            p.grad = self.gradients[name]
+            on_cpu = self.device == CPU
+            p.grad = self.gradients[name] = self.shared[name] if on_cpu else torch.zeros_like(p)
+        self.frozen = {n: p for n, p in self.network.named_parameters() if n not in self.parameters}
+        self.watch = Watch(self.network, self.device)
+        if self.device == CPU and not self.careful:
+            self.watch.protect(self.watch.held.keys() - self.statistics, read_only=self.parameters)
+        self.watch.renew()
+
+    def load_parameters(self) -> None:
+        """Reads what the worker has written since."""
+        if self.device != CPU:
+            for name, p in self.parameters.items():
+                p.data.copy_(self.state[name])
+        elif self.careful:
+            drop_writes(self.memory)
 
     def load_statistics(self) -> None:
         """Gives the layers copies of the statistics: all shards of a step begin with the same."""
         for name in self.statistics:
             self.network.get_buffer(name).copy_(self.state[name])
 
-    def trained_values(self) -> Any:
-        return self.values.values
-
-    def begin_shard(self, load: bool, clear: bool) -> None:
+    def begin_shard(self, request: Message) -> None:
         """Prepares parameters and gradient.
 
         load: the worker has changed the parameters. clear: the gradient in its memory is not 0.
         """
-        if load:
-            self.values.load()
+        if request["load"] and (self.careful or self.device != CPU):
+            self.load_parameters()
+            self.watch.renew()
         self.load_statistics()
-        if clear or self.gradient.is_copy:
-            self.gradient.values.zero_()
-
-    def collate(self, examples: list[Any]) -> Any:
-        return torch.utils.data.default_collate(examples)
-
-    def call(self, batch: Any, **keywords: int) -> Any:
         if self.device != CPU:
-            batch = move_batch(batch, self.device)
-        with self.make_tensors():
-            return self.module.loss(self.network, batch, **keywords)
+            torch._foreach_zero_(list(self.gradients.values()))
+        elif request["clear"]:
+            self.gradient.zero_()
 
-    def make_tensors(self) -> AbstractContextManager[Any]:
-        """Lets the program make new tensors where the network is."""
-        return nullcontext() if self.device == CPU else self.device
+    def abandon_shard(self) -> None:
+        """Does nothing: each shard loads the statistics."""
 
     def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
         """Lets add_gradient tell which spans of the gradient are complete."""
-        self.spans = Spans(self.parameters, sizes, tell)
+        if self.device == CPU:
+            self.spans = Spans(self.parameters, sizes, tell)
 
-    def add_gradient(self, answer: Any, early: bool) -> tuple[float, Any]:
-        """Returns the loss, and by how much the update divides, if the program says so."""
-        is_pair = isinstance(answer, tuple) and len(answer) == 2
-        loss, count = answer if is_pair else (answer, None)
-        if not isinstance(loss, torch.Tensor) or loss.numel() != 1:
-            what = f"a {type(loss).__name__}"
-            if isinstance(loss, torch.Tensor):
-                what = f"a tensor of shape {list(loss.shape)}"
-            raise Refused(
-                f"loss returned {what}; want one number, summed over the examples, or (sum, count)",
-                "loss",
-            )
-        if not loss.requires_grad:
-            raise Refused(
-                "loss returned a number that depends on no parameter; "
-                "want no torch.no_grad() and no .item()",
-                "loss",
-            )
-        if self.spans:
-            self.spans.watch(early and not self.gradient.is_copy)
-        loss.backward()
-        if self.spans:
-            self.spans.watch(False)
-        for name, p in self.parameters.items():
-            if p.grad is not self.gradients[name]:
-                raise Refused(
-                    f"loss replaced the gradient of {name}; "
-                    "want no zero_grad() and no assignment to .grad",
-                    "loss",
-                )
+    def add_gradient(self, loss: Loss, _: None, early: bool, again: Callable[[], Any]) -> Message:
+        """Adds the gradient to the worker's memory. again calls loss with the same examples."""
+        self.run_backward(loss.total, early)
+        self.check_tensors(again)
+        if self.device != CPU:
+            for name, gradient in self.gradients.items():
+                self.shared[name].copy_(gradient)
         for name in self.statistics:
-            self.gradients[name].copy_(self.network.get_buffer(name))
-        self.gradient.store()
-        return float(loss.detach().double()), count
+            self.shared[name].copy_(self.network.get_buffer(name))
+        return {}
 
-    def evaluate(self, config: Any) -> Any:
-        self.network.eval()
-        with torch.no_grad(), self.make_tensors():
-            return self.module.evaluate(self.network, config)
+    def check_tensors(self, again: Callable[[], Any]) -> None:
+        """Refuses what loss has done to the model, and the state would not have."""
+        for name, t in self.frozen.items():
+            if t.requires_grad and t.grad is not None:
+                t.requires_grad_(False)
+                text = (
+                    f"loss computes a gradient for {name}, which model returns frozen, so it would "
+                    "never be trained; thaw it in a function update, with what.optimizer.name program"
+                )
+                raise self.refuse_change(text, name, again)
+        for name in self.watch.find_changes():
+            if name in self.statistics:
+                continue
+            self.load_parameters()
+            if name in self.parameters:
+                text = f"loss changes parameters, first {name}; only the optimizer may do so"
+            else:
+                text = (
+                    f"loss changes {name}, which the state of this job does not have, so the result "
+                    f"would depend on the order of the shards; {advise_step('loss')}"
+                )
+            text += "; with what.optimizer.name program, the state has all tensors of the model"
+            raise self.refuse_change(text, name, again)
 
-    def embed(self, function: str, argument: Any) -> Any:
-        """Returns what users or items returns, as a numpy array."""
-        if isinstance(argument, numpy.ndarray):
-            argument = torch.from_numpy(argument).to(self.device)
-        self.network.eval()
-        with torch.no_grad(), self.make_tensors():
-            return getattr(self.module, function)(self.network, argument).detach().cpu().numpy()
+    def checksum_gradient(self) -> int:
+        return checksum(self.gradient)

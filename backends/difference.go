@@ -1,0 +1,59 @@
+package backends
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// describeDifference names the fields of "what" in which a job differs from that of a checkpoint,
+// as " (what.seed differs)". It returns nothing if it cannot tell.
+func (o Opener) describeDifference(ctx context.Context, now job.What, c *Checkpoint) string {
+	if o.readJob(ctx, c) != nil {
+		return ""
+	}
+	fields := listDifferences("what", reflect.ValueOf(now.Decisive()), reflect.ValueOf(c.Job.What.Decisive()))
+	for i, field := range fields {
+		switch {
+		case field == "what.program.source":
+			fields[i] = "the text of " + filepath.Base(now.Program.File)
+		case field == "what.data_digest" && now.HasProgram():
+			fields[i] = "the program's examples or first parameters"
+		case field == "what.data_digest":
+			fields[i] = "the content of what.data"
+		}
+	}
+	if len(fields) == 0 {
+		return ""
+	}
+	return " (changed: " + strings.Join(fields, ", ") + ")"
+}
+
+// listDifferences returns the names in a job file of the fields in which two values differ.
+func listDifferences(name string, a, b reflect.Value) (fields []string) {
+	if a.Kind() != reflect.Struct {
+		if a.Equal(b) {
+			return nil
+		}
+		return []string{name}
+	}
+	for i := range a.NumField() {
+		fields = append(fields, listDifferences(name+"."+a.Type().Field(i).Tag.Get("yaml"), a.Field(i), b.Field(i))...)
+	}
+	return fields
+}
+
+// compareSamples refuses to continue a program whose examples are not those of the checkpoint's
+// job. The job digest covers only 64 of them.
+func (o Opener) compareSamples(ctx context.Context, now job.Program, c *Checkpoint) error {
+	if now.DataSample == "" || o.readJob(ctx, c) != nil || program.SameData(now.DataSample, c.Job.What.Program.DataSample) {
+		return nil
+	}
+	return fmt.Errorf("the examples of %s differ from those with which it was trained; want the same data, "+
+		"or --fork and a how.store or --dir without checkpoints", filepath.Base(now.File))
+}

@@ -1,0 +1,75 @@
+package backends
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// DescribeProgram returns the description of the program behind a model that LoadJob or PinData has
+// returned, or nil if the model is no program.
+func DescribeProgram(m model.Trainable) *program.Description {
+	switch m := m.(type) {
+	case programModel:
+		return &m.description
+	case notedModel:
+		return DescribeProgram(m.Trainable)
+	}
+	return nil
+}
+
+// ReadWholeModel returns all tensors of a loaded checkpoint's model: see checkpoints.WholeModel.
+func (o Opener) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoints.RawTensor, error) {
+	store, dir, err := o.OpenRun(ctx, c.URL)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	tensors, err := checkpoints.WholeModel(ctx, store, dir, c.State)
+	return tensors, WithStoreCode(err)
+}
+
+// ExportProgram calls the function export of the program of a checkpoint, which has its job.
+func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (err error) {
+	w := &c.Job.What
+	data, closeData, err := o.openProgramData(ctx, w.Data)
+	if err != nil {
+		return fmt.Errorf("what.data: %w", err)
+	}
+	defer func() { err = errors.Join(err, closeData()) }()
+	p, err := o.OpenProgram(ctx, c.Job, data)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	switch file := filepath.Base(w.Program.File); {
+	case !p.Exports:
+		err = fmt.Errorf("%s had no function export when it was trained; want --out for the weights", file)
+	case p.Fingerprint != w.DataDigest:
+		err = fmt.Errorf("%s: examples, first parameters or constants differ from those of the training; want the same files", file)
+	default:
+		err = p.Export(ctx, c.State, dir)
+	}
+	return exitcode.With(exitcode.Input, err)
+}
+
+// TowersOfState is TowersOf for the state of any program.
+func TowersOfState(p *program.Program, st *checkpoints.State) func(context.Context) (model.Towers, error) {
+	return func(ctx context.Context) (model.Towers, error) { return p.NewEmbedderOfState(ctx, st) }
+}
+
+// checkOwnStart checks the checkpoint from which a program with its own optimizer starts.
+func (o Opener) checkOwnStart(ctx context.Context, d *program.Description, c *Checkpoint, onData bool) error {
+	weights, err := o.ReadWholeModel(ctx, c)
+	if err != nil {
+		return err
+	}
+	_, err = d.MatchWeights(weights, onData)
+	return exitcode.With(exitcode.Input, err)
+}

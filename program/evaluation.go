@@ -1,0 +1,160 @@
+package program
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// Number is a result of the program's evaluate. It may be NaN or infinite.
+type Number struct {
+	Name  string  `json:"name"`
+	Value float64 `json:"value"`
+}
+
+// evaluated is the answer of evaluate.
+type evaluated struct {
+	Numbers []struct {
+		Name string
+		Bits uint64 // of a float64
+	}
+	Spoiled string // an error that says how evaluate has changed the state of its process
+}
+
+func (e evaluated) list() (numbers []Number) {
+	for _, n := range e.Numbers {
+		numbers = append(numbers, Number{n.Name, math.Float64frombits(n.Bits)})
+	}
+	return numbers
+}
+
+// Evaluate calls the program's evaluate with parameters, in the order of Tensors. The program must
+// not have its own optimizer.
+func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]Number, error) {
+	file, err := p.shareModel(&checkpoints.State{Params: params})
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return p.evaluateFile(ctx, file)
+}
+
+// evaluateFile calls evaluate with the model in a file, as shareModel writes it.
+func (p *Program) evaluateFile(ctx context.Context, model *os.File) ([]Number, error) {
+	l := Lane{program: p, params: model}
+	defer l.Close()
+	var answer evaluated
+	err := l.ask(ctx, map[string]any{"op": "evaluate", "step": training.StepOf(ctx)}, &answer)
+	return answer.list(), err
+}
+
+// Evaluate calls the program's evaluate, or else Options.MeasureTowers.
+func (s *Source) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
+	file, err := s.program.shareModel(&checkpoints.State{Params: params})
+	if err != nil {
+		return training.Evaluation{}, err
+	}
+	defer file.Close()
+	return s.evaluateFile(ctx, file)
+}
+
+func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Evaluation, error) {
+	p := s.program
+	switch {
+	case p.Evaluates:
+		return s.judgeNumbers(p.evaluateFile(ctx, model))
+	case p.options.MeasureTowers != nil:
+		return p.options.MeasureTowers(ctx, func(ctx context.Context) (*Embedder, error) { return p.openEmbedder(ctx, model) })
+	}
+	return training.Evaluation{}, errors.New("the program has no function evaluate")
+}
+
+// judgeNumbers makes an evaluation of what evaluate has returned. A number that is not finite is
+// only in the text.
+func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluation, _ error) {
+	if err != nil || len(numbers) == 0 {
+		return e, err
+	}
+	var texts []string
+	e.Figures = map[string]float64{}
+	for _, n := range numbers {
+		texts = append(texts, fmt.Sprintf("%s %.4g", n.Name, n.Value))
+		if !curves.IsScore(n.Name) {
+			n.Name = "evaluated " + n.Name // the job has another curve of this name
+		}
+		if isFinite(n.Value) {
+			e.Figures[n.Name] = n.Value
+		}
+	}
+	var remark string
+	e.Score, remark = s.chooseScore(numbers)
+	e.Text = strings.Join(texts, ", ")
+	if remark != "" && s.program.options.Checkpoint.KeepBest > 0 {
+		e.Text += "; " + remark
+	}
+	return e, nil
+}
+
+// Names of numbers of which less is better, and of their negations.
+var (
+	lossName    = regexp.MustCompile(`(?i)loss|perplexity|(^|[^a-z])(err|error|ppl|nll|bpb|bpc|r?mse|mae|mape|wer|cer|fid)([^a-z]|$)`)
+	negatedName = regexp.MustCompile(`(?i)neg|minus|^-`)
+)
+
+// chooseScore returns the score by how.checkpoint.best, and what keep_best makes of it if the user
+// may not expect that.
+func (s *Source) chooseScore(numbers []Number) (score float64, remark string) {
+	best, n := s.program.options.Checkpoint.Best, numbers[0]
+	if name := best.Min + best.Max; name != "" {
+		i := slices.IndexFunc(numbers, func(n Number) bool { return n.Name == name })
+		if i < 0 {
+			return math.NaN(), fmt.Sprintf("no score: how.checkpoint.best names %s, which evaluate has not returned", name)
+		}
+		n = numbers[i]
+	}
+	switch {
+	case !isFinite(n.Value):
+		return math.NaN(), "no score: " + n.Name + " is not finite"
+	case best.Min != "":
+		return -n.Value, ""
+	// A loss below 0 has probably been negated, so that the highest is best.
+	case s.program.options.Checkpoint.KeepBest > 0 && best.Max == "" && n.Value > 0 &&
+		lossName.MatchString(n.Name) && !negatedName.MatchString(n.Name):
+		return -n.Value, "the lowest " + n.Name + " counts as best, unless how.checkpoint.best says otherwise"
+	}
+	return n.Value, ""
+}
+
+func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
+
+// sumPrefix begins the names of the curves of a loss's named sums.
+const sumPrefix = "train/"
+
+// averageSums implements training.Model.Figures. It adds the named sums in the order of the shards,
+// and divides them as the loss is divided.
+func averageSums(extras []string, count int64) map[string]float64 {
+	figures := map[string]float64{}
+	for _, extra := range extras {
+		var shard struct{ Sums map[string]uint64 } // bits of float64
+		_ = json.Unmarshal([]byte(extra), &shard)  // a shard without examples has no extra
+		for name, bits := range shard.Sums {
+			figures[sumPrefix+name] += math.Float64frombits(bits)
+		}
+	}
+	for name, sum := range figures {
+		if figures[name] = sum / float64(count); !isFinite(sum) {
+			delete(figures, name)
+		}
+	}
+	return figures
+}

@@ -1,0 +1,87 @@
+"""What a copy of the program's process must not share with it, and what it lacks."""
+
+from __future__ import annotations
+
+import ctypes
+import fcntl
+import gc
+import os
+import queue
+import stat
+import sys
+import threading
+import zipfile
+from collections.abc import Iterator
+from typing import Any
+
+from .errors import MODULE, Refused
+
+
+class Heritage:
+    """The threads and sockets that the program has left open. It is taken before the first fork."""
+
+    def __init__(self, own_socket: int) -> None:
+        self.pools = find_pools()
+        renewed = {thread for pool in self.pools for thread in pool._threads}
+        others = set(threading.enumerate()) - renewed - {threading.current_thread()}
+        self.threads = sorted(thread.name for thread in others)
+        self.sockets = sum(
+            stat.S_ISSOCK(mode) and file != own_socket for file, mode, _ in list_files()
+        )
+
+    def take_over(self) -> None:
+        """Gives a copy its own position in each file, and thread pools that start new threads."""
+        for file, mode, path in list_files():
+            if stat.S_ISREG(mode) and not path.startswith("/memfd:"):
+                reopen_file(file, path)
+        for pool in self.pools:
+            pool._threads, pool._work_queue = set(), queue.SimpleQueue()
+            pool._idle_semaphore = threading.Semaphore(0)
+
+
+def find_pools() -> list[Any]:
+    """Returns the instances of ThreadPoolExecutor, which has no public way to survive a fork."""
+    module = sys.modules.get("concurrent.futures.thread")
+    if module is None or threading.active_count() == 1:
+        return []
+    return [x for x in gc.get_objects() if issubclass(type(x), module.ThreadPoolExecutor)]
+
+
+def list_files() -> Iterator[tuple[int, int, str]]:
+    """Yields descriptor, mode and path of the open files, except for the standard streams."""
+    for name in os.listdir("/proc/self/fd"):
+        try:
+            found = int(name), os.fstat(int(name)).st_mode, os.readlink(f"/proc/self/fd/{name}")
+        except OSError:  # the descriptor of the listing
+            continue
+        if found[0] > 2:
+            yield found
+
+
+def reopen_file(file: int, path: str) -> None:
+    """Gives a descriptor a position of its own. Processes that only write a file share one."""
+    flags = fcntl.fcntl(file, fcntl.F_GETFL)
+    if flags & os.O_ACCMODE == os.O_WRONLY or flags & os.O_PATH:
+        return
+    try:
+        own = os.open(f"/proc/self/fd/{file}", flags & (os.O_ACCMODE | os.O_APPEND | os.O_DIRECT))
+        os.lseek(own, os.lseek(file, 0, os.SEEK_CUR), os.SEEK_SET)
+    except OSError as error:
+        raise Refused(
+            f"keeps {path} open, and its lanes cannot open it again: {error.strerror}; "
+            "want a file that is opened in data[i]",
+            local=True,
+        ) from None
+    os.dup2(own, file, inheritable=os.get_inheritable(file))
+    os.close(own)
+
+
+def offer_to_children(file: str, source: str) -> None:
+    """Lets processes that multiprocessing spawns import the program. They get sys.path."""
+    memory = ctypes.CDLL(None).memfd_create(
+        b"program.zip", 1
+    )  # MFD_CLOEXEC; not each Python has it
+    text = f"__file__ = {file!r}\nexec(compile({source!r}, __file__, 'exec'))\n"
+    with open(memory, "wb", closefd=False) as out, zipfile.ZipFile(out, "w") as archive:
+        archive.writestr(f"{MODULE}.py", text)
+    sys.path.append(f"/proc/{os.getpid()}/fd/{memory}")

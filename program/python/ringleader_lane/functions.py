@@ -1,0 +1,120 @@
+"""Calls of the program's functions, with the optional arguments that they name."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import sys
+from collections.abc import Callable, Mapping
+from types import ModuleType
+from typing import Any, NamedTuple
+
+from .errors import Refused
+
+OPTIONAL = ("step", "steps", "key")
+
+# These parameters get their value also if they have a default. Other parameters with a default keep
+# it: steps=50 in loss may be the steps of a diffusion.
+DESPITE_DEFAULT = {
+    "loss": ("step",),
+    "gradient": ("step",),
+    "optimizer": ("step", "steps"),
+    "update": ("step", "steps"),
+}
+
+MAX_SUMS, MAX_NAME = 64, 100
+
+
+class Functions:
+    """The functions of a program."""
+
+    def __init__(self, module: ModuleType, seed: int) -> None:
+        self.module = module
+        self.step, self.steps, self.seed = 0, 0, seed  # of the next call
+        self.wanted: dict[str, list[str]] = {}  # by function
+
+    def has(self, name: str) -> bool:
+        return callable(getattr(self.module, name, None))
+
+    def call(self, name: str, *arguments: Any) -> Any:
+        function, process = getattr(self.module, name), os.getpid()
+        if name not in self.wanted:
+            self.wanted[name] = list_optional(name, function, len(arguments))
+        answer = function(*arguments, **{n: self.offer(n) for n in self.wanted[name]})
+        if os.getpid() != process:
+            os._exit(0)  # a copy that the program has made of itself
+        return answer
+
+    def offer(self, name: str) -> Any:
+        if name != "key":
+            return getattr(self, name)
+        import jax
+
+        # Without jax_enable_x64 a seed has 32 bits.
+        return jax.random.fold_in(jax.random.key(self.seed & 0x7FFFFFFF), self.seed >> 31)
+
+
+def list_optional(name: str, function: Callable[..., Any], positional: int) -> list[str]:
+    """Returns the optional parameters that a function has after its first ones."""
+    try:
+        parameters = list(inspect.signature(function).parameters.values())[positional:]
+    except ValueError:  # a compiled function may have no signature
+        return []
+    return [
+        p.name
+        for p in parameters
+        if p.name in OPTIONAL
+        and (p.default is p.empty or p.name in DESPITE_DEFAULT.get(name, ()))
+        and (p.name != "key" or "jax" in sys.modules)
+    ]
+
+
+class Loss(NamedTuple):
+    """What loss or gradient says about a shard."""
+
+    total: Any
+    divisor: Any  # the count; None: the number of examples
+    sums: dict[str, float] | None  # further numbers, for the curves
+
+
+def split_loss(answer: Any, function: str) -> Loss:
+    """Reads total, (total, count), (total, {name: sum}) or {"loss": total, name: sum}."""
+    total, named = answer, None
+    count: Any = None
+    if isinstance(answer, Mapping):
+        named = dict(answer)
+        if "loss" not in named:
+            raise Refused(
+                f'{function} returned a dict with {list(named)[:8]}; want one with "loss"', function
+            )
+        total = named.pop("loss")
+    elif isinstance(answer, tuple) and len(answer) == 2:
+        total, count = answer
+        if isinstance(count, Mapping):
+            count, named = None, dict(count)
+    if named is None:
+        return Loss(total, count, None)
+    count = named.pop("count", None)
+    if len(named) > MAX_SUMS or not all(map(is_name, named)):
+        raise Refused(
+            f"{function} returned the names {list(named)[:8]}; "
+            f"want at most {MAX_SUMS} texts of up to {MAX_NAME} printable characters",
+            function,
+        )
+    return Loss(total, count, {name: read_number(v, name, function) for name, v in named.items()})
+
+
+def is_name(name: Any) -> bool:
+    return isinstance(name, str) and 0 < len(name) <= MAX_NAME and name.isprintable()
+
+
+def read_number(value: Any, name: str, function: str) -> float:
+    """Returns a number, or the element of an array that has one."""
+    try:
+        return float(value.detach() if hasattr(value, "detach") else value)
+    except (TypeError, ValueError, RuntimeError):
+        shape = f" of shape {list(value.shape)}" if hasattr(value, "shape") else ""
+        raise Refused(
+            f"{function} returned {name} as a {type(value).__name__}{shape}; want one number",
+            function,
+        ) from None

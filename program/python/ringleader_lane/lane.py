@@ -1,0 +1,160 @@
+"""The requests that a copy of the program's process answers. Each method is one request."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy
+
+from .channel import Message, map_memory
+from .errors import Refused, describe_error
+from .inspection import inspect_program
+from .keeper import Keeper, read_state
+from .memory import map_parameters
+from .program import Program, read_sequences
+from .seeds import seed_libraries
+from .tensorfile import write_file
+from .words import WordSum
+
+if TYPE_CHECKING:
+    from .arrayrecipe import ArrayRecipe
+    from .arrays import ArrayProgram
+    from .torchprogram import TorchProgram
+    from .torchrecipe import TorchRecipe
+
+
+class Lane:
+    """Computes gradients or evaluates, or holds the state of a program with its own optimizer."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        # Each request is for one kind of program.
+        self.plain = cast("ArrayProgram | TorchProgram", program.network)
+        self.recipe = cast("ArrayRecipe | TorchRecipe", program.network)
+        self.keeper: Keeper
+        self.sum: WordSum
+
+    def inspect(self, request: Message, first_values: int) -> Message:
+        return inspect_program(self.program, request, first_values)
+
+    def constants(self, request: Message, file: int) -> Message:
+        """Writes the first values of some tensors that are not trained."""
+        self.program.begin_call(0, self.program.seed)
+        frozen = self.program.network.list_frozen()
+        write_file(file, {name: frozen[name] for name in request["names"]})
+        return {}
+
+    def bind(self, request: Message, parameters: int, gradient: int | None = None) -> Message:
+        """Maps the parameters, and the gradient of a program without its own optimizer."""
+        program = self.program
+        program.begin_call(0, program.seed)
+        program.has_extras = request["extras"]
+        memory = map_parameters(parameters, request["careful"])
+        if program.has_recipe:
+            self.recipe.bind_lane(memory, request["careful"])
+        else:
+            if self.plain.function == "gradient":
+                program.first_values()  # init may set globals
+            writable = None if gradient is None else map_memory(gradient, writable=True)
+            self.plain.bind(request, memory, writable)
+        if request["spans"]:
+            program.network.watch_spans(request["spans"], lambda span: program.tell({"span": span}))
+        program.watch_compiler()
+        return {}
+
+    def load(self, _: Message, state: int) -> Message:
+        """Is bind for evaluate and export of a program with its own optimizer."""
+        self.program.begin_call(0, self.program.seed)
+        self.recipe.load_model(read_state(state))
+        return {}
+
+    def read(self, request: Message, batch: int) -> Message:
+        return self.program.write_batch(request, batch)
+
+    def gradient(self, request: Message, gradient: int = -1, batch: int | None = None) -> Message:
+        if not self.program.has_recipe:
+            return self.program.add_gradient(request)
+        self.recipe.gradient.map_file(gradient)
+        if request["settings"] is not None:
+            self.recipe.follow_settings(request["settings"])
+        result = self.program.add_gradient(request, batch)
+        if request["summed"]:
+            return {**result, **self.sum.add_gradient()}
+        self.recipe.gradient.store()
+        return result
+
+    def begin_sum(self, request: Message, gradient: int) -> Message:
+        self.recipe.gradient.map_file(gradient)
+        self.sum = WordSum(self.recipe.gradient, request)
+        return {}
+
+    def take_sum(self, _: Message) -> Message:
+        return self.sum.take()
+
+    def start(self, request: Message, *files: int) -> Message:
+        """Makes this process hold the state. files has the lanes' memory, and a state, if any."""
+        memory = None if request["alone"] else files[0]
+        self.program.begin_call(0, self.program.seed)
+        state = read_state(files[-1] if request["restore"] else None)
+        self.keeper = self.recipe.open_keeper(request, memory, state)
+        self.program.watch_compiler()
+        return self.keeper.describe()
+
+    def update(self, request: Message, gradient: int) -> Message:
+        self.recipe.gradient.map_file(gradient)
+        self.program.begin_call(request["step"], request["seed"])
+        return self.keeper.update(request)
+
+    def hash(self, _: Message) -> Message:
+        return {"hash": self.keeper.combine(self.keeper.read_hashes())}
+
+    def dump(self, request: Message, file: int) -> Message:
+        self.keeper.dump(file, request["whole"])
+        return {}
+
+    def evaluate(self, request: Message) -> Message:
+        return self.program.evaluate(request["step"])
+
+    def evaluate_here(self, request: Message) -> Message:
+        """Evaluates in the process that holds the state. spoiled says how that has changed it."""
+        keeper = self.keeper
+        before = keeper.survey_program().found
+        try:
+            answer = self.evaluate(request)
+        finally:
+            keeper.undo_modes()
+        try:
+            keeper.refuse_changes("evaluate", before)
+            if keeper.read_hashes() != keeper.hashes:
+                raise Refused("evaluate changes the model that is trained; want a copy", "evaluate")
+        except Refused as error:
+            return {"spoiled": describe_error(error, self.program.file)}
+        return answer
+
+    def export(self, request: Message) -> Message:
+        self.program.begin_call(request["step"], self.program.seed)
+        self.program.network.export(request["directory"])
+        return {}
+
+    def embed_users(self, _: Message, histories: int, vectors: int) -> Message:
+        """Writes the vectors of the users with these histories to a file."""
+        return self._write_vectors("users", list(read_sequences(histories)), vectors)
+
+    def embed_items(self, request: Message, vectors: int) -> Message:
+        """Writes the vectors of some items to a file."""
+        return self._write_vectors("items", numpy.arange(request["from"], request["to"]), vectors)
+
+    def _write_vectors(self, function: str, argument: Any, file: int) -> Message:
+        """Writes the vectors that a function of the program returns, with unit length."""
+        seed_libraries(0)
+        vectors = self.program.network.embed(function, argument)
+        if vectors.ndim != 2 or len(vectors) != len(argument):
+            raise Refused(
+                f"{function} returned the shape {list(vectors.shape)}; want a row for each of the {len(argument)} {function}",
+                function,
+            )
+        lengths = numpy.sqrt(numpy.square(vectors, dtype=numpy.float64).sum(axis=1, keepdims=True))
+        unit = (vectors / numpy.maximum(lengths, 1e-30)).astype(numpy.float32)
+        with open(file, "wb") as out:
+            out.write(unit.tobytes())
+        return {}

@@ -1,0 +1,100 @@
+"""What a user should know about a program that Ringleader trains all the same."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from typing import TYPE_CHECKING, Any
+
+from .channel import Message
+from .errors import find_function
+
+if TYPE_CHECKING:
+    from .program import Program
+
+
+def watch_environment(withheld: list[str], file: str) -> set[str]:
+    """Returns a set that gets each withheld variable which code in the program's folder reads."""
+    folder, asked = os.path.dirname(file) + os.sep, set()
+
+    class Watched(type(os.environ)):  # type: ignore[misc]
+        def __getitem__(self, name: str) -> Any:
+            if name in withheld:
+                frame: Any = sys._getframe(1)
+                while frame.f_globals.get("__name__") in ("os", "collections.abc"):
+                    frame = frame.f_back
+                path = frame.f_code.co_filename
+                if path.startswith(folder) and "site-packages" not in path:
+                    asked.add(name)
+            return super().__getitem__(name)
+
+    if withheld:
+        os.environ.__class__ = Watched
+    return asked
+
+
+def list_notes(program: Program, shards: list[Message], results: list[Message]) -> list[str]:
+    """Returns sentences for the user. results are those of the first shards."""
+    file, function = program.file, program.network.function
+    notes = [
+        f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
+        "because the name may be that of a credential; pass the value in what.program.config"
+        for name in sorted(program.withheld)
+    ]
+    notes += [f"{find_function(file, at)}: {text}" for at, text in program.network.notes]
+    notes += list_hidden_neighbours(file)
+    for name in ("optimizer", "update"):
+        if program.functions.has(name) and not program.has_recipe:
+            notes.append(
+                f"{find_function(file, name)}: the job does not call {name}; "
+                "for the program's own update, set what.optimizer.name to program"
+            )
+    if not any(result["count"] for result in results):
+        notes.append(
+            f"{find_function(file, function)}: {function} returns the count 0 for the first "
+            "shards; a step in which nothing counts has the loss 0"
+        )
+    elif is_mean(program, shards[0]):
+        notes.append(
+            f"{find_function(file, function)}: {function} seems to return the mean over the "
+            "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"
+        )
+    return notes
+
+
+def list_hidden_neighbours(file: str) -> list[str]:
+    """Names the imported modules that Python alone would have taken from the program's folder."""
+    folder, notes = os.path.dirname(file), []
+    for name, module in list(sys.modules.items()):
+        taken = None if "." in name or name == "__main__" else getattr(module, "__file__", None)
+        for path in (f"{name}.py", f"{name}/__init__.py") if isinstance(taken, str) else ():
+            beside = os.path.join(folder, path)
+            if beside not in (taken, file) and os.path.isfile(beside):
+                notes.append(
+                    f"import {name} takes {taken}, and not {path} beside the program; "
+                    "rename one of them, or put the folder first in sys.path"
+                )
+    return notes
+
+
+def is_mean(program: Program, shard: Message) -> bool:
+    """Tells whether the losses of two halves of a shard add up to twice that of the whole.
+
+    A program may work only with full batches, so an error proves nothing.
+    """
+    indices = shard["indices"]
+    half = len(indices) // 2
+    if not half:
+        return False
+    with contextlib.ExitStack() as block:
+        block.enter_context(contextlib.suppress(Exception))
+        block.enter_context(contextlib.redirect_stdout(None))
+        if "torch._dynamo" in sys.modules:  # other shapes would be compiled again
+            block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
+        whole = program.compute_loss(shard)
+        if whole.divisor is None:
+            parts = indices[:half], indices[half:]
+            total = sum(program.compute_loss({**shard, "indices": p}).total for p in parts)
+            return bool(1.6 < total / whole.total < 2.4)
+    return False

@@ -1,0 +1,231 @@
+"""The process that holds the state of a PyTorch program with its own optimizer, and updates it."""
+
+from __future__ import annotations
+
+import base64
+import mmap
+import os
+from typing import Any
+
+import torch
+
+from .channel import Message, map_memory
+from .errors import Refused
+from .hidden import Survey
+from .keeper import Keeper, State
+from .tensorfile import Stored
+from .torchparts import Parts, TensorTable
+from .torchrecipe import TorchRecipe, is_like
+from .torchsettings import apply_settings, has_extra_state, read_settings
+from .torchtensors import (
+    CPU,
+    Tensors,
+    hash_tensors,
+    list_tensors,
+    load_tensors,
+    replace_tensor,
+    store_tensor,
+)
+from .words import lay_out
+
+OF_MODULE = frozenset(vars(torch.nn.Module()))  # attributes that each layer has
+
+
+class TorchKeeper(Keeper):
+    """On a CPU the stored tensors lie in their slots, so an update in place also publishes them."""
+
+    def __init__(
+        self, recipe: TorchRecipe, request: Message, memory: int | None, state: State
+    ) -> None:
+        super().__init__(recipe.functions, request)
+        self.recipe, self.network, self.device = recipe, recipe.network, recipe.device
+        if memory is not None:
+            os.ftruncate(memory, max(recipe.place_slots()[1], mmap.PAGESIZE))
+            recipe.map_slots(map_memory(memory, writable=True))
+        recipe.move_network()
+        self.tensors = list_tensors(self.network)[0]
+        self.stored = self.tensors.keys() - self.constants.keys()
+        self.at_home: set[str] = set()  # the tensors that lie in their slots
+        self.hashes = self.hash_tensors(self.tensors)
+        self.move_home()
+        if not state.tree:
+            load_tensors(self.network, state.tensors, more_rows=True)
+        returned = self.functions.call("optimizer", self.network, recipe.config)
+        self.parts = Parts(returned, self.network)
+        self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
+        self.begin(state)
+
+    def restore_model(self, state: State) -> None:
+        settings = state.tree["settings"]
+        self.stored, self.summed = set(settings["stored"]), set(settings["summed"])
+        self.move_home()
+        load_tensors(self.network, state.tensors)
+        apply_settings(self.network, settings)
+
+    def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
+        return TensorTable(self.device, stored)
+
+    def describe_optimizer(self) -> Any:
+        return self.parts.describe()
+
+    def read_optimizer(self) -> Any:
+        return self.parts.read_state()
+
+    def write_optimizer(self, state: Any, described: Any) -> None:
+        self.parts.write_state(state, described)
+
+    def list_model(self) -> dict[str, Stored]:
+        return {n: store_tensor(t) for n, t in self.tensors.items() if n in self.stored}
+
+    def list_sizes(self) -> dict[str, int]:
+        return lay_out({n: t.numel() for n, t in self.tensors.items() if n in self.summed})
+
+    def hash_tensors(self, tensors: Tensors) -> dict[str, int]:
+        return dict(zip(tensors, hash_tensors(tensors.values(), self.device), strict=True))
+
+    def read_hashes(self) -> dict[str, int]:
+        tensors, slots = list_tensors(self.network)[0], self.recipe.slots
+        if slots:  # what the lanes read
+            tensors.update((name, slots[name]) for name in self.stored)
+        return self.hash_tensors(tensors)
+
+    def move_home(self) -> None:
+        """Moves stored tensors to their slots, unless the program has given them other memory."""
+        for name in self.stored if self.recipe.slots else ():
+            first, slot = self.recipe.first[name], self.recipe.slots[name]
+            if self.tensors[name].data_ptr() == first.data_ptr():
+                replace_tensor(self.network, name, slot.copy_(first))
+                self.at_home.add(name)
+
+    def publish(self, function: str) -> Message:
+        self.tensors = self.check_form(function)
+        settings = read_settings(self.network)
+        self.summed.update(settings["trained"])
+        before, self.hashes = self.hashes, self.hash_tensors(self.tensors)
+        self.changed = [name for name in self.tensors if self.hashes[name] != before[name]]
+        self.stored.update(self.changed, self.summed)
+        for name in self.summed:
+            if (t := self.tensors[name]).dtype != torch.float32:
+                raise Refused(
+                    f"{function} thaws {name}, which is {t.dtype}; want float32", function
+                )
+        self.fill_slots()
+        settings["stored"] = [name for name in self.tensors if name in self.stored]
+        settings["summed"] = [name for name in self.tensors if name in self.summed]
+        self.recipe.follow_settings(settings)
+        return settings
+
+    def check_form(self, function: str) -> Tensors:
+        """Returns the model's tensors, which must have the names, shapes and types of the first."""
+        tensors, first = list_tensors(self.network)[0], self.recipe.first
+        for name in {**first, **tensors}:
+            if name not in first or name not in tensors or not is_like(tensors[name], first[name]):
+                raise Refused(
+                    f"{function} adds, removes, ties or reshapes {name}; "
+                    "want the tensors that model returns, with other values",
+                    function,
+                )
+        return {name: tensors[name] for name in first}
+
+    def fill_slots(self) -> None:
+        """Copies the stored tensors that do not lie in their slots, as after p.data = ..."""
+        slots = self.recipe.slots
+        if not slots:
+            return
+        self.move_home()
+        away = [n for n in self.stored if self.tensors[n].data_ptr() != slots[n].data_ptr()]
+        left = [slots[name] for name in away if name in self.at_home]
+        self.at_home.difference_update(away)
+        if left:  # another tensor may still use such a slot, as after a swap
+
+            def is_left(address: int) -> bool:
+                return any(0 <= address - slot.data_ptr() < slot.nbytes for slot in left)
+
+            self.parts.copy_views(is_left)
+            for name, t in self.tensors.items():
+                if is_left(t.data_ptr()):
+                    replace_tensor(self.network, name, t.detach().clone())
+        for name in away:
+            slots[name].copy_(self.tensors[name].detach())
+        self.hashes.update(self.hash_tensors({name: slots[name] for name in away}))
+
+    def take_gradient(self, shards: list[Message]) -> None:
+        self.tensors = list_tensors(self.network)[0]
+        parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
+        self.recipe.gradient.load()
+        gradients = self.recipe.gradient.cut(parameters)
+        touched = 0
+        for shard in shards:
+            touched |= int(shard["touched"][::-1], 2)
+        self.touched = {n: g for i, (n, g) in enumerate(gradients.items()) if touched >> i & 1}
+        for name, p in parameters.items():
+            p.grad = self.touched[name].data if name in self.touched else None
+        for name in {name for shard in shards for name in shard["buffers"]}:
+            self.take_buffer(name, shards)
+
+    def take_buffer(self, name: str, shards: list[Message]) -> None:
+        """Gives a buffer the value of the lowest shard, or a running statistic the mean of all."""
+        buffer = self.tensors[name].detach()
+
+        def read(shard: Message) -> torch.Tensor:
+            text = shard["buffers"].get(name)
+            if text is None:
+                return buffer.to(CPU)
+            data = bytearray(base64.b64decode(text))
+            return torch.frombuffer(data, dtype=buffer.dtype).view(buffer.shape)
+
+        if name in self.recipe.running:
+            total = sum(read(shard).double() * shard["examples"] for shard in shards)
+            buffer.copy_(total / sum(shard["examples"] for shard in shards))
+        else:
+            buffer.copy_(read(shards[0]))
+
+    def apply_gradient(self) -> float | None:
+        rate = self.parts.read_rate()
+        if self.functions.has("update"):
+            self.functions.call("update", self.network, self.parts.returned)
+        else:
+            self.parts.step()
+        # The next shard overwrites the gradient, of which the optimizer may have kept a view.
+        vector = self.recipe.gradient.vector
+        begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes
+        self.parts.copy_views(lambda address: begin <= address < end)
+        # A scheduler has set the rate of the next step by now.
+        return rate if self.parts.has_scheduler else self.parts.read_rate()
+
+    def check_update(self, function: str) -> None:
+        floats = [name for name in self.changed if self.tensors[name].is_floating_point()]
+        sums = [self.tensors[name].detach().sum(dtype=torch.float32) for name in floats]
+        finite = torch.stack(sums).isfinite().tolist() if sums else []
+        for name in (name for name, is_finite in zip(floats, finite, strict=True) if not is_finite):
+            t = self.tensors[name]
+            if t.isnan().any() or (name in self.summed and t.isinf().any()):
+                raise self.refuse_value(function, name)
+        known = self.parts.list_known()
+        for name in self.touched.keys() - self.changed if known is not None else ():
+            if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():
+                raise Refused(
+                    f"optimizer leaves out {name}, which has a gradient and would never be trained; "
+                    "want it in an optimizer, or requires_grad_(False) in model",
+                    "optimizer",
+                )
+
+    def undo_modes(self) -> None:
+        apply_settings(self.network, self.settings)
+
+    def survey_program(self) -> Survey:
+        stored, caches = list_tensors(self.network)
+        layers = dict(self.network.named_modules(prefix="model"))
+        survey = self.begin_survey([*stored.values(), *layers.values(), *self.parts.parts.values()])
+        survey.add_all("model.", caches)
+        for name, layer in layers.items():
+            own = vars(layer).keys() - OF_MODULE
+            if own and not has_extra_state(layer):
+                survey.add_all(name + ".", {key: vars(layer)[key] for key in own})
+        return survey
+
+    def survey_optimizer(self) -> Survey:
+        known = [*self.tensors.values(), *self.network.modules(), *self.parts.parts.values()]
+        survey = Survey(self.file, known)
+        survey.add_all("", self.parts.list_attributes())
+        return survey

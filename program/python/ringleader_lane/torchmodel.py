@@ -1,0 +1,194 @@
+"""What all programs with a torch.nn.Module have in common, whoever updates them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+import numpy
+import torch
+
+from .errors import Refused
+from .functions import Functions, Loss, split_loss
+from .spans import Spans
+from .tensorfile import Stored
+from .torchtensors import CPU, can_store, list_aliases, list_tensors, move_batch, store_tensor
+from .torchwatch import find_line
+
+torch.set_num_threads(1)
+torch.set_num_interop_threads(1)
+# With TORCHINDUCTOR_DETERMINISTIC, which the worker sets, this is use_deterministic_algorithms.
+# That function imports the compiler, which takes a second.
+torch.set_deterministic_debug_mode("error")
+# Filling new memory would cost time in each operator.
+torch.utils.deterministic.fill_uninitialized_memory = False
+
+
+class TorchModel:
+    """A program with model(config) and loss(model, batch).
+
+    The process that opens the program uses no GPU, since its copies could not use one then. So the
+    module is made on the CPU, and a copy moves it.
+    """
+
+    function = "loss"  # computes the loss
+
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        """device is the name of a torch.device."""
+        self.functions, self.device = functions, torch.device(device)
+        self.network = functions.call("model", config)
+        if not isinstance(self.network, torch.nn.Module):
+            raise Refused(
+                f"model returned a {type(self.network).__name__}; want a torch.nn.Module", "model"
+            )
+        self.notes = note_resting(self.network)  # with the function that each is about
+        self.network.train()
+        self.parameters = {n: p for n, p in self.network.named_parameters() if p.requires_grad}
+        for name, p in self.parameters.items():
+            if torch.nn.parameter.is_lazy(p):
+                raise Refused(
+                    f"model has {name} without a shape; call the module once before you return it",
+                    "model",
+                )
+            if p.dtype != torch.float32 or p.layout != torch.strided or p.device.type != "cpu":
+                raise Refused(
+                    f"model has {name} as {p.dtype} on {p.device}; want torch.float32 on the CPU",
+                    "model",
+                )
+        if not self.parameters:
+            raise Refused("model has no parameters that require a gradient", "model")
+        if torch.cuda.is_initialized():
+            raise Refused(
+                "uses the GPU before loss is called; want data and model on the CPU: "
+                "the model and each batch are moved to the GPU"
+            )
+        self.first = {name: t.detach() for name, t in list_tensors(self.network)[0].items()}
+        self.gradients: dict[str, torch.Tensor] = {}
+        self.spans: Spans | None = None  # set in a lane
+
+    def describe_versions(self) -> str:
+        """Names what decides the bits of a gradient."""
+        if self.device.type == "cuda":
+            return f"torch {torch.__version__} {torch.cuda.get_device_name()}"
+        return f"torch {torch.__version__} {torch.backends.cpu.get_cpu_capability()}"
+
+    def list_frozen(self) -> dict[str, Stored]:
+        """Returns the first values of the tensors of state_dict that are not trained."""
+        frozen = {name: t for name, t in self.first.items() if name not in self.parameters}
+        return {name: store_tensor(t) for name, t in frozen.items() if can_store(t)}
+
+    def list_aliases(self) -> dict[str, str]:
+        return {a: n for a, n in list_aliases(self.network).items() if can_store(self.first[n])}
+
+    def move_network(self) -> None:
+        if self.device.type == "cuda" and not torch.cuda.is_available():
+            raise Refused(
+                f"cannot use the GPU: torch {torch.__version__} finds none; "
+                "install a PyTorch with CUDA for how.python",
+                local=True,
+            )
+        if self.device != CPU:
+            self.network.to(self.device)
+
+    def make_tensors(self) -> AbstractContextManager[Any]:
+        """Lets the program make new tensors where the network is."""
+        torch.backends.cudnn.benchmark = False  # it would choose kernels by their time
+        return nullcontext() if self.device == CPU else self.device
+
+    def collate(self, examples: list[Any]) -> Any:
+        return torch.utils.data.default_collate(examples)
+
+    def call(self, batch: Any) -> tuple[Loss, None]:
+        if self.device != CPU:
+            batch = move_batch(batch, self.device)
+        with self.make_tensors():
+            loss = split_loss(self.functions.call("loss", self.network, batch), "loss")
+        if not isinstance(loss.total, torch.Tensor) or loss.total.numel() != 1:
+            what = f"a {type(loss.total).__name__}"
+            if isinstance(loss.total, torch.Tensor):
+                what = f"a tensor of shape {list(loss.total.shape)}"
+            raise Refused(
+                f"loss returned {what}; want one number, summed over the examples, or (sum, count)",
+                "loss",
+            )
+        return loss, None
+
+    def run_backward(self, total: torch.Tensor, early: bool) -> None:
+        """Adds to the gradients. early: the worker learns of each span that is complete."""
+        if not total.requires_grad:
+            raise Refused(
+                "loss returned a number that depends on no parameter; "
+                "want no torch.no_grad() and no .item()",
+                "loss",
+            )
+        if self.spans:
+            self.spans.watch(early)
+        with self.make_tensors():  # torch.utils.checkpoint computes parts of loss again
+            total.backward()
+        if self.spans:
+            self.spans.watch(False)
+        for name, gradient in self.gradients.items():
+            if name in self.parameters and self.parameters[name].grad is not gradient:
+                raise Refused(
+                    f"loss replaced the gradient of {name}; "
+                    "want no zero_grad() and no assignment to .grad",
+                    "loss",
+                )
+
+    def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
+        """Returns an error at the line of loss that changes a tensor. again calls loss."""
+        file = os.fspath(self.functions.module.__file__ or "")
+        return Refused(text, "loss", line=find_line(self.network, name, file, again))
+
+    def evaluate(self, config: Any) -> Any:
+        self.network.eval()
+        with torch.no_grad(), self.make_tensors(), self.draw_on_host():
+            return self.functions.call("evaluate", self.network, config)
+
+    def draw_on_host(self) -> AbstractContextManager[Any]:
+        return nullcontext() if self.device == CPU else DrawOnHost(self.device)
+
+    def export(self, directory: str) -> None:
+        self.network.eval()
+        with torch.no_grad():
+            self.functions.call("export", self.network, directory)
+
+    def embed(self, function: str, argument: Any) -> Any:
+        """Returns what users or items returns, as a numpy array."""
+        if isinstance(argument, numpy.ndarray):
+            argument = torch.from_numpy(argument).to(self.device)
+        self.network.eval()
+        with torch.no_grad(), self.make_tensors():
+            return self.functions.call(function, self.network, argument).detach().cpu().numpy()
+
+
+class DrawOnHost(torch.overrides.TorchFunctionMode):  # type: ignore[misc]
+    """Draws random numbers on the CPU, as dataset did, so that evaluate gets the same split."""
+
+    DRAWS = (torch.rand, torch.randn, torch.randint, torch.randperm)
+
+    def __init__(self, target: torch.device) -> None:
+        super().__init__()
+        self.target = target
+
+    def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
+        keywords = kwargs or {}
+        if func not in self.DRAWS or keywords.get("device") is not None:
+            return func(*args, **keywords)
+        drawn = func(*args, **{**keywords, "device": CPU})
+        return drawn if func is torch.randperm else drawn.to(self.target)  # indices fit any tensor
+
+
+def note_resting(network: torch.nn.Module) -> list[tuple[str, str]]:
+    """Names layers that model has put in eval mode, if that mode changes what they do."""
+    resting = [
+        name
+        for name, layer in network.named_modules()
+        if network.training and not layer.training
+        if getattr(layer, "track_running_stats", False) or "Dropout" in type(layer).__name__
+    ]
+    more = f" and {len(resting) - 1} more layers" if len(resting) > 1 else ""
+    text = "in eval() mode, and the job calls train(); to freeze a layer, call its eval() in loss"
+    return [("model", f"model returns {name}{more} {text}") for name in resting[:1]]

@@ -1,0 +1,61 @@
+"""What the state of a torch.nn.Module has beside its tensors.
+
+Settings are JSON with these lists of names:
+
+- stored: the tensors in the state. The others are large, and have their first values.
+- summed: the parameters in the gradient: all that have required one in some step.
+- trained: the parameters that require a gradient now.
+- resting: the layers in eval mode.
+
+Their field extra has get_extra_state() of the layers that define it.
+"""
+
+from __future__ import annotations
+
+import base64
+from typing import Any
+
+import numpy
+import torch
+
+from .channel import Message
+from .tensorfile import Stored
+from .torchtensors import load_tensor, store_tensor
+from .trees import decode_tree, encode_tree
+
+
+def has_extra_state(layer: torch.nn.Module) -> bool:
+    return type(layer).get_extra_state is not torch.nn.Module.get_extra_state
+
+
+def read_settings(network: torch.nn.Module) -> Message:
+    """Returns the settings but for stored and summed."""
+    layers = dict(network.named_modules())
+    extra = {n: layer.get_extra_state() for n, layer in layers.items() if has_extra_state(layer)}
+    return {
+        "trained": [name for name, p in network.named_parameters() if p.requires_grad],
+        "resting": [name for name, layer in layers.items() if not layer.training],
+        "extra": encode_tree(extra, "get_extra_state()", put_inline),
+    }
+
+
+def apply_settings(network: torch.nn.Module, settings: Message) -> None:
+    trained, resting = set(settings["trained"]), set(settings["resting"])
+    for name, p in network.named_parameters():
+        p.requires_grad_(name in trained)
+    for name, layer in network.named_modules():
+        layer.training = name not in resting
+    for name, extra in decode_tree(settings["extra"], get_inline).items():
+        network.get_submodule(name).set_extra_state(extra)
+
+
+def put_inline(_: str, array: Any) -> Any:
+    stored = store_tensor(torch.as_tensor(array))
+    content = base64.b64encode(stored.read()).decode()
+    return [stored.dtype, stored.shape, content, isinstance(array, numpy.ndarray)]
+
+
+def get_inline(entry: Any) -> Any:
+    dtype, shape, content, is_numpy = entry
+    t = load_tensor(Stored(dtype, shape, lambda: numpy.frombuffer(base64.b64decode(content), "u1")))
+    return t.numpy() if is_numpy else t

@@ -1,0 +1,160 @@
+"""The tensors of a torch.nn.Module: their names, bytes and hashes."""
+
+from __future__ import annotations
+
+import math
+import mmap
+import warnings
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import numpy
+import torch
+
+from .errors import Refused
+from .memory import KEYS, ROW, hash_memory, view_memory
+from .tensorfile import OPTIMIZER, TYPES, Stored
+
+CPU = torch.device("cpu")
+
+Tensors = dict[str, torch.Tensor]
+
+
+def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
+    """Returns the parameters and buffers that state_dict has, and the other buffers.
+
+    A tensor with several names has only the first.
+    """
+    stored: Tensors = {}
+    others: Tensors = {}
+    seen = set()
+    for prefix, layer in network.named_modules():
+        for key, t in (*layer._parameters.items(), *layer._buffers.items()):
+            if t is not None and id(t) not in seen:
+                seen.add(id(t))
+                kind = others if key in layer._non_persistent_buffers_set else stored
+                kind[f"{prefix}.{key}" if prefix else key] = t
+    return stored, others
+
+
+def list_aliases(network: torch.nn.Module) -> dict[str, str]:
+    """Returns the further names that tensors have in state_dict, with their first names."""
+    names = {id(t): name for name, t in list_tensors(network)[0].items()}
+    entries = network.state_dict(keep_vars=True).items()
+    return {key: names[id(t)] for key, t in entries if names.get(id(t), key) != key}
+
+
+def replace_tensor(network: torch.nn.Module, name: str, value: torch.Tensor) -> None:
+    """Gives a parameter or a buffer other memory."""
+    prefix, _, key = name.rpartition(".")
+    layer = network.get_submodule(prefix)
+    if key in layer._buffers and layer._buffers[key].grad_fn is not None:
+        layer._buffers[key] = value  # .data would keep the graph
+    else:
+        (layer._buffers if key in layer._buffers else layer._parameters)[key].data = value
+
+
+def dense_strides(t: torch.Tensor) -> tuple[int, ...]:
+    """Returns the strides of a copy without gaps that has the memory format of t."""
+    return tuple(torch.empty_like(t, device="meta").stride())
+
+
+def is_dense(t: torch.Tensor) -> bool:
+    return bool(t.is_contiguous() or t.stride() == dense_strides(t))
+
+
+def wrap_memory(memory: mmap.mmap, dtype: torch.dtype = torch.float32) -> torch.Tensor:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # about memory that cannot be written to
+        return torch.frombuffer(memory, dtype=dtype)
+
+
+def cut_vector(vector: torch.Tensor, shapes: dict[str, list[int]]) -> Tensors:
+    """Returns the tensors that lie one behind the other in a vector."""
+    parts = vector.split([math.prod(shape) for shape in shapes.values()])
+    return {name: part.view(shapes[name]).data for name, part in zip(shapes, parts, strict=True)}
+
+
+def flat_bytes(t: torch.Tensor) -> torch.Tensor:
+    """Returns the memory of a tensor as uint8, or that of a copy if it has gaps."""
+    dense = t.detach() if is_dense(t) else t.detach().contiguous()
+    return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
+
+
+def hash_tensors(tensors: Iterable[torch.Tensor], device: torch.device) -> list[int]:
+    """Returns a hash of each tensor. A GPU computes them itself, and has other ones than a CPU."""
+    if device == CPU:
+        return [
+            hash_memory(
+                view_memory(t.data_ptr(), t.nbytes) if is_dense(t) else flat_bytes(t).numpy()
+            )
+            for t in tensors
+        ]
+    keys = torch.from_numpy(KEYS.view(numpy.int64)).to(device)
+    hashes = [hash_on_device(flat_bytes(t), keys) for t in tensors]
+    return list(torch.stack(hashes).to(CPU).tolist()) if hashes else []
+
+
+def hash_on_device(data: torch.Tensor, keys: torch.Tensor) -> torch.Tensor:
+    """Hashes bytes by the sums of their rows and columns, which need no copy of the bytes."""
+    whole = len(data) // (8 * ROW) * 8 * ROW if data.storage_offset() % 8 == 0 else 0
+    rest = data[whole:].long()
+    if whole:
+        rows = data[:whole].view(torch.int64).view(-1, ROW)
+        rest = torch.cat([rest, rows.sum(0), rows.sum(1)])
+    rows = torch.nn.functional.pad(rest, (0, -len(rest) % ROW)).view(-1, ROW)
+    return ((rows * keys).sum(1) * torch.arange(1, 2 * len(rows), 2, device=keys.device)).sum()
+
+
+def can_store(t: torch.Tensor) -> bool:
+    return t.layout == torch.strided and str(t.dtype).removeprefix("torch.") in TYPES
+
+
+def store_tensor(t: torch.Tensor) -> Stored:
+    return Stored(
+        str(t.dtype).removeprefix("torch."),
+        list(t.shape),
+        lambda: flat_bytes(t.detach().to(CPU).contiguous()).numpy(),
+    )
+
+
+def load_tensor(stored: Stored) -> torch.Tensor:
+    """Returns a new tensor on the CPU."""
+    t = torch.empty(stored.shape, dtype=getattr(torch, stored.dtype), device=CPU)
+    flat_bytes(t).numpy()[:] = stored.read()
+    return t
+
+
+def load_tensors(
+    network: torch.nn.Module, stored: dict[str, Stored], more_rows: bool = False
+) -> None:
+    """Gives tensors of a module the values of a state. Other tensors and rows keep theirs."""
+    tensors = list_tensors(network)[0]
+    for name in (name for name in stored if not name.startswith(OPTIMIZER)):
+        t, value = tensors.get(name), load_tensor(stored[name])
+        if t is not None and t.ndim == value.ndim > 0 and len(t) > len(value) and more_rows:
+            t = t[: len(value)]
+        if t is None or t.shape != value.shape or t.dtype != value.dtype:
+            here = f"no tensor {name}" if t is None else f"{name} as {t.dtype} {list(t.shape)}"
+            raise Refused(
+                f"model has {here}, and the checkpoint has {value.dtype} {list(value.shape)}; "
+                "want the model of the checkpoint",
+                "model",
+            )
+        if is_dense(t):
+            t.detach().copy_(value)
+        else:  # it may repeat its elements
+            replace_tensor(network, name, value.to(t.device))
+
+
+def move_batch(value: Any, device: torch.device) -> Any:
+    """Returns a batch with its tensors on a device. Other values stay as they are."""
+    if hasattr(value, "to"):  # a tensor, or a batch of a library such as transformers
+        return value.to(device)
+    if isinstance(value, Mapping):
+        return {key: move_batch(part, device) for key, part in value.items()}
+    if isinstance(value, tuple) and hasattr(value, "_fields"):  # a namedtuple
+        return type(value)(*(move_batch(part, device) for part in value))
+    if isinstance(value, (list, tuple)):
+        return type(value)(move_batch(part, device) for part in value)
+    return value

@@ -1,0 +1,116 @@
+"""Finds the tensors of a model that loss changes, and the line that does it."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from collections.abc import Callable, Collection
+from types import FrameType
+from typing import Any
+
+import torch
+
+from .memory import hash_memory, protect_memory
+from .torchtensors import CPU, hash_tensors, is_dense, list_tensors, replace_tensor
+
+MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
+
+
+class Watch:
+    """Remembers the tensors of a model.
+
+    To hash a large frozen model after each shard would be slow. So its memory is protected, and a
+    write ends the process. The next process is careful: it protects nothing, and hashes all.
+    """
+
+    def __init__(self, network: torch.nn.Module, device: torch.device) -> None:
+        self.network, self.device = network, device
+        stored, self.caches = list_tensors(network)
+        self.tensors = {**stored, **self.caches}
+        self.held = {name: t.detach() for name, t in self.tensors.items()}  # keeps the memory
+        self.edges: dict[str, list[memoryview]] = {}  # what is open of the protected tensors
+        self.marks: dict[str, Any] = {}
+
+    def protect(self, names: Collection[str], read_only: Collection[str]) -> None:
+        """Protects tensors on the CPU. The memory of those that are read_only is protected."""
+        for name, t in self.held.items():
+            if name in read_only:
+                self.edges[name] = []
+            elif name in names and is_dense(t):
+                self.edges[name] = protect_memory(t.data_ptr(), t.nbytes)
+
+    def renew(self) -> None:
+        """Takes the present values for the right ones."""
+        self.marks = self.mark_tensors()
+
+    def mark_tensors(self) -> dict[str, Any]:
+        whole = [name for name in self.held if name not in self.edges]
+        hashes = hash_tensors((self.held[name] for name in whole), self.device)
+        edges = {name: list(map(hash_memory, parts)) for name, parts in self.edges.items()}
+        return {**dict(zip(whole, hashes, strict=True)), **edges}
+
+    def find_changes(self) -> dict[str, torch.Tensor | None]:
+        """Returns the tensors that have other values, by name; None: it is gone.
+
+        A buffer outside of state_dict that is new, or has another shape, is a cache and no change.
+        """
+        stored, caches = list_tensors(self.network)
+        marks = self.mark_tensors()
+        changes: dict[str, torch.Tensor | None] = {
+            name: t for name, t in stored.items() if name not in self.held
+        }
+        for name, held in self.held.items():
+            now = stored.get(name, caches.get(name))
+            if now is None or now.shape != held.shape or now.dtype != held.dtype:
+                if name not in self.caches:
+                    changes[name] = now
+            elif marks[name] != self.marks[name] or self.is_replaced(name, now):
+                changes[name] = now
+        return changes
+
+    def is_replaced(self, name: str, now: torch.Tensor) -> bool:
+        """Tells whether other values have taken the place of a tensor."""
+        held = self.held[name]
+        if now is not self.tensors[name] and self.tensors[name].requires_grad:
+            return True
+        if now.data_ptr() == held.data_ptr():
+            return False
+        first, second = hash_tensors([now.contiguous(), held.contiguous()], self.device)
+        if first == second:  # as after LSTM.flatten_parameters
+            replace_tensor(self.network, name, held)
+        return first != second
+
+
+def find_line(
+    network: torch.nn.Module, name: str, file: str, compute: Callable[[], Any]
+) -> int | None:
+    """Computes a loss again, and returns the line of the file after which a tensor has changed."""
+
+    def probe() -> Any:
+        stored, caches = list_tensors(network)
+        t = stored.get(name, caches.get(name))
+        if t is None:
+            return None
+        values = hash_tensors([t.to(CPU)], CPU) if t.nbytes <= MAX_TRACED else None
+        return t.data_ptr(), t._version, t.requires_grad, values
+
+    before = probe()
+    lines: list[int] = []  # has the line that runs
+    found: list[int] = []
+
+    def trace(frame: FrameType, event: str, _: Any) -> Any:
+        if found or frame.f_code.co_filename != file:
+            return None
+        if lines and probe() != before:
+            found.append(lines[-1])
+        if event == "line":
+            lines[:] = [frame.f_lineno]
+        return trace
+
+    sys.settrace(trace)
+    try:
+        with contextlib.suppress(Exception):
+            compute()
+    finally:
+        sys.settrace(None)
+    return found[0] if found else None

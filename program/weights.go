@@ -1,0 +1,53 @@
+package program
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+)
+
+// DropFrozen returns the tensors of a whole model without those that the program makes itself:
+// further names of tensors, and constants that have their first values.
+func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.RawTensor {
+	return slices.DeleteFunc(slices.Clone(model), func(t checkpoints.RawTensor) bool {
+		if _, isAlias := d.Aliases[t.Name]; isAlias {
+			return true
+		}
+		i := slices.IndexFunc(d.Constants, func(c checkpoints.Constant) bool { return c.Name == t.Name })
+		if i < 0 {
+			return false
+		}
+		c, sum := d.Constants[i], sha256.Sum256(t.Data)
+		return c.Type == t.Type && slices.Equal(c.Shape, t.Shape) && c.SHA256 == hex.EncodeToString(sum[:])
+	})
+}
+
+// MatchWeights returns a state at step 0 for a program with its own optimizer. The weights must
+// have each trained parameter, and no tensor that the model lacks. With moreRows a tensor of the
+// model may have further rows, which keep their first values.
+func (d *Description) MatchWeights(weights []checkpoints.RawTensor, moreRows bool) (*checkpoints.OwnState, error) {
+	weights = d.DropFrozen(weights)
+	given := map[string]bool{}
+	for _, t := range weights {
+		given[t.Name] = true
+		i := slices.IndexFunc(d.Model, func(c checkpoints.Constant) bool { return c.Name == t.Name })
+		if i < 0 {
+			return nil, fmt.Errorf("the job has no tensor %q; want weights of the same network", t.Name)
+		}
+		m := d.Model[i]
+		grown := moreRows && len(m.Shape) > 0 && len(t.Shape) > 0 && m.Shape[0] > t.Shape[0] && slices.Equal(m.Shape[1:], t.Shape[1:])
+		if m.Type != t.Type || !slices.Equal(m.Shape, t.Shape) && !grown {
+			return nil, fmt.Errorf("its tensor %q is %s %v, the job's is %s %v; want weights of the same network",
+				t.Name, t.Type, t.Shape, m.Type, m.Shape)
+		}
+	}
+	for _, t := range d.Tensors {
+		if !given[t.Name] && !slices.ContainsFunc(d.Constants, func(c checkpoints.Constant) bool { return c.Name == t.Name }) {
+			return nil, fmt.Errorf("it has no tensor %q; want weights of the same network", t.Name)
+		}
+	}
+	return &checkpoints.OwnState{Model: weights}, nil
+}

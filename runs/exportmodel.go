@@ -1,0 +1,62 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+)
+
+// ExportModel writes all tensors of a checkpoint's model to a new safetensors file, the frozen ones
+// too, and returns their number.
+func ExportModel(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, file string) (int, error) {
+	tensors, err := opener.ReadWholeModel(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	err = atomicfile.Write(file, 0o666, true, func(w io.Writer) error { return checkpoints.WriteTensors(w, tensors) })
+	if err != nil {
+		return 0, exitcode.With(exitcode.Input, fmt.Errorf("--out: %w", err))
+	}
+	return len(tensors), nil
+}
+
+// ExportDirectory has the function export of a checkpoint's program fill a new directory. c has its
+// job. The directory appears when export has returned.
+func ExportDirectory(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dir string) error {
+	if !c.Job.What.HasProgram() {
+		return exitcode.With(exitcode.Usage, errors.New("--dir: the job has no program; want --out"))
+	}
+	if !opener.Programs {
+		return exitcode.With(exitcode.Usage,
+			errors.New("--dir runs the job's program, which is code of those who trained it; allow that with --allow-programs"))
+	}
+	dir, err := filepath.Abs(dir)
+	if _, found := os.Lstat(dir); err == nil && !errors.Is(found, fs.ErrNotExist) {
+		err = fmt.Errorf("%s exists; want a new directory", dir)
+	}
+	var staging string
+	if err == nil {
+		staging, err = os.MkdirTemp(filepath.Dir(dir), atomicfile.TempPrefix)
+	}
+	if err != nil {
+		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
+	}
+	defer os.RemoveAll(staging)
+	filled := filepath.Join(staging, filepath.Base(dir)) // staging has no usual permissions
+	if err := os.Mkdir(filled, 0o777); err != nil {
+		return err
+	}
+	if err := opener.ExportProgram(ctx, c, filled); err != nil {
+		return err
+	}
+	return os.Rename(filled, dir)
+}
