@@ -90,7 +90,11 @@ func (k *knowledge) explainState(j *logpb.Job) history.Line {
 		}
 	}
 	if note := k.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {
-		reason.Text, reason.Kind = note, history.KindWaiting
+		w := k.waits[j.Id]
+		reason = history.Line{Text: note, Detail: history.Detail{
+			Kind: history.KindWaiting, Cause: w.Cause, Worker: w.Worker, Job: w.Job,
+			Step: reason.Step, Generation: state.Current(j).GetNumber(),
+		}}
 	}
 	switch j.Wish {
 	case logpb.JobAction_JOB_ACTION_PAUSE:

@@ -48,6 +48,8 @@ type leadership struct {
 	prepares   map[string]schedule.Preparation // by worker that should prepare for a job
 	dismissed  map[string]bool                 // draining workers that may end
 	notes      map[string]string
+	waits      map[string]schedule.Wait
+	plans      map[string]schedule.Plan
 	exclusions schedule.Exclusions
 	unstored   map[string]time.Time  // as schedule.View.Unstored
 	trained    map[string]*stopwatch // by job that has not ended
@@ -59,6 +61,7 @@ type event func() error
 // knowledge is the leader's knowledge that the services show. It never changes.
 type knowledge struct {
 	notes    map[string]string
+	waits    map[string]schedule.Wait // by job with a note
 	progress map[string]*rpcpb.Progress
 	attached map[string]bool // by worker: whether it drains
 }
@@ -222,6 +225,10 @@ func (l *leadership) scheduleJobs() error {
 		l.c.cfg.Decided(time.Since(began))
 		l.withdrawPauses(d.Asks)
 		l.asks, l.notes, l.prepares, l.dismissed = d.Asks, d.Notes, d.Prepares, d.Dismissed
+		l.waits, l.plans = d.Waits, d.Plans
+		for _, warning := range d.Warnings {
+			l.c.cfg.Log.Warn(warning)
+		}
 		out, err := l.c.proposeAll(d.Commands...)
 		if err != nil {
 			return err
@@ -275,7 +282,7 @@ func (l *leadership) withdrawPauses(asks map[string]schedule.Ask) {
 func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
-		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(),
+		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
 	}
 	for job, p := range l.progress {
 		v.Steps[job] = schedule.Progress{Generation: p.Generation, Step: p.Step}
@@ -315,7 +322,7 @@ func (l *leadership) forgetPast() {
 // publishKnowledge shows the services what has changed.
 func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
-	p := &knowledge{notes: l.notes, progress: maps.Clone(l.progress), attached: old.attached}
+	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), attached: old.attached}
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]bool, len(l.sessions))
 		for id := range l.sessions {

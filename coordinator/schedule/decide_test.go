@@ -9,15 +9,17 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 )
 
 // TestRandomStories plays random stories. Scheduling must come to rest, the state must accept every
 // command (scheduleUntilQuiet fails otherwise), and equal views must give equal decisions. At the
 // end all workers are back, and no job may still wait for a lost worker.
 func TestRandomStories(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range *clusters {
 		r := rand.New(rand.NewPCG(seed, 7))
 		w := newWorld(t)
+		w.runLine("queue q guarantee=1 limit=3")
 		for range 80 {
 			line := randomLine(r, w)
 			if line == "" {
@@ -39,8 +41,8 @@ func TestRandomStories(t *testing.T) {
 			if j.Demand.Priority == 9 || state.Ended(j) || j.Demand.MinWorkers > 3 {
 				continue
 			}
-			if note := w.notes[j.Id]; strings.Contains(note, "come back") || strings.Contains(note, "reports") {
-				t.Fatalf("seed %d: job %s is stuck: %s\n%s", seed, j.Id, note, w.takeOutput())
+			if cause := w.waits[j.Id].Cause; cause == history.CauseHolders || cause == history.CauseReports {
+				t.Fatalf("seed %d: job %s is stuck: %s\n%s", seed, j.Id, w.notes[j.Id], w.takeOutput())
 			}
 		}
 	}
@@ -53,11 +55,29 @@ func randomLine(r *rand.Rand, w *world) string {
 	j := w.s.View().Job(job)
 	live := j != nil && state.Live(j)
 	k := w.v.Workers[id]
-	switch r.IntN(16) {
-	case 0, 1:
-		return "worker " + id + []string{"", "", "", " class=rebuilt"}[r.IntN(4)]
-	case 2:
-		return fmt.Sprintf("submit %s min=%d max=%d priority=%d", job, 1+r.IntN(3), 3+r.IntN(3), r.IntN(2))
+	oneOf := func(words ...string) string { return " " + words[r.IntN(len(words))] }
+	least := 1 + r.IntN(2)*r.IntN(3)
+	how := fmt.Sprintf(" min=%d max=%d priority=%d", least, least+r.IntN(4), r.IntN(3)) + oneOf("", "queue=q") + oneOf("", "preempt=pause") +
+		oneOf("", "", "", "where=rack=a7", "limit=60")
+	switch r.IntN(26) {
+	case 0, 1, 16, 17:
+		return "worker " + id + oneOf("", "", "label=rack=a7", "label=rack=a7", "class=rebuilt", "programs=no")
+	case 2, 18:
+		return "submit " + job + how + oneOf("", "", "", "program=yes", "mixed=yes")
+	case 19:
+		if j != nil {
+			return "change " + job + how
+		}
+	case 20:
+		if k.Attached && k.Holding.Job != "" && !k.Holding.Left {
+			return "unable " + id + " how=refused" + oneOf("", "own=yes")
+		}
+	case 21:
+		return fmt.Sprintf("queue q guarantee=%d limit=%d", r.IntN(3), 2+r.IntN(3))
+	case 22, 23:
+		if live && w.asked[job].Action == Regroup {
+			return "requested " + strings.Join(listIDs(state.Current(j)), " ") + " step=41"
+		}
 	case 3, 4:
 		if k.Attached {
 			return "gone " + id
@@ -74,7 +94,7 @@ func randomLine(r *rand.Rand, w *world) string {
 		if k.Attached && k.Holding.Job != "" && !k.Holding.Left {
 			return fmt.Sprintf("requested %s step=%d", id, r.IntN(40)) + []string{"", " draining=yes"}[r.IntN(2)]
 		}
-	case 10:
+	case 10, 24, 25:
 		if live {
 			return fmt.Sprintf("step %s %d", job, r.IntN(40))
 		}

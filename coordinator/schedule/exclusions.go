@@ -10,10 +10,14 @@ type Exclusion struct {
 	Until time.Time
 	// Unable is the reason why the worker cannot train the job, as the worker itself says. If it is
 	// empty, other members blame the worker, and the job may still use it if too few others remain.
+	// Otherwise the exclusion outlasts Until: the job gets the worker only if it is free.
 	Unable string
 	// OwnFault means that the worker is unable because of itself, for instance because its disk is
 	// full. This says nothing about the job.
 	OwnFault bool
+	// Doubt is until when the job takes no members of other gangs, because it may be to blame
+	// itself.
+	Doubt time.Time
 }
 
 // AllJobs is the key of View.Excluded for workers that get no job at all.
@@ -28,7 +32,8 @@ const AllJobs = ""
 //     workers cannot reach each other, the blame changes between them, so the faults of the pair
 //     count too. A worker that has trained for forgiveAfter begins anew.
 //   - A worker says that it cannot train the job, for instance because it cannot open the data: the
-//     job gets others at once, for 10 s, doubling up to 10 minutes.
+//     job gets others at once, for 10 s, doubling up to 10 minutes. The job is doubted until it
+//     makes a step: for a minute, doubling with each other worker that says so, up to 10 minutes.
 //   - Others have trained two jobs that a worker could not train: the worker gets no job, for as
 //     long.
 type Exclusions struct {
@@ -81,7 +86,11 @@ func (e *Exclusions) RecordInability(now time.Time, job, worker, why string, own
 	if ownFault {
 		pause = min(pause, time.Minute) // a disk or a store often comes back soon
 	}
-	e.exclude(job, worker, Exclusion{Until: now.Add(pause), Unable: why, OwnFault: ownFault})
+	x := e.excluded[job][worker]
+	if x.Unable == "" {
+		x.Doubt = now.Add(min(time.Minute<<min(len(e.excluded[job]), 10), 10*time.Minute))
+	}
+	e.exclude(job, worker, Exclusion{Until: now.Add(pause), Unable: why, OwnFault: ownFault, Doubt: x.Doubt})
 }
 
 func longPause(n int) time.Duration { return min(10*time.Second<<min(n-1, 10), 10*time.Minute) }
@@ -117,12 +126,21 @@ func (e *Exclusions) exclude(job, worker string, x Exclusion) {
 	e.excluded[job] = workers
 }
 
-// RecordStep records the first step of a gang. Running exclusions stay.
+// RecordStep records the first step of a gang. It clears the job, and those members that have
+// refused it before. Other exclusions stay.
 func (e *Exclusions) RecordStep(now time.Time, job string, members []string) {
 	trains := map[string]bool{"": true}
 	for _, id := range members {
 		delete(e.sick, id)
 		trains[id] = true
+	}
+	for id, x := range e.excluded[job] {
+		if trains[id] && x.Unable != "" {
+			e.exclude(job, id, Exclusion{})
+		} else if now.Before(x.Doubt) {
+			x.Doubt = now
+			e.exclude(job, id, x)
+		}
 	}
 	for who, f := range e.faults[job] {
 		switch id := who.worker; {
@@ -157,8 +175,8 @@ func (e *Exclusions) RecordRestart(now time.Time, worker string) {
 // Excluded returns the content of View.Excluded. Later calls do not change the returned map.
 func (e *Exclusions) Excluded() map[string]map[string]Exclusion { return e.excluded }
 
-// ForgetOld drops exclusions that have expired, the faults in jobs that are over, and the record of
-// workers that are gone.
+// ForgetOld drops exclusions that have expired and are no refusals, the faults in jobs that are
+// over, and the record of workers that are gone.
 func (e *Exclusions) ForgetOld(now time.Time, isOver, isGone func(id string) bool) {
 	next := map[string]map[string]Exclusion{}
 	for job, workers := range e.excluded {
@@ -166,7 +184,7 @@ func (e *Exclusions) ForgetOld(now time.Time, isOver, isGone func(id string) boo
 			continue
 		}
 		for id, x := range workers {
-			if now.Before(x.Until) {
+			if now.Before(x.Until) || x.Unable != "" && job != AllJobs && !isGone(id) {
 				if next[job] == nil {
 					next[job] = map[string]Exclusion{}
 				}

@@ -1,11 +1,12 @@
 package schedule
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -19,6 +20,8 @@ type member struct {
 	goneSince time.Time // set if gone and not dead
 	why       string    // set if gone
 	draining  bool      // the member leaves the gang; also if it lacks the labels of how.where
+	late      bool      // the member still opens the data, although the gang has ended
+	goesOn    bool      // the member could be in the next generation
 }
 
 // gang is the current generation of a live job.
@@ -30,6 +33,13 @@ type gang struct {
 	fault     bool              // a member left because of a fault
 	firstLeft time.Time         // when the first member left
 	blames    map[string]*blame // by the worker that is blamed
+
+	// All members are gone, or some have left and the others have had their time to report. The
+	// other fields are set only then.
+	ended     bool
+	survivors []string // members that go on
+	idle      []offer  // other workers in its seats, such as new processes of members
+	stranded  []string // of idle: workers that are of no use to the job
 }
 
 // blame is what members that have left report of a worker.
@@ -39,57 +49,11 @@ type blame struct {
 	hang  *member // the first member that reports a hang
 }
 
-// inspectGang returns the gang of a live job. It looks at the members once in a decision.
-func (s *scheduler) inspectGang(j *logpb.Job) gang {
-	g, known := s.gangs[j.Id]
-	if !known {
-		g = s.inspectMembers(j)
-		s.gangs[j.Id] = g
-	}
-	return g
-}
-
-// isSteady reports whether a member needs no attention: its process is present, wants to stay, and
-// has left no generation.
-func (s *scheduler) isSteady(w *logpb.Worker, known *Worker, seat *state.Seat, present bool) bool {
-	z := s.zoneOfJob[seat.Job]
-	return present && !known.Draining && !known.Holding.Left && (z == nil || z.contains(w)) &&
-		w.Incarnation == seat.Incarnation && known.Incarnation == seat.Incarnation
-}
-
-// isIntact reports whether all members of a live job's gang are steady. inspectGang would find
-// nothing in such a gang, and most gangs of a large cluster are intact.
-func (s *scheduler) isIntact(j *logpb.Job) bool {
-	return s.steady[j.SubmittedIndex] == len(state.Current(j).Members)
-}
-
-// listStaying returns the members of a live job's gang that neither are gone nor drain, by rank.
-// whole is false if the gang has lost a member or has had a fault.
-func (s *scheduler) listStaying(j *logpb.Job) (ids []string, whole bool) {
-	members := state.Current(j).Members
-	ids = make([]string, 0, len(members))
-	if s.isIntact(j) {
-		for _, m := range members {
-			ids = append(ids, m.WorkerId)
-		}
-		return ids, true
-	}
-	g := s.inspectGang(j)
-	for _, m := range g.members {
-		if !m.gone && !m.draining {
-			ids = append(ids, m.WorkerId)
-		}
-	}
-	return ids, !g.fault && g.gone == 0
-}
-
-func (s *scheduler) inspectMembers(j *logpb.Job) gang {
-	g := gang{Generation: state.Current(j), blames: map[string]*blame{}}
-	g.members = make([]member, 0, len(g.Generation.Members))
-	for _, m := range g.Generation.Members {
-		g.members = append(g.members, s.inspectMember(j, m))
-	}
-	for i := range g.members {
+func (k *cluster) inspectGang(c *claim) *gang {
+	g := &gang{Generation: state.Current(c.Job), blames: map[string]*blame{}}
+	g.members = make([]member, len(g.Members))
+	for i, m := range g.Members {
+		g.members[i] = k.inspectMember(c, m)
 		g.addReport(&g.members[i])
 	}
 	for i := range g.members {
@@ -97,7 +61,7 @@ func (s *scheduler) inspectMembers(j *logpb.Job) gang {
 		if b := g.blames[m.WorkerId]; b != nil && b.hang != nil && !m.left && !m.gone {
 			m.gone, m.goneSince, m.why = true, b.hang.holding.LeftAt, b.hang.holding.How
 		}
-		switch {
+		switch m.goesOn = !m.gone && !m.draining; {
 		case m.left:
 			g.left++
 			g.fault = g.fault || !m.holding.Requested
@@ -108,44 +72,43 @@ func (s *scheduler) inspectMembers(j *logpb.Job) gang {
 			g.gone++
 		}
 	}
+	g.ended = g.left+g.gone == len(g.members) || g.left > 0 && k.now.Sub(g.firstLeft) >= k.policy.ReportWait
+	if g.ended {
+		k.findSurvivors(c, g)
+	}
 	return g
 }
 
 // inspectMember finds out whether a member is present, has left or is gone. An ended stream counts
 // at once, silence counts after a lease. Neither ends a generation: the ring may still work without
-// the leader. A generation ends only when a member leaves or when all members are gone. For members
-// that are lost before the ring exists see regroupIfLostEarly.
-func (s *scheduler) inspectMember(j *logpb.Job, lm *logpb.Member) member {
-	s.looks++
+// the leader.
+func (k *cluster) inspectMember(c *claim, lm *logpb.Member) member {
 	m := member{Member: lm}
-	w, known := s.v.Workers[lm.WorkerId]
-	registered := s.v.State.Worker(lm.WorkerId)
+	w, known := k.v.Workers[lm.WorkerId]
+	registered := k.v.State.Worker(lm.WorkerId)
 	switch {
 	case registered.GetIncarnation() != lm.Incarnation, known && w.Incarnation != lm.Incarnation:
-		m.gone, m.dead, m.why = true, true, "its process was restarted"
+		m.gone, m.dead, m.why = true, true, history.HowRestarted
 	case !known:
-		if m.gone = s.now.Sub(s.v.Since) > s.policy.WorkerLease; m.gone {
-			m.goneSince, m.why = s.v.Since, "it did not come back to the new leader"
+		if m.gone = k.now.Sub(k.v.Since) > k.policy.WorkerLease; m.gone {
+			m.goneSince, m.why = k.v.Since, history.HowNotBack
 		}
 	case !w.Attached && w.Draining && w.Holding.Left:
 		// the process ended as announced
-		m.gone, m.dead, m.draining, m.why = true, true, true, "drained"
+		m.gone, m.dead, m.draining, m.why = true, true, true, history.HowDrained
 		if w.Holding.Culprit == lm.WorkerId { // because its device has failed
 			m.draining, m.why = false, w.Holding.How
 		}
 	case !w.Attached:
-		m.gone, m.goneSince, m.why = true, w.DetachedAt, "its connection to the leader ended"
-	case s.isSilent(w.Heard):
-		m.gone, m.goneSince, m.why = true, w.Heard, fmt.Sprintf("not heard for %v", s.policy.WorkerLease)
+		m.gone, m.goneSince, m.why = true, w.DetachedAt, history.HowDetached
+	case !k.isPresent(&w):
+		m.gone, m.goneSince, m.why = true, w.Heard, history.HowSilent(k.policy.WorkerLease)
 	default:
-		m.holding, m.draining = w.Holding, w.Draining || s.lacksLabels(j, registered)
-		m.left = w.Holding.Job == j.Id && w.Holding.Generation == state.Current(j).Number && w.Holding.Left
+		m.holding, m.draining = w.Holding, w.Draining || c.lacksLabels(registered)
+		m.left = w.Holding.Job == c.Id && w.Holding.Generation == state.Current(c.Job).Number && w.Holding.Left
 	}
 	return m
 }
-
-// isSilent reports whether the lease of a worker that was last heard at this time has ended.
-func (s *scheduler) isSilent(heard time.Time) bool { return heard.Before(s.leased) }
 
 // addReport adds what a member that has left reports of another worker.
 func (g *gang) addReport(m *member) {
@@ -153,73 +116,126 @@ func (g *gang) addReport(m *member) {
 	if !m.left || h.Culprit == "" {
 		return
 	}
-	b := g.blames[h.Culprit]
-	if b == nil {
-		b = &blame{}
-		g.blames[h.Culprit] = b
-	}
+	b := cmp.Or(g.blames[h.Culprit], &blame{})
+	g.blames[h.Culprit], b.how = b, cmp.Or(b.how, h.How)
 	if !h.Requested && h.Culprit != m.WorkerId {
 		b.votes++
-	}
-	if b.how == "" {
-		b.how = h.How
 	}
 	if b.hang == nil && h.Hung {
 		b.hang = m
 	}
 }
 
-// findCulprits returns the workers that caused the end of the gang: the one that others blame, and,
-// if the gang has made no step, the members that blame themselves or whose processes have ended.
-func (g *gang) findCulprits(failed bool) (found []Culprit) {
-	blamed := g.mostBlamed()
+// findSurvivors sorts the members of a gang that has ended. Those that cannot train the job do not
+// go on. Nor do other excluded ones, unless the gang would become too small or lose its newest
+// state.
+func (k *cluster) findSurvivors(c *claim, g *gang) {
+	var able, trusted []string
 	for _, m := range g.members {
-		own := m.dead && !m.draining || m.left && m.holding.Culprit == m.WorkerId
-		if g.fault && m.WorkerId == blamed || failed && own {
-			c := Culprit{Worker: m.WorkerId, Early: failed}
-			if m.left && m.holding.Culprit != m.WorkerId {
-				c.Accuses = m.holding.Culprit
+		refuses := c.excluded[m.WorkerId].Unable != "" && (m.holding.Culprit == m.WorkerId || k.isExcluded(c, m.WorkerId))
+		if m.left && !m.draining && !refuses {
+			if able = append(able, m.WorkerId); !k.isExcluded(c, m.WorkerId) {
+				trusted = append(trusted, m.WorkerId)
 			}
-			found = append(found, c)
 		}
 	}
-	return found
+	if g.survivors = trusted; len(trusted) < c.minSize() || k.newestStep(c, trusted) < k.newestStep(c, able) {
+		g.survivors = able
+	}
+	rest, early := g.survivors, !c.madeStep
+	for i := range g.members {
+		m := &g.members[i]
+		if m.goesOn = len(rest) > 0 && rest[0] == m.WorkerId; m.goesOn {
+			rest = rest[1:]
+			continue
+		}
+		m.late = early && m.holding.Job == c.Id && m.holding.Generation == g.Number && !m.left && !m.gone
+		if w, known := k.v.State.Worker(m.WorkerId), k.v.Workers[m.WorkerId]; w == nil || !k.isPresent(&known) || !isIdle(w, &known) {
+			continue
+		}
+		// Workers that stay out for a while after faults are not stranded, so that the job keeps
+		// the count of its failures, and fails if it kills workers.
+		o := k.offerOf(m.WorkerId)
+		returns := k.isExcluded(c, o.id) && c.excluded[o.id].Unable == ""
+		if g.idle = append(g.idle, o); !returns && (c.findGroup(o.pool) == nil || k.accessOf(c, o.pool) == barred) {
+			g.stranded = append(g.stranded, o.id)
+		}
+	}
 }
 
-// mostBlamed returns the member that most other members blame, of several the last by rank, or an
-// empty string.
-func (g *gang) mostBlamed() string {
-	worst, most := "", 1
+// listIdle returns the workers that only this job can use until its gang has been replaced.
+func (c *claim) listIdle() []offer {
+	if c.gang == nil {
+		return nil
+	}
+	return c.gang.idle
+}
+
+func (g *gang) listLate() (ids []string) {
 	for _, m := range g.members {
-		if b := g.blames[m.WorkerId]; b != nil && b.votes >= most {
-			worst, most = m.WorkerId, b.votes
+		if m.late {
+			ids = append(ids, m.WorkerId)
 		}
 	}
-	return worst
+	return ids
 }
 
-// holdsUsableState reports whether a worker holds a state of this job from which the next
-// generation may resume. Only members of the job's gangs can hold such a state, so reports of other
+// awaitsMembers reports whether a gang with too few members may go on with its own, or need not go
+// on. It then takes no members of other gangs.
+func (k *cluster) awaitsMembers(c *claim) bool {
+	return c.gang != nil && (c.hasWish() || c.size+len(c.gang.listLate()) >= c.minSize() || c.size == 0 && len(k.holdersMayReturn(c)) > 0)
+}
+
+// holdersMayReturn returns unreachable members that may still hold a state and whose holder timeout
+// has not passed.
+func (k *cluster) holdersMayReturn(c *claim) (whom []string) {
+	for _, m := range c.gang.members {
+		since := m.goneSince
+		if !m.gone {
+			since = c.gang.firstLeft // the member is connected and has not reported yet
+		}
+		if !m.dead && !m.left && k.now.Before(since.Add(k.holderTimeout(c))) {
+			whom = append(whom, m.WorkerId)
+		}
+	}
+	return whom
+}
+
+// holderTimeout returns the timeout of the job, or else of the policy.
+func (k *cluster) holderTimeout(c *claim) time.Duration {
+	return cmp.Or(time.Duration(c.Demand.HolderMs)*time.Millisecond, k.policy.HolderTimeout)
+}
+
+func (k *cluster) isExcluded(c *claim, id string) bool { return k.now.Before(c.excluded[id].Until) }
+
+// newestStep returns the highest heldStep of the workers, or -1.
+func (k *cluster) newestStep(c *claim, ids []string) int64 {
+	step := int64(-1)
+	for _, id := range ids {
+		step = max(step, k.heldStep(c, id))
+	}
+	return step
+}
+
+// heldStep returns the step of the worker's state of this job if the next generation may resume
+// from it, or -1. Only members of the job's gangs can hold such a state, so reports of other
 // workers do not count. The bits of a job do not depend on its gangs, unless the job allows mixed
 // classes. For these jobs a state does not count if the job has gone back to a checkpoint since, or
 // if the state is newer than the step at which the next generation resumed.
-func holdsUsableState(j *logpb.Job, worker string, h Holding) bool {
-	current := state.Current(j)
-	if h.Job != j.Id || h.Step < 0 || !h.Left || current == nil || h.Generation > current.Number {
-		return false
+func (k *cluster) heldStep(c *claim, worker string) int64 {
+	h, last := k.v.Workers[worker].Holding, state.LastStep(c.Demand)
+	if h.Job != c.Id || h.Step < 0 || !h.Left || h.Generation > state.Current(c.Job).GetNumber() || last > 0 && h.Step > last {
+		return -1
 	}
-	if last := state.LastStep(j.Demand); last > 0 && h.Step > last {
-		return false
-	}
-	for _, g := range slices.Backward(j.Generations) {
-		if g.Number == h.Generation {
-			return state.RankIn(g, worker) >= 0
+	for _, g := range slices.Backward(c.Generations) {
+		if g.Number == h.Generation && state.RankIn(g, worker) >= 0 {
+			return h.Step
 		}
-		// g is newer than the state. The state counts only if g resumed from a holder at this step
-		// or a later one.
-		if len(g.Holders) == 0 || g.ResumeStep < h.Step {
-			return false
+		// If g is newer than the state, it must have resumed from a holder at this step or a later
+		// one.
+		if g.Number == h.Generation || len(g.Holders) == 0 || g.ResumeStep < h.Step {
+			break
 		}
 	}
-	return false // the generation is too old to be remembered
+	return -1 // also if the generation is too old to be remembered
 }

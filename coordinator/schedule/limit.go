@@ -1,43 +1,44 @@
 package schedule
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// pauseAtLimit pauses a job that has had workers for as long as how.time_limit allows. A gang
-// stores a checkpoint first. It returns false if the job may go on.
-func (s *scheduler) pauseAtLimit(j *logpb.Job) bool {
-	limit := time.Duration(j.Demand.TimeLimitMs) * time.Millisecond
-	running := j.State == logpb.JobState_JOB_STATE_RUNNING &&
-		j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED && !state.Current(j).StoreOnly
-	if limit == 0 || s.v.Trained[j.Id] < limit || !running && j.State != logpb.JobState_JOB_STATE_QUEUED {
-		return false
-	}
-	s.addCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{
-		JobId: j.Id, Action: logpb.JobAction_JOB_ACTION_PAUSE,
-		Why: describeLimit(j),
-	}}})
-	return true
+func timeLimit(j *logpb.Job) time.Duration {
+	return time.Duration(j.Demand.TimeLimitMs) * time.Millisecond
 }
 
-func describeLimit(j *logpb.Job) string {
-	limit := time.Duration(j.Demand.TimeLimitMs) * time.Millisecond
-	return fmt.Sprintf("it has had workers for how.time_limit, %v", limit)
+// endsBy returns when a job reaches its time limit if it has workers from now on. limited is false
+// if the job has no limit.
+func (k *cluster) endsBy(c *claim) (at time.Time, limited bool) {
+	return k.now.Add(max(0, timeLimit(c.Job)-k.v.Trained[c.Id])), c.Demand.TimeLimitMs > 0
+}
+
+// isAtTimeLimit reports whether a job has had workers for as long as how.time_limit allows, and is
+// not on its way to pause or end.
+func (k *cluster) isAtTimeLimit(c *claim) bool {
+	return c.Demand.TimeLimitMs > 0 && k.v.Trained[c.Id] >= timeLimit(c.Job) &&
+		(c.isQueued() || c.State == logpb.JobState_JOB_STATE_RUNNING && !c.hasWish() && !state.Current(c.Job).StoreOnly)
+}
+
+// pauseAtLimit pauses a job. A gang stores a checkpoint first.
+func (r *reconciler) pauseAtLimit(c *claim) {
+	r.addCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{
+		JobId: c.Id, Action: logpb.JobAction_JOB_ACTION_PAUSE,
+		Why: history.TimeLimit(timeLimit(c.Job)), TrainedMs: r.v.Trained[c.Id].Milliseconds(),
+	}}})
 }
 
 // IsPausedAtLimit reports whether a paused job has used up the time limit that it has now. If it
-// were resumed, the next decision would pause it again. The newest mark may be older than the
-// pause, so the reason counts too: its ends, since a person's name may stand between them.
+// were resumed, the next decision would pause it again. The pause of an earlier version may be
+// newer than the job's mark, so its reason counts too.
 func IsPausedAtLimit(j *logpb.Job) bool {
 	if j.GetState() != logpb.JobState_JOB_STATE_PAUSED || j.Demand.TimeLimitMs == 0 {
 		return false
 	}
-	why := describeLimit(j)
-	return j.GetMark().GetTrainedMs() >= j.Demand.TimeLimitMs ||
-		strings.HasSuffix(j.Reason, why) || strings.HasPrefix(j.Reason, "paused: "+why)
+	return j.Mark.GetTrainedMs() >= j.Demand.TimeLimitMs || history.WasPausedAt(j, timeLimit(j))
 }

@@ -6,6 +6,22 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
+// TestPauseAtLimitAdvancesMark pauses a job whose progress was never marked.
+func TestPauseAtLimitAdvancesMark(t *testing.T) {
+	w := newWorld(t)
+	for _, line := range []string{"worker w1", "submit a limit=60", "trained a 61s", "commit a step=2 pause=yes"} {
+		w.runLine(line)
+		w.scheduleUntilQuiet()
+	}
+	if !IsPausedAtLimit(w.s.View().Job("a")) {
+		t.Error("the job is not paused at its limit")
+	}
+	if w.runLine("change a limit=120"); IsPausedAtLimit(w.s.View().Job("a")) {
+		t.Error("the job is at a limit that was raised")
+	}
+}
+
+// TestIsPausedAtLimit has jobs that an earlier version has paused.
 func TestIsPausedAtLimit(t *testing.T) {
 	const why = "it has had workers for how.time_limit, 1m0s"
 	for _, c := range []struct {
@@ -14,7 +30,7 @@ func TestIsPausedAtLimit(t *testing.T) {
 		want              bool
 	}{
 		{"with a checkpoint", "paused at step 2: " + why, 60000, 55000, true},
-		{"the gang was lost", pausedText(&logpb.Job{WishReason: why}), 60000, 55000, true},
+		{"the gang was lost", "paused: " + why + "; there is no checkpoint, it will begin again", 60000, 55000, true},
 		{"a lower limit", "paused at step 2: " + why, 30000, 55000, true},
 		{"a higher limit", "paused at step 2: " + why, 120000, 55000, false},
 		{"no limit", "paused at step 2: " + why, 0, 55000, false},

@@ -2,120 +2,104 @@ package schedule
 
 import (
 	"cmp"
-	"fmt"
-	"path"
+	"net/netip"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // newGeneration returns the job's next generation. Its ranks are in the order of racks, then of
-// hosts, so that most hops of the ring stay inside a machine. On a host, survivors come before
-// joiners.
-func (s *scheduler) newGeneration(j *logpb.Job, survivors, joiners []string, class string) *logpb.Generation {
-	ids := slices.Concat(survivors, joiners)
-	g := &logpb.Generation{
-		Number: state.Current(j).GetNumber() + 1, NumericsClass: class, ResizedMs: state.Current(j).GetResizedMs(),
-	}
-	shards := s.assignShards(j, ids)
+// hosts, so that most hops of the ring stay inside a machine. On a host, they are in the order of
+// ids.
+func (k *cluster) newGeneration(c *claim, ids []string) *logpb.Generation {
+	before, shards := state.Current(c.Job), k.assignShards(c.Job, ids)
 	workers, order := make([]*logpb.Worker, len(ids)), make([]int, len(ids))
 	for i, id := range ids {
-		workers[i], order[i] = s.v.State.Worker(id), i
+		workers[i], order[i] = k.v.State.Worker(id), i
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
 		x, y := workers[a], workers[b]
 		return cmp.Or(cmp.Compare(x.Label["rack"], y.Label["rack"]), cmp.Compare(x.Host, y.Host))
 	})
-	g.SplitSegments = !slices.ContainsFunc(workers, func(w *logpb.Worker) bool { return !w.SplitsSegments })
+	g := &logpb.Generation{
+		Number: before.GetNumber() + 1, NumericsClass: workers[0].NumericsClass, ResizedMs: before.GetResizedMs(), SplitSegments: true,
+	}
 	for _, i := range order {
 		w := workers[i]
-		g.Members = append(g.Members, &logpb.Member{
-			WorkerId: w.Id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[i],
-		})
-	}
-	if j.Demand.Mixed {
-		g.NumericsClass = s.commonClass(ids)
+		g.Members = append(g.Members, &logpb.Member{WorkerId: w.Id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[i]})
+		if g.SplitSegments = g.SplitSegments && w.SplitsSegments; w.NumericsClass != workers[0].NumericsClass {
+			g.NumericsClass = ""
+		}
 	}
 	return g
 }
 
-// mixedClassesWarning returns a warning if the gang has several numerics classes or another class
-// than the gang before, because the result then depends on the cluster. Otherwise it returns an
-// empty string.
-func mixedClassesWarning(j *logpb.Job, g *logpb.Generation) string {
-	if before := state.Current(j); !j.Demand.Mixed || g.NumericsClass != "" && (before == nil || before.NumericsClass == g.NumericsClass) {
-		return ""
+// createGeneration proposes a generation, with warnings after its causes.
+func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...history.Line) {
+	c.share.used += max(0, len(g.Members)-c.countMembers())
+	for _, cause := range causes {
+		g.Causes = append(g.Causes, cause.ToLog())
 	}
-	return "; numerics classes are mixed: the result depends on who computes which shard"
+	g.Reason = history.Reason(causes)
+	// The result depends on the cluster if a gang has several classes, or another than the one
+	// before.
+	if before := state.Current(c.Job); c.Demand.Mixed && (g.NumericsClass == "" || before != nil && before.NumericsClass != g.NumericsClass) {
+		g.Reason += history.MixedClasses
+	}
+	if warning := loopbackWarning(g); warning != "" {
+		g.Reason, r.out.Warnings = g.Reason+"; "+warning, append(r.out.Warnings, warning)
+	}
+	// A worker that is too old to split segments always encrypts. Its neighbours must, too.
+	if g.RingClear = r.policy.ClearRing && len(g.Members) > 1 && !g.StoreOnly && g.SplitSegments; g.RingClear {
+		g.Reason += history.ClearRing
+	}
+	r.addCommand(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: c.Id, Generation: g}}})
 }
 
-// commonClass returns the numerics class of the workers, or an empty string if they differ.
-func (s *scheduler) commonClass(ids []string) string {
-	class := s.v.State.Worker(ids[0]).NumericsClass
-	for _, id := range ids {
-		if s.v.State.Worker(id).NumericsClass != class {
-			return ""
-		}
+// loopbackWarning names a member with a loopback address in a gang whose other members have real
+// addresses: only processes of its machine reach that member. Host names do not tell whether the
+// members are on one machine, so the gang is formed.
+func loopbackWarning(g *logpb.Generation) string {
+	isLocal := func(m *logpb.Member) bool {
+		a, err := netip.ParseAddrPort(m.Address) // fails for a host name
+		return err == nil && a.Addr().IsLoopback() || strings.HasPrefix(m.Address, "localhost:")
 	}
-	return class
+	local := slices.IndexFunc(g.Members, isLocal)
+	if local < 0 || !slices.ContainsFunc(g.Members, func(m *logpb.Member) bool { return !isLocal(m) }) {
+		return ""
+	}
+	return history.Loopback(g.Members[local].WorkerId, g.Members[local].Address)
 }
 
 // resumeFromStore makes the generation resume at the newest good checkpoint, or else where the job
 // was told to begin.
-func (s *scheduler) resumeFromStore(j *logpb.Job, g *logpb.Generation) {
-	if c := state.NewestCheckpoint(j); c != nil {
-		g.ResumeStep, g.ResumeUrl = c.Step, state.CheckpointURL(j, c)
-		return
+func resumeFromStore(c *claim, g *logpb.Generation) {
+	g.ResumeStep, g.ResumeUrl = c.ResumeStep, c.ResumeUrl
+	if newest := state.NewestCheckpoint(c.Job); newest != nil {
+		g.ResumeStep, g.ResumeUrl = newest.Step, state.CheckpointURL(c.Job, newest)
 	}
-	g.ResumeStep, g.ResumeUrl = j.ResumeStep, j.ResumeUrl
 }
 
 // resumeFromHolders makes the generation resume at the highest step that one of its members holds,
-// unless a checkpoint is newer. current reports whether a member of the current generation holds a
+// unless a checkpoint is newer. It reports whether a member of the current generation holds a
 // state. Then no other member can be more than one step ahead.
-func (s *scheduler) resumeFromHolders(j *logpb.Job, g *logpb.Generation) (found, current bool) {
-	best := int64(-1)
-	for r, m := range g.Members {
-		h := s.v.Workers[m.WorkerId].Holding
-		if !holdsUsableState(j, m.WorkerId, h) {
-			continue
+func (k *cluster) resumeFromHolders(c *claim, g *logpb.Generation) (current bool) {
+	g.ResumeStep = -1
+	for rank, m := range g.Members {
+		step := k.heldStep(c, m.WorkerId)
+		if step > g.ResumeStep {
+			g.ResumeStep, g.Holders = step, nil
 		}
-		current = current || h.Generation == state.Current(j).Number
-		if h.Step > best {
-			best, g.Holders = h.Step, nil
+		if step >= 0 && step == g.ResumeStep {
+			g.Holders = append(g.Holders, int32(rank))
 		}
-		if h.Step == best {
-			g.Holders = append(g.Holders, int32(r))
-		}
+		current = current || step >= 0 && k.v.Workers[m.WorkerId].Holding.Generation == c.gang.Number
 	}
-	if c := state.NewestCheckpoint(j); c != nil && c.Step > best {
+	if newest := state.NewestCheckpoint(c.Job); newest != nil && newest.Step > g.ResumeStep {
 		g.Holders = nil
 	}
-	g.ResumeStep = best
-	return len(g.Holders) > 0, current
-}
-
-// describeStart says where a generation resumes.
-func describeStart(j *logpb.Job, g *logpb.Generation) string {
-	switch {
-	case len(g.Holders) > 0:
-		return fmt.Sprintf("step %d", g.ResumeStep)
-	case g.ResumeUrl != "":
-		from := g.ResumeUrl
-		if state.NewestCheckpoint(j) != nil {
-			from = path.Base(from) // in the job's own store
-		}
-		return fmt.Sprintf("step %d from checkpoint %s", g.ResumeStep, from)
-	}
-	return "step 0"
-}
-
-// holderTimeout returns the timeout of the job, or else of the policy.
-func (s *scheduler) holderTimeout(j *logpb.Job) time.Duration {
-	if ms := j.Demand.HolderMs; ms > 0 {
-		return time.Duration(ms) * time.Millisecond
-	}
-	return s.policy.HolderTimeout
+	return current
 }

@@ -29,7 +29,7 @@ func newLargeCluster(t testing.TB, busy, idle, queued int) *largeCluster {
 		id := fmt.Sprintf("running%05d", i)
 		c.submitJob(id, gangSize)
 		members := c.registerWorkers(gangSize)
-		g := newScheduler(now, c.v, DefaultPolicy()).newGeneration(c.v.State.Job(id), nil, members, "k")
+		g := (&cluster{v: c.v}).newGeneration(&claim{Job: c.v.State.Job(id)}, members)
 		g.Reason = "started"
 		c.apply(&logpb.Command{Command: &logpb.Command_GenerationCreated{GenerationCreated: &logpb.GenerationCreated{JobId: id, Generation: g}}})
 		for _, m := range g.Members {
@@ -133,8 +133,8 @@ func TestDecisionIsLinear(t *testing.T) {
 			if nth > 0 {
 				c.breakGangs(nth)
 			}
-			s := newScheduler(c.now, c.v, DefaultPolicy())
-			s.decide()
+			s := surveyCluster(c.now, c.v, DefaultPolicy())
+			reconcile(s, allocate(s))
 			if items := c.v.State.WorkerCount() + c.v.State.JobCount(); s.looks > 8*items {
 				t.Errorf("%s, every %dth gang broken: %d looks for %d workers and jobs", name, nth, s.looks, items)
 			}

@@ -12,7 +12,7 @@ const rememberedGenerations = 4
 // assignShards returns the shards that each worker gets if these workers form the job's next gang.
 // Workers keep the shards that they have in the present gang, because they have opened the data of
 // these shards. Joiners get shards whose data they have prepared or had before.
-func (s *scheduler) assignShards(j *logpb.Job, ids []string) [][]int32 {
+func (k *cluster) assignShards(j *logpb.Job, ids []string) [][]int32 {
 	earlier := map[string][]int32{}
 	for _, g := range j.Generations[max(0, len(j.Generations)-rememberedGenerations):] {
 		for _, m := range g.Members {
@@ -25,7 +25,7 @@ func (s *scheduler) assignShards(j *logpb.Job, ids []string) [][]int32 {
 	}
 	assigned, cached := make([][]int32, len(ids)), make([][]int32, len(ids))
 	for r, id := range ids {
-		w := s.v.Workers[id]
+		w := k.v.Workers[id]
 		switch {
 		case present[id]:
 			assigned[r] = earlier[id]

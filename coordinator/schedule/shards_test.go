@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -82,12 +81,12 @@ func leastMoves(shards int, before map[string][]int32, after []string) int {
 
 // gangWorld is a job whose gang changes without faults, checkpoints and time.
 type gangWorld struct {
-	*scheduler
+	*reconciler
 	job *logpb.Job
 }
 
 func newGangWorld(shards int) *gangWorld {
-	return &gangWorld{newScheduler(time.Time{}, View{Workers: map[string]Worker{}}, DefaultPolicy()),
+	return &gangWorld{&reconciler{cluster: &cluster{v: View{Workers: map[string]Worker{}}}, out: Decision{Prepares: map[string]Preparation{}}},
 		&logpb.Job{Id: "j", Demand: &logpb.Demand{Shards: int32(shards), MaxWorkers: int32(shards)}}}
 }
 
@@ -153,7 +152,7 @@ func TestJoinersGetPreparedShards(t *testing.T) {
 	w := newGangWorld(shards)
 	ids, joiners := []string{"a", "b", "c"}, []string{"x", "y", "z"}
 	w.regroup(ids)
-	w.prepareWorkers(w.job, nil, joiners)
+	w.prepareWorkers(w.job, nil, joiners, nil)
 	for id, p := range w.out.Prepares {
 		w.v.Workers[id] = Worker{Prepared: p.Job, PreparedShards: p.Shards}
 	}
@@ -176,7 +175,7 @@ func TestJoinersGetPreparedShards(t *testing.T) {
 func TestSparesPrepareShardsOfMembers(t *testing.T) {
 	w := newGangWorld(3)
 	assignments := w.regroup([]string{"a", "b", "c"})
-	w.prepareWorkers(w.job, nil, []string{"x", "y"})
+	w.prepareWorkers(w.job, nil, nil, []string{"x", "y"})
 	for spare, member := range map[string]string{"x": "a", "y": "b"} {
 		if got := w.out.Prepares[spare]; !slices.Equal(got.Shards, assignments[member]) {
 			t.Errorf("%s prepares %v, want the shards %v of %s", spare, got.Shards, assignments[member], member)

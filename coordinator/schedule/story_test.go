@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -21,7 +22,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write what happened into the stories, instead of comparing")
 
 // TestStories plays the stories in testdata. Lines that begin with "> " are events; the lines below
-// an event say what Decide then decided.
+// an event say what Decide then decided, in fields. Only the event "say" shows a sentence.
 func TestStories(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 8 {
@@ -72,6 +73,7 @@ type world struct {
 	exclusions Exclusions
 	asked      map[string]Ask
 	notes      map[string]string
+	waits      map[string]Wait
 	dismissed  map[string]bool // draining workers that the newest decision lets go
 	silent     map[string]bool
 	slow       map[string]bool // workers that never finish preparing
@@ -89,7 +91,7 @@ func (w *world) takeOutput() string { defer w.out.Reset(); return w.out.String()
 func (w *world) printLine(format string, args ...any) { fmt.Fprintf(&w.out, format+"\n", args...) }
 
 func (w *world) applyCommand(c *logpb.Command) error {
-	c.TimeMs = w.now.UnixMilli()
+	c.TimeMs, c.Typed = w.now.UnixMilli(), true
 	_, err := w.s.Apply(w.s.View().Index+1, c)
 	if bad := w.s.View().Check(); bad != nil {
 		w.t.Fatalf("after %v: %v", c, bad)
@@ -114,7 +116,7 @@ func (w *world) scheduleUntilQuiet() {
 		w.checkIntactGangs()
 		d := Decide(w.now, w.v, DefaultPolicy())
 		w.printDecision(d)
-		w.dismissed = d.Dismissed
+		w.dismissed, w.v.Plans = d.Dismissed, d.Plans
 		if len(d.Commands) == 0 && !w.prepareWorkers(d) {
 			return
 		}
@@ -148,17 +150,34 @@ func (w *world) prepareWorkers(d Decision) (any bool) {
 
 func (w *world) printDecision(d Decision) {
 	for _, job := range slices.Sorted(maps.Keys(d.Asks)) {
-		if a := d.Asks[job]; w.asked[job] != a {
-			w.printLine("%s: ask generation %d to %s: %s", job, a.Generation, a.Action, a.Why)
+		if a, old := d.Asks[job], w.asked[job]; a.Generation != old.Generation || a.Action != old.Action {
+			w.printLine("%s: ask generation %d to %s", job, a.Generation, a.Action)
 		}
 	}
-	w.asked = d.Asks
-	for _, job := range slices.Sorted(maps.Keys(d.Notes)) {
-		if n := d.Notes[job]; w.notes[job] != n {
-			w.printLine("%s: (%s)", job, n)
+	for _, job := range slices.Sorted(maps.Keys(d.Plans)) {
+		if p := d.Plans[job]; !slices.Equal(slices.Sorted(slices.Values(p.Joiners)), slices.Sorted(slices.Values(w.v.Plans[job].Joiners))) {
+			w.printLine("%s: is to get %s", job, strings.Join(slices.Sorted(slices.Values(p.Joiners)), " "))
 		}
 	}
-	w.notes = d.Notes
+	for _, job := range slices.Sorted(maps.Keys(d.Waits)) {
+		if x := d.Waits[job]; w.waits[job] != x {
+			w.printLine("%s: (waits: %s)", job, joinFields(x.Cause, x.Worker, x.Job))
+		}
+	}
+	w.asked, w.notes, w.waits = d.Asks, d.Notes, d.Waits
+}
+
+func joinFields(fields ...string) string {
+	return strings.Join(strings.Fields(strings.Join(fields, " ")), " ")
+}
+
+// printState prints the state of a job that has no gang any more, and the fields of its reason.
+func (w *world) printState(id string) {
+	if j := w.s.View().Job(id); !state.Live(j) {
+		d := history.OfReason(j)
+		w.printLine("%s: %s", id, joinFields(d.Kind, d.Cause, d.Worker, d.Job))
+		w.releaseWorkers(id)
+	}
 }
 
 func (w *world) deliverCommand(c *logpb.Command) {
@@ -174,18 +193,18 @@ func (w *world) deliverCommand(c *logpb.Command) {
 			}
 		}
 		w.printLine("%s: generation %d: %s", c.GenerationCreated.JobId, g.Number, strings.Join(members, " "))
-		w.printLine("    step %d, holders %v, from %q", g.ResumeStep, g.Holders, g.ResumeUrl)
-		w.printLine("    %s", g.Reason)
-	case *logpb.Command_JobFinished:
-		w.printLine("%s: %s: %s", c.JobFinished.JobId, state.StateName(c.JobFinished.State), c.JobFinished.Reason)
-		w.releaseWorkers(c.JobFinished.JobId)
-	case *logpb.Command_JobControlled:
-		if j := w.s.View().Job(c.JobControlled.JobId); !state.Live(j) {
-			w.printLine("%s: %s", j.Id, j.Reason)
+		var causes []string
+		for _, d := range g.Causes {
+			causes = append(causes, joinFields(d.Cause, d.Worker, d.Job))
 		}
+		only := map[bool]string{true: ", only stores"}[g.StoreOnly]
+		w.printLine("    step %d, holders %v, from %q%s; %s", g.ResumeStep, g.Holders, g.ResumeUrl, only, strings.Join(causes, ", "))
+	case *logpb.Command_JobFinished:
+		w.printState(c.JobFinished.JobId)
+	case *logpb.Command_JobControlled:
+		w.printState(c.JobControlled.JobId)
 	case *logpb.Command_JobFailed:
-		w.printLine("%s: failed: %s", c.JobFailed.JobId, c.JobFailed.Error)
-		w.releaseWorkers(c.JobFailed.JobId)
+		w.printState(c.JobFailed.JobId)
 	case *logpb.Command_WorkerGone:
 		w.printLine("forget worker %s", c.WorkerGone.WorkerId)
 	}
@@ -250,11 +269,12 @@ func (w *world) runLine(line string) {
 		}
 		return &logpb.Demand{Name: name, Store: "mem://store", Device: cmp.Or(set["device"], old.Device, "cpu"), Shards: 12, Steps: 100, KeepCheckpoints: 3,
 			MinWorkers: int32(num("min", int64(old.MinWorkers))), MaxWorkers: int32(num("max", int64(old.MaxWorkers))), Priority: int32(num("priority", int64(old.Priority))),
-			Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
+			Program: old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
 			Queue: cmp.Or(set["queue"], old.Queue), Where: where, Pausable: old.Pausable || set["preempt"] == "pause", TimeLimitMs: 1000 * num("limit", old.TimeLimitMs/1000)}
 	}
 	switch fields[0] {
-	// worker ID... [label=rack=a7] [host=H]: new workers, or new processes of known workers
+	// worker ID... [label=rack=a7] [host=H] [address=A] [programs=no]: new workers, or new
+	// processes of known workers
 	case "worker":
 		for _, id := range words {
 			w.attachWorker(id, set)
@@ -281,10 +301,9 @@ func (w *world) runLine(line string) {
 		n := num("step", 0)
 		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_CheckpointCommitted{CheckpointCommitted: &logpb.CheckpointCommitted{JobId: words[0], Pause: set["pause"] != "",
 			Checkpoint: &logpb.Checkpoint{Step: n, Directory: fmt.Sprintf("step-%08d", n), StateDigest: "d", Generation: state.Current(j).Number, Final: set["final"] != ""}}}}))
-		if !state.Live(w.s.View().Job(words[0])) {
-			w.printLine("%s: %s", words[0], w.s.View().Job(words[0]).Reason)
-			w.releaseWorkers(words[0])
-		}
+		w.printState(words[0])
+	case "say": // say JOB: prints the sentence that people see
+		w.printLine("%s: %q", words[0], cmp.Or(w.notes[words[0]], w.s.View().Job(words[0]).Reason))
 	case "bad": // bad JOB step=N: the checkpoint does not load
 		j := w.s.View().Job(words[0])
 		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_CheckpointRefused{CheckpointRefused: &logpb.CheckpointRefused{JobId: words[0], Generation: state.Current(j).Number, Directory: fmt.Sprintf("step-%08d", num("step", 0)), Error: "sha256 differs"}}}))
@@ -354,7 +373,7 @@ func (w *world) runLine(line string) {
 		if len(words) > 0 {
 			w.now = w.now.Add(-time.Hour)
 		}
-		w.v.Since, w.v.Workers, w.v.Steps, w.exclusions = w.now, map[string]Worker{}, map[string]Progress{}, Exclusions{}
+		w.v.Plans, w.v.Since, w.v.Workers, w.v.Steps, w.exclusions = nil, w.now, map[string]Worker{}, map[string]Progress{}, Exclusions{}
 	case "wait":
 		d, err := time.ParseDuration(words[0])
 		must(err)
@@ -386,7 +405,7 @@ func (w *world) recordStep(job string) {
 
 func (w *world) attachWorker(id string, set map[string]string) {
 	old := w.s.View().Worker(id)
-	worker := &logpb.Worker{Id: id, Incarnation: "1", Address: id + ":1", Device: "cpu", NumericsClass: "k"}
+	worker := &logpb.Worker{Id: id, Incarnation: "1", Address: cmp.Or(set["address"], id+":1"), Device: "cpu", NumericsClass: "k"}
 	if old != nil {
 		worker.Incarnation = old.Incarnation + "+"
 	}
@@ -401,5 +420,5 @@ func (w *world) attachWorker(id string, set map[string]string) {
 	if err := w.applyCommand(&logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: worker}}}); err != nil {
 		w.t.Fatal(err)
 	}
-	w.v.Workers[id] = Worker{Incarnation: worker.Incarnation, Attached: true, AttachedAt: w.now, Heard: w.now}
+	w.v.Workers[id] = Worker{Incarnation: worker.Incarnation, Attached: true, AttachedAt: w.now, Heard: w.now, NoPrograms: set["programs"] == "no"}
 }

@@ -2,6 +2,9 @@
 // generation follows. Decide is a pure function: it gets the time, the replicated state and the
 // leader's knowledge, and returns commands for the log, requests to gangs and reasons for people.
 // The state checks every command again when the command is applied.
+//
+// A decision has two parts. allocate computes which workers each job should have, by the one rule
+// in allocate.go. reconcile moves each gang towards that.
 package schedule
 
 import (
@@ -21,7 +24,8 @@ type Policy struct {
 	// generation.
 	ReportWait time.Duration
 	// HolderTimeout is how long the holders of a state may be unreachable before the job resumes
-	// without them. A job can override this timeout.
+	// without them. A job can override this timeout. For as long, a worker that is away keeps a new
+	// job from failing that all other workers refuse.
 	HolderTimeout time.Duration
 	// GrowDelay is how long a ready worker waits before a gang is interrupted for it, so that
 	// several workers join at once.
@@ -76,6 +80,7 @@ type View struct {
 	Unstored map[string]time.Time
 	// by job (or AllJobs), then worker (Exclusions.Excluded)
 	Excluded map[string]map[string]Exclusion
+	Plans    map[string]Plan // of the decision before this one
 }
 
 // Worker is the leader's knowledge of a worker, besides the registration.
@@ -93,6 +98,7 @@ type Worker struct {
 	PreparedShards []int32
 	Dismissed      bool // the leader has told the draining worker that its state is not needed
 
+	NoPrograms   bool   // the worker refuses jobs with a what.program
 	OtherVersion bool   // than the leader's
 	Accepted     string // the last job for which the worker has prepared without an error
 }
@@ -135,11 +141,31 @@ type Decision struct {
 	Commands []*logpb.Command       // for the log, in any order
 	Asks     map[string]Ask         // by job: the request for its gang, to be sent once
 	Notes    map[string]string      // by job: why the job waits, for people
+	Waits    map[string]Wait        // by job: the same for programs
+	Plans    map[string]Plan        // by job that is getting workers; for the next View
+	Warnings []string               // about new generations, for the leader's log
 	Prepares map[string]Preparation // by worker that should prepare for a job
 	// by job with a new generation: the workers that caused the fault (Exclusions.RecordFault)
 	Blamed map[string][]Culprit
 	// Draining workers whose state is stored, or held by others. They may end.
 	Dismissed map[string]bool
+}
+
+// Wait has the fields of a note. docs/jobs.md lists the causes.
+type Wait struct{ Cause, Worker, Job string }
+
+// Plan is a move of workers to a job that has begun.
+type Plan struct {
+	Since   time.Time
+	Joiners []string // the workers that the job gets
+	Leavers []Leaver // the members that other gangs still have to give up for it
+	Takes   bool     // other gangs change for it, so it waits until it has all joiners
+}
+
+// Leaver is a member of a job's generation.
+type Leaver struct {
+	Worker, Job string
+	Generation  uint64
 }
 
 // Preparation names the job for which an idle worker should prepare, and the shards that the worker

@@ -1,9 +1,13 @@
 package history
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // Earlier versions stored and sent only sentences. This file reads them. It describes what these
@@ -133,11 +137,14 @@ func parseCauses(reason string) (causes []Detail, step int64) {
 	return causes, step
 }
 
-// WasPausedAt reports whether the reason of an earlier version says that the job has paused at a
-// time limit. atLimit is a result of TimeLimit. A person's name may stand in the middle of a
-// reason.
-func WasPausedAt(reason, atLimit string) bool {
-	return strings.HasSuffix(reason, atLimit) || strings.HasPrefix(reason, "paused: "+atLimit)
+// WasPausedAt reports whether an earlier version has paused a job at this time limit. A person's
+// name may stand in the middle of a reason.
+func WasPausedAt(j *logpb.Job, limit time.Duration) bool {
+	if n := len(j.Events); n > 0 && j.Events[n-1].Detail != nil {
+		return false
+	}
+	why := fmt.Sprintf("it has had workers for how.time_limit, %v", limit)
+	return strings.HasSuffix(j.Reason, why) || strings.HasPrefix(j.Reason, "paused: "+why)
 }
 
 // IsUnreadableJob reports whether a worker of an earlier version has failed a job only because it

@@ -163,7 +163,7 @@ const (
 
 // Loopback is a warning about a member with a loopback address in a gang with other addresses.
 func Loopback(worker, address string) string {
-	return fmt.Sprintf("; workers of other machines cannot reach worker %s at its loopback address %s: start it with --advertise",
+	return fmt.Sprintf("workers of other machines cannot reach worker %s at its loopback address %s: start it with --advertise",
 		worker, address)
 }
 

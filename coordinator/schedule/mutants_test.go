@@ -1,0 +1,67 @@
+package schedule
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var runMutants = flag.Bool("mutants", false, "build the scheduler without each rule, and play random clusters until a property fails")
+
+// TestPropertiesNeedTheirRules takes one rule at a time out of the source, and wants TestProperties
+// to notice. Without -mutants it only checks that the rules are where it looks for them.
+func TestPropertiesNeedTheirRules(t *testing.T) {
+	for _, m := range []struct{ rule, property, file, with, without string }{
+		{"a waiting job keeps workers", nobodyStarves, "line.go", "p.first = c", "_ = p"},
+		{"a waiting job keeps its part of the limit", nobodyStarves, "line.go", "x.limit - x.size - x.held", "x.limit - x.size"},
+		{"a stalled gang gives up its workers", nobodyStarves, "take.go", "case a.isStalled(c):", "case false:"},
+		{"a plan is carried out", noIdleDisturbance, "plan.go", "if !found ||", "if true || !found ||"},
+		{"a refusal is remembered", noIdleDisturbance, "pool.go", "return doubtful", "return usable"},
+		{"a refused job is doubted", noIdleDisturbance, "take.go", " || a.isDoubted(c)", ""},
+		{"programs need workers that run them", noIdleDisturbance, "pool.go", "p.noPrograms && c.Demand.Program || ", ""},
+		{"no gang changes before its first step", healthySurvive, "allocate.go", ".StoreOnly && c.madeStep", ".StoreOnly"},
+		{"a queue keeps its guarantee", sharesHold, "take.go", "keeps >= from.share.guarantee && ", ""},
+		{"a queue gets its guarantee back", sharesHold, "take.go", "has <= c.share.guarantee || ", ""},
+		{"a queue has a limit", sharesHold, "survey.go", "cmp.Or(int(quota.Limit), x.limit)", "x.limit"},
+		{"priorities count at the limit", sharesHold, "take.go", "s.share == c.share &&", "false &&"},
+		{"no queue takes what it would owe", comesToRest, "take.go", "keeps*c.share.weight >= has*from.share.weight", "true"},
+		{"a gang rests", comesToRest, "take.go", "!stalled && a.now.Before(a.restsUntil(from))", "false"},
+		{"a worker that is away counts only for a moment", hopelessFail, "survey.go", " && away < policy.HolderTimeout", ""},
+	} {
+		t.Run(m.rule, func(t *testing.T) {
+			source, err := os.ReadFile(m.file)
+			if n := strings.Count(string(source), m.with); n != 1 {
+				t.Fatalf("%s has %q %d times, want once (%v)", m.file, m.with, n, err)
+			}
+			if !*runMutants {
+				return
+			}
+			overlay := writeOverlay(t, m.file, strings.Replace(string(source), m.with, m.without, 1))
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestProperties$", ".",
+				"-clusters", "2000", "-property", m.property).CombinedOutput()
+			if found := regexp.MustCompile(`seed \d+ violates: .*`).Find(out); found != nil {
+				t.Logf("%.200s", found)
+			} else {
+				t.Errorf("no cluster violates %q:\n%.2000s", m.property, out)
+			}
+		})
+	}
+}
+
+// writeOverlay returns a file for go's flag -overlay, which replaces the content of a source file.
+func writeOverlay(t *testing.T, file, content string) string {
+	dir := t.TempDir()
+	replaced, overlay := filepath.Join(dir, file), filepath.Join(dir, "overlay.json")
+	text, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replaced}})
+	for _, err := range []error{err, os.WriteFile(replaced, []byte(content), 0o600), os.WriteFile(overlay, text, 0o600)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return overlay
+}

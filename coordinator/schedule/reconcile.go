@@ -1,0 +1,212 @@
+package schedule
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// reconciler moves gangs towards their allocation. It chooses no workers.
+type reconciler struct {
+	*cluster
+	to     allocation
+	out    Decision
+	places map[string]int // by queue: waiting jobs so far
+}
+
+// reconcile returns the next move of each job towards its grant. A gang begins or grows when its
+// joiners have left their gangs, so a move may take several decisions.
+func reconcile(k *cluster, to allocation) Decision {
+	queued := len(k.claims) - len(k.claimAt)
+	r := &reconciler{cluster: k, to: to, places: map[string]int{}, out: Decision{
+		Notes: make(map[string]string, queued), Waits: make(map[string]Wait, queued),
+		Asks: map[string]Ask{}, Plans: map[string]Plan{},
+		Blamed: map[string][]Culprit{}, Prepares: map[string]Preparation{}, Dismissed: map[string]bool{},
+	}}
+	for _, c := range k.claims {
+		for _, g := range c.gives {
+			if g.to != nil {
+				g.to.plan.Leavers = append(g.to.plan.Leavers, Leaver{g.worker, c.Id, state.Current(c.Job).Number})
+			}
+		}
+	}
+	for _, c := range k.claims {
+		switch {
+		case r.isAtTimeLimit(c):
+			r.pauseAtLimit(c)
+		case c.isQueued():
+			r.startJob(c)
+		case c.hasEnded():
+			r.replaceGang(c)
+		default:
+			r.tendGang(c)
+		}
+		if !c.plan.Since.IsZero() {
+			c.plan.Joiners = c.joiners
+			r.out.Plans[c.Id] = c.plan
+		}
+	}
+	for _, id := range k.lost {
+		r.addCommand(&logpb.Command{Command: &logpb.Command_WorkerGone{WorkerGone: &logpb.WorkerGone{WorkerId: id}}})
+	}
+	return r.out
+}
+
+// listAtHand returns the joiners of a job that are in no other gang, as far as the limit of its
+// queue allows them now. complete is false if the job waits for the others, because gangs change
+// for it.
+func (r *reconciler) listAtHand(c *claim) (ids []string, complete bool) {
+	for _, id := range c.joiners {
+		if j := r.v.State.GangOf(id); (j == nil || j == c.Job) && c.share.used+len(ids) < c.share.limit {
+			ids = append(ids, id)
+		}
+	}
+	return ids, len(ids) == len(c.joiners) || !c.plan.Takes
+}
+
+// startJob creates the first generation of a queued job, if its workers are at hand.
+func (r *reconciler) startJob(c *claim) {
+	members, complete := r.listAtHand(c)
+	switch {
+	case r.endIfUnable(c):
+	case state.WaitsForPin(c.Job) && len(members) > 0:
+		// The job starts when the log has the digest of its data.
+		r.out.Prepares[members[0]] = Preparation{Job: c.Id}
+		r.noteReason(c, history.WaitsForData(members[0]))
+	case len(members) < c.minSize() || !complete:
+		r.noteWaiting(c, len(members))
+	case r.settling && len(members) < min(c.maxSize(), c.share.limit-c.share.used):
+		r.noteReason(c, history.WaitsForNewLeader())
+	default:
+		slices.Sort(members)
+		if g := r.newGeneration(c, members); !r.askOtherVersions(c, g) {
+			resumeFromStore(c, g)
+			g.Restarts = r.carryRestarts(c)
+			r.createGeneration(c, g, history.Started(describeStart(c, g, members)))
+		}
+	}
+}
+
+// askOtherVersions has the workers of other versions prepare before a gang begins with them, and
+// reports whether the job waits for that. They may not know all fields of the job, and the first
+// gang binds the job to its numerics class.
+func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation) bool {
+	var asked []string
+	for _, m := range g.Members {
+		if w := r.v.Workers[m.WorkerId]; w.OtherVersion && w.Accepted != c.Id {
+			r.out.Prepares[m.WorkerId] = Preparation{c.Id, m.Shards}
+			asked = append(asked, m.WorkerId)
+		}
+	}
+	if len(asked) > 0 {
+		r.noteReason(c, history.WaitsForVersions(asked))
+	}
+	return len(asked) > 0
+}
+
+// tendGang asks a gang that has not ended to leave, if it should change. replaceGang forms the next
+// one.
+func (r *reconciler) tendGang(c *claim) {
+	g := state.Current(c.Job)
+	ask := func(action Action, why string) { r.out.Asks[c.Id] = Ask{g.Number, action, why} }
+	switch broken := c.gang; {
+	case broken != nil && broken.left > 0:
+		r.noteReason(c, history.WaitsForReports())
+		if broken.fault { // members that still build the ring would wait for their deadline
+			ask(Regroup, "a member has left")
+		}
+	case broken != nil && broken.gone > 0 && !c.madeStep: // later the ring notices losses itself
+		ask(Regroup, "a member was lost before the first step")
+	case len(g.Members) > 1 && r.isUnstored(c):
+		ask(Regroup, "its state cannot be stored, and one worker can wait with the state")
+	case c.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
+		ask(Cancel, "cancel was requested")
+	case c.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
+		ask(Pause, "pause was requested")
+	case g.StoreOnly || c.State != logpb.JobState_JOB_STATE_RUNNING:
+	case broken != nil && slices.ContainsFunc(broken.members, func(m member) bool { return m.draining && !r.v.Workers[m.WorkerId].Draining }):
+		ask(Regroup, "how.where was changed")
+	case len(c.gives) > 0:
+		ask(Regroup, history.Reason(describeGifts(c)))
+	case c.isIntact() && c.isTraining() && !r.now.Before(r.restsUntil(c)):
+		if r.prepareJoiners(c) {
+			ask(Regroup, "workers are ready to join")
+			c.plan.Since = cmp.Or(c.plan.Since, r.now)
+		}
+	}
+}
+
+// prepareJoiners has the joiners of a training gang prepare, and spares that can replace lost
+// members quickly, at most one for each member. It reports whether the gang should regroup for
+// those that are ready. They wait for the others only if gangs have changed for them, since this
+// gang then rests.
+func (r *reconciler) prepareJoiners(c *claim) (due bool) {
+	var ready, unready []string
+	joiners, complete := r.listAtHand(c)
+	slices.Sort(joiners)
+	for _, id := range joiners {
+		if w := r.v.Workers[id]; w.Prepared == c.Id {
+			ready, due = append(ready, id), due || r.now.Sub(w.AttachedAt) >= r.policy.GrowDelay
+		} else {
+			unready = append(unready, id)
+		}
+	}
+	r.prepareWorkers(c.Job, ready, unready, r.pickSpares(c))
+	return due && complete && (len(unready) == 0 || !c.plan.Takes)
+}
+
+// prepareWorkers tells the joiners that are not ready to open the shards of their places in the
+// gang to come. Each spare opens those of a member that it may replace.
+func (r *reconciler) prepareWorkers(j *logpb.Job, ready, unready, spares []string) {
+	if len(unready)+len(spares) == 0 {
+		return
+	}
+	var ids []string
+	for _, m := range state.Current(j).Members {
+		ids = append(ids, m.WorkerId)
+	}
+	shards := r.assignShards(j, slices.Concat(ids, ready, unready))
+	for i, id := range slices.Concat(unready, spares) {
+		r.out.Prepares[id] = Preparation{j.Id, shards[(len(ids)+len(ready)+i)%len(shards)]}
+	}
+}
+
+// pickSpares returns workers that the allocation has left over, for a gang that lacks spares.
+func (r *reconciler) pickSpares(c *claim) (spares []string) {
+	lacking := c.countMembers()
+	for _, o := range r.knowing[c.Id] {
+		if w := r.v.Workers[o.id]; r.to[o.id] == nil && (w.Prepared == c.Id || w.Asked == c.Id) {
+			lacking--
+		}
+	}
+	for _, group := range c.listGroups() {
+		for _, p := range group {
+			for ; len(p.free) > 0 && len(spares) < lacking && p.first == nil && r.accessOf(c, p) != barred; p.free = p.free[1:] {
+				if w := r.v.Workers[p.free[0]]; r.to[p.free[0]] == nil && w.Prepared == "" && w.Asked == "" {
+					spares = append(spares, p.free[0])
+				}
+			}
+		}
+	}
+	return spares
+}
+
+func (r *reconciler) addCommand(c *logpb.Command) {
+	c.TimeMs = r.now.UnixMilli()
+	r.out.Commands = append(r.out.Commands, c)
+}
+
+func (r *reconciler) finishJob(c *claim, to logpb.JobState, why history.Line) {
+	r.addCommand(&logpb.Command{Command: &logpb.Command_JobFinished{JobFinished: &logpb.JobFinished{
+		JobId: c.Id, State: to, Reason: why.Text, Detail: why.ToLog(),
+	}}})
+}
+
+func (r *reconciler) failJob(c *claim, why history.Line) {
+	r.addCommand(&logpb.Command{Command: &logpb.Command_JobFailed{JobFailed: &logpb.JobFailed{
+		JobId: c.Id, Error: why.Text, Detail: why.ToLog(),
+	}}})
+}
