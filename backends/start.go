@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,7 +19,7 @@ import (
 // data, and stores its place and state digest in the job. It returns notes for the user.
 func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
 	var skipped strings.Builder
-	c, err := o.LoadCheckpoint(ctx, w.Start.From, &skipped)
+	c, err := o.LoadCheckpoint(ctx, followLink(w.Start.From), &skipped)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +54,27 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	return append(notes, weights.Notes...), nil
+}
+
+// followLink returns the target of a place that is a symbolic link, because a link such as
+// "current" soon names another run. Links among the folders above stay, since other machines may
+// have them with other targets.
+func followLink(place string) string {
+	path, err := LocalPath(place)
+	if err != nil {
+		return place
+	}
+	target, err := os.Readlink(path)
+	if err != nil {
+		return place
+	}
+	if filepath.IsAbs(target) {
+		return target
+	}
+	if !filepath.IsLocal(target) { // .. starts at the real folder
+		return FindPlace(path)
+	}
+	return filepath.Join(filepath.Dir(path), target)
 }
 
 // checkEarlierStart checks a checkpoint that does not record its inputs. Workers take its rows by

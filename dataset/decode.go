@@ -23,6 +23,9 @@ func readSequences(ctx context.Context, src Source, f File, m *Meta) (s *sequenc
 	if err := s.readUsers(ctx, t, m); err != nil {
 		return nil, []error{err}
 	}
+	if n := min(f.Actions, maxReserved/16); n > 0 { // 0 before the file is described
+		s.time, s.item, s.action = make([]int64, 0, n), make([]int32, 0, n), make([]int32, 0, n)
+	}
 	columns := s.actionColumns(m)
 	starts := make([]rowStarts, len(columns))
 	for i, c := range columns {

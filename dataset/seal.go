@@ -19,8 +19,11 @@ import (
 // counts, writes the items' popularity, and writes dataset.json when all other files are durable. m
 // needs the fields that cannot be counted: name, cut_ms, eval_days, holdout, the vocabularies,
 // durations and vectors.
-func Seal(ctx context.Context, dir string, m Meta) (Meta, error) {
-	m, err := describeFolder(ctx, dir, m)
+func Seal(ctx context.Context, dir string, m Meta) (Meta, error) { return seal(ctx, dir, m, nil) }
+
+// seal is Seal. It reads the sequences only if their survey is nil.
+func seal(ctx context.Context, dir string, m Meta, s *survey) (Meta, error) {
+	m, err := describeFolder(ctx, dir, m, s)
 	if err != nil {
 		return m, fmt.Errorf("complete data set: %w", err)
 	}
@@ -83,14 +86,14 @@ func ReadDraftUsers(ctx context.Context, dir string, m Meta, use func(Sequence))
 }
 
 // describeFolder fills in all fields of dataset.json that the files determine.
-func describeFolder(ctx context.Context, dir string, m Meta) (Meta, error) {
+func describeFolder(ctx context.Context, dir string, m Meta, s *survey) (Meta, error) {
 	m.Version = Version
 	texts, items, err := readFolderItems(ctx, dir)
 	if err != nil {
 		return m, err
 	}
 	m.Items = texts.count()
-	if err := m.summarizeSequences(ctx, dir); err != nil {
+	if err := m.summarizeSequences(ctx, dir, s); err != nil {
 		return m, err
 	}
 	m.Files = append(m.Files, items)
@@ -129,21 +132,24 @@ func describeFolder(ctx context.Context, dir string, m Meta) (Meta, error) {
 	return m, nil
 }
 
-// summarizeSequences reads the sequences, adds their totals to m, and writes the popularity of the
-// items.
-func (m *Meta) summarizeSequences(ctx context.Context, dir string) error {
-	files, err := describeSequenceFiles(dir)
-	if err != nil {
-		return err
-	}
-	s, err := surveySequences(ctx, Dir(dir), m, files)
-	if err != nil {
-		return err
+// summarizeSequences adds the totals of the sequences to m, and writes the popularity of the items.
+// It surveys them if s is nil.
+func (m *Meta) summarizeSequences(ctx context.Context, dir string, s *survey) error {
+	if s == nil {
+		files, err := describeSequenceFiles(dir)
+		if err != nil {
+			return err
+		}
+		if s, err = surveySequences(ctx, Dir(dir), m, files); err != nil {
+			return err
+		}
 	}
 	if len(s.problems) > 0 {
 		return s.problems[0]
 	}
-	*m = s.found
+	f := &s.found
+	m.Users, m.HeldoutUsers, m.TrainableUsers, m.Actions = f.Users, f.HeldoutUsers, f.TrainableUsers, f.Actions
+	m.Files, m.FirstMS, m.LastMS = f.Files, f.FirstMS, f.LastMS
 	return writeVectorsFile(filepath.Join(dir, PopularityName), s.popularityMatrix())
 }
 

@@ -24,15 +24,18 @@ type survey struct {
 	popularity []int64 // by item, in popularityUnit; atomic
 
 	mu    sync.Mutex
-	found Meta // with the counts and times of the files; Files has only the files of sequences
+	found Meta // only the counts, the times, and the files of sequences
+}
+
+func newSurvey(m *Meta) *survey {
+	return &survey{found: Meta{FirstMS: maxTime, LastMS: minTime}, popularity: make([]int64, m.Items)}
 }
 
 // surveySequences reads the files of sequences, several at the same time. Its error says that ctx
 // has ended.
 func surveySequences(ctx context.Context, src Source, m *Meta, files []File) (*survey, error) {
-	s := &survey{found: *m, popularity: make([]int64, m.Items)}
-	s.found.Users, s.found.HeldoutUsers, s.found.TrainableUsers, s.found.Actions = 0, 0, 0, 0
-	s.found.Files, s.found.FirstMS, s.found.LastMS = slices.Clone(files), maxTime, minTime
+	s := newSurvey(m)
+	s.found.Files = slices.Clone(files)
 	parts := make([]struct {
 		problems    []error
 		first, last string // ids of users

@@ -30,6 +30,8 @@ type Writer struct {
 	inPart      int64
 	partActions int64
 	lastUser    string
+	lastHash    uint64
+	tally       *tally // nil without Trust
 	vectorsOK   bool
 }
 
@@ -59,14 +61,18 @@ func (w *Writer) User(s Sequence) error {
 			"want equal lengths, not empty",
 			s.ID, n, len(s.TimeMS), len(s.Action), len(s.Surface), len(s.Duration))
 	}
+	hash := w.meta.HashUser(s.ID)
 	if w.lastUser != "" {
-		if err := checkOrder(w.lastUser, s.ID, w.meta.HashUser(w.lastUser), w.meta.HashUser(s.ID)); err != nil {
+		if err := checkOrder(w.lastUser, s.ID, w.lastHash, hash); err != nil {
 			return fmt.Errorf("write data set: %w", err)
 		}
 	}
-	w.lastUser = s.ID
+	w.lastUser, w.lastHash = s.ID, hash
 	if err := w.makeRoom(int64(n)); err != nil {
 		return err
+	}
+	if w.tally != nil {
+		w.tally.addUser(&s, hash)
 	}
 	// The values of a row are in the order of the columns' names.
 	w.row = w.row[:0]
@@ -88,10 +94,9 @@ func (w *Writer) hasSurfaces() bool { return len(w.meta.Surfaces) > 0 }
 // makeRoom starts a new file if n actions do not fit.
 func (w *Writer) makeRoom(n int64) (err error) {
 	if w.part != nil && w.inPart+n > w.partActions {
-		if err := w.part.close(); err != nil {
+		if err := w.closePart(); err != nil {
 			return err
 		}
-		w.part = nil
 	}
 	if w.part == nil {
 		name := filepath.Join(w.dir, filepath.FromSlash(partName(w.parts)))
@@ -103,6 +108,14 @@ func (w *Writer) makeRoom(n int64) (err error) {
 	}
 	w.inPart += n
 	return nil
+}
+
+func (w *Writer) closePart() error {
+	err := w.part.close()
+	if w.part = nil; err != nil || w.tally == nil {
+		return err
+	}
+	return w.tally.endPart(w.dir, partName(w.parts-1))
 }
 
 func partName(part int) string { return fmt.Sprintf("%s/part-%05d.parquet", SequencesDir, part) }
@@ -162,6 +175,9 @@ func (w *Writer) Close(ctx context.Context) (Meta, error) {
 		return w.meta, fmt.Errorf("write data set: %d files of sequences, vectors %t: want at least one user, "+
 			"and vectors", w.parts, w.vectorsOK)
 	}
+	if w.tally != nil {
+		return seal(ctx, w.dir, w.meta, w.tally.survey)
+	}
 	return Seal(ctx, w.dir, w.meta)
 }
 
@@ -169,8 +185,7 @@ func (w *Writer) Close(ctx context.Context) (Meta, error) {
 func (w *Writer) Abort() error {
 	var err error
 	if w.part != nil {
-		err = w.part.close()
-		w.part = nil
+		err = w.closePart()
 	}
 	if w.item != nil {
 		err = errors.Join(err, w.item.close())

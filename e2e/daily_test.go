@@ -85,7 +85,7 @@ func (s *shop) addLaunch() {
 }
 
 // TestStartFrom: the bits of a warm start depend on the job, not on the workers or on the way of
-// the submission, and it needs its source only at step 0.
+// the submission.
 func TestStartFrom(t *testing.T) {
 	slowtest.Mark(t)
 	s := newShop(t)
@@ -115,6 +115,9 @@ func TestStartFrom(t *testing.T) {
 		t.Fatalf("status %d: %s", answer.StatusCode, text)
 	}
 	mustRun(t, append([]string{"job", "watch", "warm"}, d.flags...)...)
+	if text := mustRun(t, append([]string{"job", "show", "warm", "--json"}, d.flags...)...); !strings.Contains(text, s.run(0)+"/store/step-") {
+		t.Errorf("the job does not name the checkpoint behind the link: %s", text)
+	}
 	if got := digestOf(t, s.run(1)); got != want {
 		t.Errorf("state digest %s over HTTP, %s with local", got, want)
 	}

@@ -95,6 +95,9 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	had.fillIn(&o.Options)
 	a.options = storedOf(&o.Options)
 	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
+	if old.Growth != nil { // an exception for one day must not hide the faults of later days
+		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
+	}
 	o.Holdout, o.Requests = old.Holdout, ""
 	a.KeepDays = o.KeepDays
 	a.Options, err = o.withDefaults()

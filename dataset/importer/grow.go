@@ -90,6 +90,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	if err != nil {
 		return g.meta, err
 	}
+	w.Trust(len(log.Items))
 	extension := standin.NewExtension(&g.meta, vectors, open)
 	err = g.writeUsers(ctx, w, log.Users, extension)
 	if err == nil {

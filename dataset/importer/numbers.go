@@ -58,5 +58,14 @@ func (db *database) adviseNumbers(ctx context.Context, err error, expression, vi
 	return err
 }
 
+// adviseJoin says how to join a day and a time that are numbers, if an expression for times joins
+// columns.
+func adviseJoin(expression string) string {
+	if !joining.MatchString(strings.ToLower(expression)) {
+		return ""
+	}
+	return "; for a day and a time as numbers, such as 20240105 and 83000: day || lpad(CAST(clock AS INTEGER)::VARCHAR, 6, '0')"
+}
+
 // identifiers matches the words and the quoted names of an expression.
 var identifiers = regexp.MustCompile(`"(?:[^"]|"")*"|[\pL_][\pL\d_]*`)

@@ -64,9 +64,7 @@ func timeFaults(source, format, kind, wantTime string) []fault {
 	if format == "" {
 		want = "want a date, or a number of s, ms, us or ns since 1970 from 1980 on; the option time-format names another format, such as '%d.%m.%Y %H:%M'; for a day and a time in two columns: CAST(day AS DATE) || ' ' || clock"
 	}
-	if strings.Contains(source, "||") {
-		want += "; for a day and a time as numbers, such as 20240105 and 83000: day || lpad(CAST(clock AS INTEGER)::VARCHAR, 6, '0')"
-	}
+	want += adviseJoin(source)
 	return []fault{
 		{"time", "no time", "t", noTime, source, wantTime},
 		{"time", "a rounded number as time", "t", rounded, source, "spreadsheets write long numbers in this way: export the log again, with this column as text"},

@@ -173,8 +173,8 @@ func (db *database) chooseTimeExpression(ctx context.Context, o *Options, kind s
 		if err := db.queryRow(ctx, "SELECT min(t) FROM staged WHERE "+best.toMS+" IS NULL AND NOT "+missingSQL("t"), &example); err != nil {
 			return "", "", err
 		}
-		return "", "", fmt.Errorf("time: the rows have several formats: %s fits %d of %d rows, but not %q%s: want one format in all files, or an expression that converts the others",
-			best.format, best.rows, readable, example, db.findValue(ctx, reads, o.Time, example))
+		return "", "", fmt.Errorf("time: the rows have several formats: %s fits %d of %d rows, but not %q%s: want one format in all files, or an expression that converts the others%s",
+			best.format, best.rows, readable, example, db.findValue(ctx, reads, o.Time, example), adviseJoin(o.Time))
 	}
 	if other := findOtherReading(readings); other != "" {
 		return "", "", db.refuseAmbiguousTime(ctx, best.format, other)
