@@ -157,6 +157,9 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 	if err := db.listItems(ctx, g); err != nil {
 		return err
 	}
+	if err := db.describeAlike(ctx, o, "item"); err != nil {
+		return err
+	}
 	if len(o.Sources) == 0 && o.Items == "" { // the texts would come from the sources
 		o.ItemText, o.Interest = nil, ""
 	}
