@@ -26,6 +26,7 @@ what:
   shards: 4
   users_per_shard: 32
   steps: 600
+  reduction: exact32
   model:
     preset: small
     window: 24 # with 32 users in a shard. Windows of 64 with 16 users were worse in a single comparison

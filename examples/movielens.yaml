@@ -26,6 +26,7 @@ what:
   shards: 4
   users_per_shard: 32
   steps: 400
+  reduction: exact32
   model: {preset: next_item, window: 64}
   negatives: {in_batch: 256, random: 256}
 

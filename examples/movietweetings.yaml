@@ -18,6 +18,7 @@ what:
   shards: 4
   users_per_shard: 16
   steps: 250
+  reduction: exact32
   model:
     preset: small
     window: 40

@@ -21,6 +21,7 @@ what:
   shards: 4
   users_per_shard: 16
   steps: 200
+  reduction: exact32
   model:
     preset: small
     window: 64

@@ -22,6 +22,7 @@ what:
   shards: 4
   users_per_shard: 6 # ranking requests of each shard in a step, with 20 products each
   epochs: 2
+  reduction: exact32
   ranker:
     user: pinnersage # what the ranker knows of the user's past; `data add-vectors` adds the embeddings of a trained model; or none
     past: 100 # last actions before the request

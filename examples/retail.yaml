@@ -8,6 +8,7 @@ what: # determines the bits of the result
   shards: 6
   users_per_shard: 14
   steps: 160
+  reduction: exact32
   model: {preset: small, window: 32, item_hidden: 256}
   negatives: {in_batch: 256, random: 256}
   loss:
