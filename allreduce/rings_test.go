@@ -81,7 +81,10 @@ type grpcNet struct {
 	gen     ringleader.Generation
 }
 
-func newGRPCNet(t testing.TB, n int) *grpcNet {
+func newGRPCNet(t testing.TB, n int) *grpcNet { return newGRPCNetOn(t, n, false) }
+
+// newGRPCNetOn connects workers through TCP or, on one machine, through shared memory.
+func newGRPCNetOn(t testing.TB, n int, oneMachine bool) *grpcNet {
 	t.Helper()
 	who := identitytest.Worker(t, identity.New())
 	w := &grpcNet{}
@@ -90,12 +93,20 @@ func newGRPCNet(t testing.TB, n int) *grpcNet {
 		if err != nil {
 			t.Fatalf("listen: %v", err)
 		}
+		address := l.Addr().String()
+		if oneMachine {
+			defer l.Close() // keeps the port until all workers have theirs
+			if l, err = grpclink.ListenLocal(address); err != nil {
+				t.Fatal(err)
+			}
+		}
 		srv := grpc.NewServer(append(who.ServerOptions(identity.NewGuard(nil, nil), identity.Worker), grpclink.ServerOptions()...)...)
 		links := grpclink.NewServer()
 		links.Register(srv)
 		served := make(chan error, 1)
 		go func() { served <- srv.Serve(l) }()
-		conn, err := grpc.NewClient("passthrough:///"+l.Addr().String(), append(who.DialOptions(identity.Worker), grpclink.DialOptions()...)...)
+		options := append(who.DialOptions(identity.Worker), grpclink.DialOptions()...)
+		conn, err := grpc.NewClient("passthrough:///"+address, append(options, grpc.WithContextDialer(grpclink.DialContext))...)
 		if err != nil {
 			t.Fatalf("new client: %v", err)
 		}

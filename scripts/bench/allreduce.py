@@ -1,8 +1,8 @@
 """Compares the speed of sums over processes on this machine: `ringleader bench allreduce` and Gloo
-(PyTorch), float32 to float32. The programs run in turn.
+(PyTorch), from a gradient in float32 to its sum. The programs run in turn.
 
   python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
-                      [--codec float32,exact64,exact32,exact16]
+                      [--codec exact32,exact64,exact16,float32]
                       [--laps 3] [--rounds 7] [--json FILE]
                       [--place "one machine,between machines,slow links"]
 
@@ -12,7 +12,7 @@ shared. They need root, and are left out without it. Slow links are the same, li
 Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
 """
-import argparse, collections, contextlib, datetime, json, os, pathlib, resource, shutil, statistics, subprocess, sys, tempfile, time
+import argparse, collections, contextlib, datetime, importlib.metadata, json, os, pathlib, resource, shutil, statistics, subprocess, sys, tempfile, time
 
 import page
 
@@ -27,7 +27,7 @@ def arguments():
     p.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
     p.add_argument("--workers", type=numbers, default=[2, 3, 4])
     p.add_argument("--mib", type=numbers, default=[1, 16, 64])
-    p.add_argument("--codec", default="float32,exact64,exact32,exact16")
+    p.add_argument("--codec", default="exact32,exact64,exact16,float32")
     p.add_argument("--place", type=lambda text: text.split(","), default=["one machine", *LINKS], help="tables to measure")
     p.add_argument("--laps", type=int, default=3)
     p.add_argument("--rounds", type=int, default=7, help="sums that are timed in each lap")
@@ -133,12 +133,12 @@ def measure(o, where, shim, spaces, found):
             peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
             ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
             if spaces:
-                programs = [("Ringleader, {codec}, encrypted", ours + ["--codec", "float32,exact16", "--path", "tcp"], {}),
-                            ("Ringleader, {codec}, in clear", ours + ["--codec", "float32,exact16", "--path", "plain"], {})]
+                codecs = ["--codec", "exact32,exact64,exact16"]
+                programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {}),
+                            ("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
             else:
                 programs = [("Gloo, cubic", peer, {"LD_PRELOAD": shim}),
-                            ("Ringleader, {codec}, {path}", ours + ["--codec", o.codec], {}),
-                            ("Ringleader, {codec}, {path}", ours + ["--codec", "float32", "--path", "unix"], {})]
+                            ("Ringleader, {codec}", ours + ["--codec", o.codec, "--path", "memory"], {})]
             for label, command, env in [("Gloo", peer, {}), *programs]:
                 for row in run(command, os.environ | env):
                     found[where, n, row["mib"]][label.format(**row)].append(row)
@@ -150,10 +150,15 @@ def table(found, where):
     rings = {key[1:]: programs for key, programs in sorted(found.items()) if key[0] == where}
     names = [name for name in next(iter(rings.values())) if name != "Gloo"]
     lines = ["| workers | MiB | Gloo | " + " | ".join(name.removeprefix("Ringleader, ") for name in names) + " |", "|---" * (3 + len(names)) + "|"]
+    long_sums = collections.defaultdict(list)
     for (n, mib), programs in rings.items():
         wall, cpu = ({name: max(statistics.median(r[key] for r in rows), 1e-9) for name, rows in programs.items()} for key in ("median_s", "cpu_s"))
         ratios = [f"{wall['Gloo'] / wall[name]:.2f} ({cpu['Gloo'] / cpu[name]:.2f})" for name in names]
         lines.append(f"| {n} | {mib} | {wall['Gloo']:.4f} s | " + " | ".join(ratios) + " |")
+        for name in names if mib >= 16 else []:
+            long_sums[name].append(wall["Gloo"] / wall[name])
+    if long_sums:
+        lines.append("| **geometric mean** | 16 and more | | " + " | ".join(f"**{statistics.geometric_mean(long_sums[name]):.2f}**" for name in names) + " |")
     return "\n".join(lines)
 
 
@@ -184,7 +189,7 @@ def main():
         pathlib.Path(o.json).write_text(json.dumps([dict(where=key[0], program=name, **row) for key, programs in found.items() for name, rows in programs.items() for row in rows], indent=1))
     for where in sorted({key[0] for key in found}):
         laps = max(len(rows) for key, programs in found.items() if key[0] == where for rows in programs.values())
-        page.write(o.out, where, f"Measured on {datetime.date.today()}: {page.machine()}. Medians of {laps} interleaved laps of {o.rounds} sums.\n\n{table(found, where)}")
+        page.write(o.out, where, f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {importlib.metadata.version('torch')}. Medians of {laps} interleaved laps of {o.rounds} sums.\n\n{table(found, where)}")
 
 
 if __name__ == "__main__":

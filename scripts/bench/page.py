@@ -2,17 +2,17 @@
 import os, pathlib, platform, tempfile
 
 
-def machine():
+def machine() -> str:
     caches = []
     for index in sorted(pathlib.Path("/sys/devices/system/cpu/cpu0/cache").glob("index*")):
-        read = lambda name: (index / name).read_text().strip()
-        if read("type") == "Unified":
-            caches.append(f"L{read('level')} {read('size')}")
+        kind, level, size = ((index / name).read_text().strip() for name in ("type", "level", "size"))
+        if kind == "Unified":
+            caches.append(f"L{level} {size}")
     names = {line.partition(":")[2].strip() for line in open("/proc/cpuinfo") if line.startswith("model name")}
     return f"{', '.join(names) or platform.machine()}, {len(os.sched_getaffinity(0))} CPUs, {', '.join(caches) or 'caches unknown'}; Linux {platform.release()}"
 
 
-def write(file, part, text):
+def write(file: str | pathlib.Path, part: str, text: str) -> None:
     """Replaces the text between the lines of the file that mark the beginning and the end of a part."""
     file, begin, end = pathlib.Path(file), f"<!-- {part}: begin -->", f"<!-- {part}: end -->"
     before, found, rest = file.read_text().partition(begin)

@@ -1,0 +1,111 @@
+package allreduce_test
+
+import (
+	"slices"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/internal/hostmemory"
+)
+
+// newRegions returns a region of n words for each member.
+func newRegions[T allreduce.Number](t testing.TB, members, n int) (regions []*allreduce.Region, words [][]T) {
+	t.Helper()
+	for range members {
+		var word T
+		shared, err := hostmemory.NewShared(n * int(unsafe.Sizeof(word)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = shared.Close() })
+		regions = append(regions, &allreduce.Region{File: shared.File, Bytes: shared.Bytes})
+		words = append(words, unsafe.Slice((*T)(unsafe.Pointer(&shared.Bytes[0])), n))
+	}
+	return regions, words
+}
+
+// TestSumInPlace: members with and without a region get the same sum. When one of them dies, the
+// others blame it. A region serves one generation after the other.
+func TestSumInPlace(t *testing.T) {
+	const members, n = 3, 1001
+	w := newGRPCNetOn(t, members, true)
+	regions, words := newRegions[int32](t, members, n)
+	regions[1] = nil
+	sum := func(rg *ring, step ringleader.Step, dies int) []error {
+		return rg.each(func(r int, g *allreduce.Group) error {
+			if r == dies {
+				w.stops[r]()
+				return w.conns[(r+1)%members].Close()
+			}
+			for i := range words[r] {
+				words[r][i] = int32(i*(r+1)) + int32(step)
+			}
+			if err := allreduce.SumInPlace(t.Context(), g, step, 0, words[r], regions[r]); err != nil {
+				return err
+			}
+			return g.Barrier(t.Context(), step)
+		})
+	}
+	train := func(rg *ring) {
+		for step := range ringleader.Step(3) {
+			noErrors(t, sum(rg, step, -1))
+			size, want := len(rg.groups), make([]int32, n)
+			for i := range want {
+				want[i] = int32(i*size*(size+1)/2 + size*int(step))
+			}
+			for r := range size {
+				if !slices.Equal(words[r], want) {
+					t.Fatalf("rank %d of %d has a wrong sum in step %d", r, size, step)
+				}
+			}
+		}
+	}
+	smallChunks := func(c *allreduce.Config) { c.ChunkBytes = 64 }
+	train(w.ring(t, 2, smallChunks))
+	rg := w.ring(t, members, smallChunks)
+	train(rg)
+	for r, err := range sum(rg, 3, 2)[:2] {
+		wantCulprit(t, rankName(r), err, 2)
+	}
+}
+
+// BenchmarkSumInPlace has 8 members of one machine sum the words of the published PinnerFormer. It
+// reports the CPU seconds of a member.
+func BenchmarkSumInPlace(b *testing.B) {
+	b.Run("exact32", benchmarkInPlace[int32])
+	b.Run("exact64", benchmarkInPlace[int64])
+}
+
+func benchmarkInPlace[T allreduce.Number](b *testing.B) {
+	const members, n, bucket = 8, 46_754_425, 1 << 20
+	regions, words := newRegions[T](b, members, n)
+	rg := newGRPCNetOn(b, members, true).ring(b, members, func(c *allreduce.Config) { c.SplitSegments = true })
+	sum := func() {
+		noErrors(b, rg.each(func(r int, g *allreduce.Group) error {
+			for part := range slices.Chunk(words[r], bucket) {
+				if err := allreduce.SumInPlace(b.Context(), g, 0, 0, part, regions[r]); err != nil {
+					return err
+				}
+			}
+			return g.Barrier(b.Context(), 0)
+		}))
+	}
+	sum() // maps the regions
+	began := cpuSeconds(b)
+	for b.Loop() {
+		sum()
+	}
+	b.ReportMetric((cpuSeconds(b)-began)/members/float64(b.N), "CPU-s/member")
+}
+
+func cpuSeconds(b *testing.B) float64 {
+	var u unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
+		b.Fatal(err)
+	}
+	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
+}
