@@ -48,7 +48,8 @@ SEED   ?= 1
 
 .PHONY: chaos
 chaos: build ## inject random faults into clusters of real processes and compare the bits (FAULTS=20 SEED=1)
-	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED)
+	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED) \
+		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}"
 
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
@@ -146,8 +147,9 @@ test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cu
 
 .PHONY: test-examples
 test-examples: deps ## train the programs in examples/ to their end, with faults, LoRA too; 15 minutes, downloads 1 GB once
-	RINGLEADER_TORCH=$$(scripts/program-python.sh transformers=5.17.0 peft=0.18.1) && export RINGLEADER_TORCH && \
-		go test ./e2e -count=1 -timeout 1h -v -run 'TestWholeExamples|TestProgramOnData' -whole-examples
+	RINGLEADER_TORCH=$$(scripts/program-python.sh transformers=5.17.0 peft=0.18.1 timm=1.0.27 flax=0.12.6 optax=0.2.8) && export RINGLEADER_TORCH && \
+		go test ./e2e -count=1 -timeout 1h -v -run 'TestWholeExamples|TestProgramOnData|TestLoRA' -whole-examples && \
+		go test ./program -count=1 -timeout 1h -v -run TestOptimizersOfTimm -timm
 
 .PHONY: test-spark
 test-spark: build ## import the shipped data with Spark, and compare the digest; needs Java, downloads 400 MB once

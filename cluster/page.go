@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
@@ -60,13 +61,24 @@ func (r *Report) describeJob() api.Job {
 	return j
 }
 
-// listCurves returns the loss of each step, and the speed averaged over several steps.
+// listCurves returns the loss of each step, the speed averaged over several steps, and the named
+// sums and evaluations of a program.
 func (r *Report) listCurves() []api.Curve {
 	loss := api.Curve{Name: "loss"}
 	for _, s := range r.Trace {
 		loss.Steps, loss.Values = append(loss.Steps, int64(s.Step)), append(loss.Values, s.Loss)
 	}
-	return []api.Curve{loss, averageSpeed(r.Trace)}
+	list := []api.Curve{loss, averageSpeed(r.Trace)}
+	for _, s := range r.curves {
+		if curves.IsScore(s.Name) {
+			c := api.Curve{Name: s.Name, Values: s.Values}
+			for _, step := range s.Steps {
+				c.Steps = append(c.Steps, int64(step))
+			}
+			list = append(list, c)
+		}
+	}
+	return list
 }
 
 // A window of the speed curve has at least speedSteps steps, so that the curve shows the speed of

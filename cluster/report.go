@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -35,8 +36,9 @@ type Report struct {
 	Addresses []string        `json:"-"` // of the coordinators
 	Killed    []string        `json:"-"` // processes that did not end when they were told to
 
-	noun string         // of UsersPerS; empty means "users"
-	job  *rpcpb.JobInfo // as the coordinators described it last; nil: no job was submitted
+	noun   string          // of UsersPerS; empty means "users"
+	curves []curves.Series // of a program, from its store
+	job    *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
 }
 
 // Generation is a generation of the job's gang.

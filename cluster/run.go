@@ -60,6 +60,9 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 			state = "cancelled"
 		}
 	}
+	if p.Job.What.HasProgram() && ctx.Err() == nil {
+		r.report.curves, _ = runs.ReadCurves(ctx, p.Opener, p.Job.How.Store) // the page can do without
+	}
 	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {
 			p.Show.Note(e.Error()) // the run is complete without these files

@@ -23,9 +23,16 @@ func readKind(spec []byte) jobKind {
 			Task    string
 			Program *struct{}
 		}
+		How struct{ Checkpoint struct{ Best job.Best } }
 	}
 	if json.Unmarshal(spec, &known) != nil || known.What.Program != nil {
-		return anyKind
+		kind := anyKind
+		if best := known.How.Checkpoint.Best; best.Min != "" {
+			kind.Score = "−" + best.Min // a higher score is better
+		} else if best.Max != "" {
+			kind.Score = best.Max
+		}
+		return kind
 	}
 	if known.What.Task == job.TaskRank {
 		return jobKind{"Users", "score", "score"}

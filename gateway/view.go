@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"html/template"
 	"slices"
 	"strings"
@@ -31,7 +29,7 @@ type jobView struct {
 	frame
 	Job      api.Job
 	SameBits []api.Job // other jobs with the same digest
-	Spec     string
+	specText
 	Ended    bool
 	CanSteer bool
 	HasLogs  bool
@@ -108,10 +106,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 		v.Plots = append(v.Plots, newPlot(c.Name, c.Name == "loss", []api.Curve{c}, v.Data.Marks))
 		v.Data.Curves = append(v.Data.Curves, namedCurve{Curve: c})
 	}
-	var spec bytes.Buffer
-	if len(j.Spec) > 0 && json.Indent(&spec, j.Spec, "", "  ") == nil {
-		v.Spec = spec.String()
-	}
+	v.specText = showSpec(j.Spec)
 	v.jobKind = readKind(j.Spec)
 	v.titlePlots(v.Plots)
 	return v

@@ -38,6 +38,19 @@ const (
 // IsAdam tells whether the optimizer is Adam or AdamW, which have two moments.
 func (o *Optimizer) IsAdam() bool { return o.Name == AdamW || o.Name == Adam }
 
+// AbsentFields returns the fields of a job file that the named optimizer does not have.
+func (o *Optimizer) AbsentFields() []string {
+	switch o.Name {
+	case OfProgram:
+		return []string{"lr", "beta1", "beta2", "eps", "weight_decay", "schedule", "warmup", "clip"}
+	case SGD:
+		return []string{"beta1", "beta2", "eps"}
+	case Lion:
+		return []string{"eps"}
+	}
+	return nil
+}
+
 // CanContinue tells whether the moments of an earlier optimizer mean the same to this one.
 func (o *Optimizer) CanContinue(earlier *Optimizer) bool {
 	return o.Name == earlier.Name || o.IsAdam() && earlier.IsAdam()

@@ -58,6 +58,10 @@ type updateRequest struct {
 	Want   json.RawMessage   `json:"want"`   // the proof of another process; nil: none
 }
 
+// KeeperName is the name in ps of the process that holds the state of a program with its own
+// optimizer.
+const KeeperName = "ringleader-keep"
+
 // updateShard stands for the update where shards have numbers.
 const updateShard ringleader.Shard = -1
 
@@ -112,7 +116,7 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File) (err error) {
 	}
 	request := map[string]any{
 		"op": "start", "job": p.options.What.Digest().String(), "constants": constants,
-		"alone": k.memory == nil, "restore": state != nil,
+		"name": KeeperName, "alone": k.memory == nil, "restore": state != nil,
 	}
 	var answer published
 	k.process.starting = true

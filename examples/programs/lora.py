@@ -1,4 +1,6 @@
-"""Fine-tunes a language model with LoRA: only the adapters are trained, summed and stored.
+"""Fine-tunes a language model with LoRA: only the adapters are trained and summed.
+
+The frozen model is stored once, and `ringleader checkpoint export --dir` writes the adapters for peft.
 
 It needs transformers and peft. The model is downloaded by its name.
 """
@@ -27,3 +29,11 @@ def model(config):
 def loss(model, tokens):
     scores, targets = model(input_ids=tokens).logits[:, :-1], tokens[:, 1:]
     return F.cross_entropy(scores.flatten(0, 1), targets.flatten(), reduction="sum"), targets.numel()
+
+
+def optimizer(model, config):
+    return torch.optim.AdamW(model.parameters(), lr=config["lr"])  # the frozen ones get no gradient
+
+
+def export(model, directory):
+    model.save_pretrained(directory)  # PeftModel.from_pretrained(base, directory) loads it

@@ -13,10 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Options are the flags of `ringleader chaos`.
@@ -27,6 +24,8 @@ type Options struct {
 	Store  string // directory, s3 or both; empty: both if there is a server
 	Minio  string // binary of the S3 server
 	Dir    string // new or empty; empty: a temporary directory
+	// Python has NumPy, and trains a program with its own optimizer in each third round; empty: none
+	Python string
 }
 
 // Check completes the options, and returns an error for values that are not allowed. planOnly
@@ -54,11 +53,18 @@ func (o *Options) Check(planOnly bool) error {
 // EachRound calls f with the schedule of each round, until f returns an error.
 func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 	inS3 := func(round int) bool { return o.Store == "s3" || o.Store == "both" && round%2 == 1 }
+	draw := func(round, faults int) Schedule {
+		s := drawSchedule(o.Seed, round, faults, inS3(round))
+		if o.Python != "" && round%3 == 2 {
+			s.trainProgram()
+		}
+		return s
+	}
 	if o.Round >= 0 {
-		return f(o.Round, drawSchedule(o.Seed, o.Round, FaultsPerRound, inS3(o.Round)))
+		return f(o.Round, draw(o.Round, FaultsPerRound))
 	}
 	for round, left := 0, o.Faults; left > 0; round, left = round+1, left-FaultsPerRound {
-		if err := f(round, drawSchedule(o.Seed, round, min(left, FaultsPerRound), inS3(round))); err != nil {
+		if err := f(round, draw(round, min(left, FaultsPerRound))); err != nil {
 			return err
 		}
 	}
@@ -67,15 +73,13 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 
 // chaos is a sequence of rounds. All fields belong to one goroutine.
 type chaos struct {
-	options *Options
-	opener  backends.Opener
-	dir     string
-	jobFile string
-	job     job.Spec
-	server  *s3Server // nil: all checkpoints are in directories
-	want    *outcome  // of the undisturbed run
-	report  *Report
-	log     io.Writer
+	options             *Options
+	opener              backends.Opener
+	dir                 string
+	recommender, recipe *subject  // recipe is nil without Options.Python
+	server              *s3Server // nil: all checkpoints are in directories
+	report              *Report
+	log                 io.Writer
 }
 
 // Run runs a job undisturbed, then once in each round with faults, and compares the results. The
@@ -96,7 +100,7 @@ func Run(ctx context.Context, opener backends.Opener, o Options, log io.Writer) 
 		defer func() { err = errors.Join(err, c.server.close()) }()
 		c.opener.Getenv = c.server.getenv
 	}
-	if err := c.runUndisturbed(ctx); err != nil {
+	if err := c.prepareSubjects(ctx); err != nil {
 		return report, err
 	}
 	if err := o.EachRound(func(round int, s Schedule) error { return c.runRound(ctx, round, s) }); err != nil {
@@ -133,41 +137,6 @@ func makeDir(dir string) (string, error) {
 	return dir, nil
 }
 
-// runUndisturbed writes the job and its data, and runs the job on one worker without faults.
-func (c *chaos) runUndisturbed(ctx context.Context) error {
-	if _, err := synth.Write(filepath.Join(c.dir, "data"), synth.Options{Users: 240, Items: 120, Seed: 3}); err != nil {
-		return err
-	}
-	text := fmt.Sprintf(`name: chaos
-what:
-  data: data
-  seed: 11
-  shards: 12
-  users_per_shard: 2
-  steps: %d
-  model: {preset: tiny, dropout: 0.1}
-how:
-  checkpoint: {every: %d, keep: 3}
-  deadlines: {hang: 1s, store: 2s}
-`, jobSteps, checkpointEvery)
-	c.jobFile = filepath.Join(c.dir, "job.yaml")
-	if err := atomicfile.WriteFile(c.jobFile, []byte(text), 0o644); err != nil {
-		return err
-	}
-	var err error
-	if c.job, _, err = c.opener.LoadJob(ctx, c.jobFile, nil); err != nil {
-		return err
-	}
-	dir := filepath.Join(c.dir, "undisturbed")
-	report, err := cluster.Run(ctx, c.opener, cluster.Options{Job: c.job, Dir: dir, Coordinators: 1, Workers: 1}, nil)
-	if err != nil {
-		return fmt.Errorf("undisturbed run: %w", err)
-	}
-	c.report.StateDigest = report.StateDigest
-	c.want, err = c.inspectRun(ctx, dir, report, nil)
-	return err
-}
-
 // runFaults runs the job with the faults of a schedule, and returns the names of the checkpoints
 // that the faults damaged.
 func (c *chaos) runFaults(
@@ -178,7 +147,7 @@ func (c *chaos) runFaults(
 		return cluster.NewReport(), nil, err
 	}
 	o := cluster.Options{
-		Job: c.job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults),
+		Job: c.subjectOf(s).job, Dir: dir, Coordinators: Coordinators, Workers: s.Workers, Joiners: countJoiners(faults),
 		RaftHeartbeat: raftHeartbeat, RingClear: s.Clear,
 	}
 	o.Job.How.Verify.Every = s.VerifyEvery
@@ -233,7 +202,7 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 	r.Generations, r.StateDigest = len(report.Generations), report.StateDigest
 	c.countFaults(r, report)
 	if err == nil {
-		r.Wrong = c.compareRun(ctx, dir, report, damaged)
+		r.Wrong = c.compareRun(ctx, dir, report, damaged, c.subjectOf(s).want)
 	} else {
 		r.Wrong = append(r.Wrong, err.Error())
 	}
@@ -252,9 +221,13 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 
 // explainRepetition prints what was wrong about a round, and the commands that repeat the round.
 func (c *chaos) explainRepetition(r *RoundReport) {
-	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s\n",
-		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store)
-	if !r.S3 && !r.Clear {
-		fmt.Fprintf(c.log, "  or:    ringleader local --job %s --dir again %s\n", c.jobFile, r.Flags())
+	python := ""
+	if r.Program {
+		python = " --python " + c.options.Python
+	}
+	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s%s\n",
+		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store, python)
+	if !r.S3 && !r.Clear && !r.Program {
+		fmt.Fprintf(c.log, "  or:    ringleader local --job %s --dir again %s\n", c.recommender.file, r.Flags())
 	}
 }

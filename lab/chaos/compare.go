@@ -73,13 +73,15 @@ func verifyCheckpoints(ctx context.Context, store checkpoints.Store, damaged map
 }
 
 // compareRun returns the differences between a run and the undisturbed run.
-func (c *chaos) compareRun(ctx context.Context, dir string, report *cluster.Report, damaged map[string]bool) (wrong []string) {
+func (c *chaos) compareRun(
+	ctx context.Context, dir string, report *cluster.Report, damaged map[string]bool, want *outcome,
+) (wrong []string) {
 	got, err := c.inspectRun(ctx, dir, report, damaged)
 	if err != nil {
 		wrong = append(wrong, err.Error())
 	}
 	if got != nil {
-		wrong = append(wrong, got.compareTo(c.want)...)
+		wrong = append(wrong, got.compareTo(want)...)
 	}
 	return wrong
 }

@@ -44,6 +44,9 @@ const (
 	falseGradient   = inject.FalseGradient
 )
 
+// killUpdate is a kind of fault, and the order to the worker.
+const killUpdate = inject.KillUpdate
+
 // form is a combination of kind and target that --fault accepts.
 type form struct {
 	kind, target string
@@ -81,6 +84,7 @@ var forms = []form{
 	{"hang", targetStore, true, "no operation ends"},
 	{"flip", targetCheckpoint, false, "a bit in a file of the newest checkpoint is flipped"},
 	{"tear", targetCheckpoint, false, "a file of the newest checkpoint loses its end"},
+	{killUpdate, targetWorker, false, "SIGKILL of the process with its program's own optimizer"},
 }
 
 // serverForms need an S3 server that belongs to the run.

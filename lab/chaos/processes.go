@@ -105,6 +105,11 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 				job.TaskRank, errNoTarget)
 		}
 		target.Send(f.formatOrder())
+	case killUpdate:
+		if !i.plan.Job.What.HasOwnOptimizer() {
+			return fmt.Errorf("what.optimizer.name is not %s: %w", job.OfProgram, errNoTarget)
+		}
+		target.Send(f.formatOrder())
 	default:
 		target.Send(f.formatOrder())
 	}

@@ -57,8 +57,11 @@ func (r *RoundReport) String() string {
 	if len(r.Wrong) > 0 {
 		result = "WRONG"
 	}
+	if r.Program {
+		cluster = ", a program"
+	}
 	if r.S3 {
-		cluster = ", S3"
+		cluster += ", S3"
 	}
 	if r.Clear {
 		cluster += ", gradients in clear"

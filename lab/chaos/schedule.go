@@ -28,6 +28,18 @@ type Schedule struct {
 	Faults  []string `json:"faults"`
 	// VerifyEvery is how.verify.every of the job: 1 if a worker computes a false gradient, else 0.
 	VerifyEvery int64 `json:"verify_every,omitempty"`
+	Program     bool  `json:"program,omitempty"` // the job is a program with its own optimizer
+}
+
+// trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
+// slow network become kills of the process that updates.
+func (s *Schedule) trainProgram() {
+	s.Program, s.VerifyEvery = true, 0
+	for i, spec := range s.Faults {
+		if f, err := parseFault(spec); err == nil && f.target == targetWorker && slices.Contains([]string{falseGradient, "slow", "lossy"}, f.kind) {
+			s.Faults[i] = fmt.Sprintf("%s:%s:%d@%d", killUpdate, f.target, f.worker, f.step)
+		}
+	}
 }
 
 // Flags returns the schedule as flags of `ringleader local`.
@@ -94,7 +106,7 @@ func (d *drawer) drawFault(step ringleader.Step) string {
 		return d.drawServerFault(step)
 	}
 	for {
-		f := forms[d.IntN(len(forms))]
+		f := forms[d.IntN(len(forms)-1)] // the last one is for programs
 		if d.excludesForm(f, step) {
 			continue
 		}

@@ -44,6 +44,8 @@ const (
 	FalseCheckpoint = "false-checkpoint"
 	FalseGradient   = "false-gradient" // the next gradient is wrong
 
+	KillUpdate = "kill-update" // the process that holds the state of a program is killed
+
 	FailStore = "fail-store" // DURATION: all operations on stores fail
 	HangStore = "hang-store" // DURATION: no operation on a store ends
 )
@@ -113,6 +115,8 @@ func (i *Injector) Execute(order, argument string) bool {
 		i.liar.addOrder(order, number)
 	case FalseGradient:
 		i.memory.falseGradient.Store(true)
+	case KillUpdate:
+		killUpdate()
 	case FailStore:
 		i.store.startFault(duration, false)
 	case HangStore:

@@ -70,7 +70,8 @@ func (m *memory) applyFlips() {
 	firsts := slices.Sorted(maps.Keys(m.hashed))
 	for _, n := range m.stateFlips {
 		if len(firsts) == 0 {
-			break
+			flipModel(n)
+			continue
 		}
 		buffer := m.hashed[firsts[n%uint64(len(firsts))]]
 		at := int(n / 7 % uint64(buffer.data.N))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from .arrays import ArrayProgram
     from .torchprogram import TorchProgram
     from .torchrecipe import TorchRecipe
+
+SET_NAME = 15  # of prctl
 
 
 class Lane:
@@ -93,6 +96,7 @@ class Lane:
 
     def start(self, request: Message, *files: int) -> Message:
         """Makes this process hold the state. files has the lanes' memory, and a state, if any."""
+        ctypes.CDLL(None).prctl(SET_NAME, request["name"].encode())
         memory = None if request["alone"] else files[0]
         self.program.begin_call(0, self.program.seed)
         state = read_state(files[-1] if request["restore"] else None)

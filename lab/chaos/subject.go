@@ -1,0 +1,81 @@
+package chaos
+
+import (
+	"context"
+	_ "embed" // for the program
+	"fmt"
+	"path/filepath"
+
+	"github.com/ringleader-dev/ringleader/cluster"
+	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+//go:embed recipe.py
+var recipeSource []byte
+
+// subject is a job that rounds train.
+type subject struct {
+	file string
+	job  job.Spec
+	want *outcome // of the undisturbed run
+}
+
+// prepareSubjects writes the jobs and their data, and runs each on one worker without faults.
+func (c *chaos) prepareSubjects(ctx context.Context) (err error) {
+	if _, err := synth.Write(filepath.Join(c.dir, "data"), synth.Options{Users: 240, Items: 120, Seed: 3}); err != nil {
+		return err
+	}
+	c.recommender, err = c.runUndisturbed(ctx, "job", "data: data\n  model: {preset: tiny, dropout: 0.1}")
+	if err != nil {
+		return err
+	}
+	if c.report.StateDigest = c.recommender.want.digest; c.options.Python == "" {
+		return nil
+	}
+	if err := atomicfile.WriteFile(filepath.Join(c.dir, "recipe.py"), recipeSource, 0o644); err != nil {
+		return err
+	}
+	c.recipe, err = c.runUndisturbed(ctx, "recipe", "program: {file: recipe.py}\n  optimizer: {name: program}",
+		"how.python="+c.options.Python)
+	return err
+}
+
+// runUndisturbed writes the job file NAME.yaml, with further lines of "what", and runs it.
+func (c *chaos) runUndisturbed(ctx context.Context, name, what string, set ...string) (*subject, error) {
+	text := fmt.Sprintf(`name: chaos
+what:
+  %s
+  seed: 11
+  shards: 12
+  users_per_shard: 2
+  steps: %d
+how:
+  checkpoint: {every: %d, keep: 3}
+  deadlines: {hang: 1s, store: 2s}
+`, what, jobSteps, checkpointEvery)
+	s := &subject{file: filepath.Join(c.dir, name+".yaml")}
+	err := atomicfile.WriteFile(s.file, []byte(text), 0o644)
+	if err == nil {
+		s.job, _, err = c.opener.LoadJob(ctx, s.file, set)
+	}
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(c.dir, "undisturbed-"+name)
+	report, err := cluster.Run(ctx, c.opener, cluster.Options{Job: s.job, Dir: dir, Coordinators: 1, Workers: 1}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("undisturbed run: %w", err)
+	}
+	s.want, err = c.inspectRun(ctx, dir, report, nil)
+	return s, err
+}
+
+// subjectOf returns the job that a round trains.
+func (c *chaos) subjectOf(s Schedule) *subject {
+	if s.Program {
+		return c.recipe
+	}
+	return c.recommender
+}

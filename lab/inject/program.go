@@ -1,0 +1,57 @@
+package inject
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// killUpdate kills the process that holds the state of this worker's program, if there is one.
+func killUpdate() {
+	for _, opener := range listChildren("self") {
+		for _, lane := range listChildren(opener) {
+			name, _ := os.ReadFile("/proc/" + lane + "/comm") // it may have ended
+			if pid, err := strconv.Atoi(lane); err == nil && strings.TrimSpace(string(name)) == program.KeeperName {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+		}
+	}
+}
+
+func listChildren(pid string) (children []string) {
+	statuses, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
+	if pid == "self" {
+		pid = strconv.Itoa(os.Getpid())
+	}
+	for _, path := range statuses {
+		if text, _ := os.ReadFile(path); strings.Contains(string(text), "\nPPid:\t"+pid+"\n") {
+			children = append(children, filepath.Base(filepath.Dir(path)))
+		}
+	}
+	return children
+}
+
+// flipModel flips a low bit among the first floats of the memory in which a program with its own
+// optimizer publishes its model. n chooses the bit.
+func flipModel(n uint64) {
+	files, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
+	for _, path := range files {
+		if target, _ := os.Readlink(path); !strings.HasPrefix(target, "/memfd:model ") {
+			continue
+		}
+		file, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			continue // the job has ended meanwhile
+		}
+		at, low := int64(4*(n/8%4)), make([]byte, 1)
+		if _, err := file.ReadAt(low, at); err == nil {
+			low[0] ^= 1 << (n % 8)
+			_, _ = file.WriteAt(low, at)
+		}
+		file.Close()
+	}
+}
