@@ -100,6 +100,7 @@ type Program struct {
 	steps   ringleader.Step // of the job
 
 	constants checkpoints.ConstantSource
+	small     atomic.Pointer[[]checkpoints.RawTensor] // the constants that each checkpoint has
 	// A lane has written to protected memory, so new ones compare the model after each shard.
 	careful atomic.Bool
 

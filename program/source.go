@@ -90,7 +90,7 @@ func (p *Program) compare(w *job.What) error {
 	if p.Fingerprint != w.DataDigest {
 		return fmt.Errorf("%s: examples, first parameters or constants differ on this worker: digest %s, and %s where the job was submitted; give all workers the same data and files", file, p.Fingerprint, w.DataDigest)
 	}
-	if !SameData(p.DataSample, w.Program.DataSample) {
+	if !SameData(p.DataSample, w.Program.DataSample) && w.Mixed != "allow" { // collate may compute
 		return fmt.Errorf("%s: examples differ on this worker: their hashes are %s, and %s where the job was submitted; give all workers the same data and files", file, p.DataSample, w.Program.DataSample)
 	}
 	if here := p.Numerics(); here != w.Program.Numerics && w.Mixed != "allow" {

@@ -98,6 +98,10 @@ func (p *Program) frozenBeside(state []checkpoints.RawTensor) *checkpoints.Froze
 
 // readConstants has a new process, whose tensors have their first values, write some of them.
 func (p *Program) readConstants(ctx context.Context, constants []checkpoints.Constant) ([]checkpoints.RawTensor, error) {
+	areSmall := constants[0].Bytes() < checkpoints.SharedBytes // then they are always the same
+	if known := p.small.Load(); known != nil && areSmall {
+		return *known, nil
+	}
 	file, err := memoryFile("constants")
 	if err != nil {
 		return nil, err
@@ -115,6 +119,9 @@ func (p *Program) readConstants(ctx context.Context, constants []checkpoints.Con
 	st, err := p.readState(file)
 	if err != nil {
 		return nil, err
+	}
+	if areSmall {
+		p.small.Store(&st.Model)
 	}
 	return st.Model, nil
 }

@@ -128,8 +128,7 @@ func (e *Engine) dumpKept() error {
 	}
 	own, frozen, err := k.keeper.Dump(context.Background())
 	if err != nil {
-		e.step = NoState
-		return err
+		return err // a step may be running, so only StateStep tells that the state is lost
 	}
 	k.dump = &checkpoints.State{
 		Job: e.digest, Step: e.step, Own: own, Frozen: frozen, Exponents: e.exponents.cloneState(), Scalars: e.scalars,

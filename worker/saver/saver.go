@@ -249,7 +249,9 @@ func (s *Saver) finishCheckpoint(cp *checkpoint, err error) {
 	cp.giveUp(nil)
 	s.mu.Lock()
 	s.underWay = s.underWay[1:]
-	s.spare = cp.state
+	if cp.state != nil && cp.state.Own == nil { // a program's state is never written into
+		s.spare = cp.state
+	}
 	s.mu.Unlock()
 }
 

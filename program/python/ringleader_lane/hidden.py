@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import itertools
+import math
 import os
 import sys
 from collections.abc import Iterable, Mapping
@@ -82,8 +83,11 @@ class Survey:
 
 def describe_array(array: Any) -> str:
     with contextlib.suppress(Exception):  # sparse, or of an unknown library
-        flat = array.reshape(-1)
-        return f"{list(array.shape)} {checksum(flat[:: max(1, len(flat) // MAX_ELEMENTS)])}"
+        stride = 1
+        while math.prod(-(-size // stride) for size in array.shape) > MAX_ELEMENTS:
+            stride *= 2
+        sample = array[(slice(None, None, stride),) * len(array.shape)]
+        return f"{list(array.shape)} {checksum(sample)}"
     return ""
 
 

@@ -150,6 +150,8 @@ class TorchKeeper(Keeper):
         self.hashes.update(self.hash_tensors({name: slots[name] for name in away}))
 
     def take_gradient(self, shards: list[Message]) -> None:
+        if not self.recipe.slots:  # loss has run in this process, or not, if its shards were empty
+            self.undo_modes()
         self.tensors = list_tensors(self.network)[0]
         parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
         self.recipe.gradient.load()

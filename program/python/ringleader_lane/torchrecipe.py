@@ -16,7 +16,7 @@ from .memory import drop_writes
 from .spans import Spans
 from .torchgradient import TorchGradient
 from .torchmodel import TorchModel
-from .torchsettings import apply_settings
+from .torchsettings import apply_settings, read_extra
 from .torchtensors import (
     CPU,
     Tensors,
@@ -179,6 +179,8 @@ class TorchRecipe(TorchModel):
                 p.requires_grad_(flag)
                 text = f"loss changes requires_grad of {name}; want that in update, or undone"
                 raise self.refuse_change(f"{text} before loss returns", name, again)
+        if self.settings["extra"]["dict"] and read_extra(self.network) != self.settings["extra"]:
+            raise Refused("loss changes get_extra_state() of a layer; want that in update", "loss")
         assert self.watch is not None
         for name, now in self.watch.find_changes().items():
             held = self.watch.held.get(name)

@@ -30,13 +30,17 @@ def has_extra_state(layer: torch.nn.Module) -> bool:
 
 def read_settings(network: torch.nn.Module) -> Message:
     """Returns the settings but for stored and summed."""
-    layers = dict(network.named_modules())
-    extra = {n: layer.get_extra_state() for n, layer in layers.items() if has_extra_state(layer)}
     return {
         "trained": [name for name, p in network.named_parameters() if p.requires_grad],
-        "resting": [name for name, layer in layers.items() if not layer.training],
-        "extra": encode_tree(extra, "get_extra_state()", put_inline),
+        "resting": [name for name, layer in network.named_modules() if not layer.training],
+        "extra": read_extra(network),
     }
+
+
+def read_extra(network: torch.nn.Module) -> Any:
+    layers = network.named_modules()
+    extra = {name: layer.get_extra_state() for name, layer in layers if has_extra_state(layer)}
+    return encode_tree(extra, "get_extra_state()", put_inline)
 
 
 def apply_settings(network: torch.nn.Module, settings: Message) -> None:
