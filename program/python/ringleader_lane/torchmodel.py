@@ -125,8 +125,9 @@ class TorchModel:
             )
         if self.spans:
             self.spans.watch(early)
-        with self.make_tensors():  # torch.utils.checkpoint computes parts of loss again
-            total.backward()
+        # torch.utils.checkpoint computes parts of loss again. Tensor.backward would end the mode.
+        with self.make_tensors():
+            torch.autograd.backward(total)
         if self.spans:
             self.spans.watch(False)
         for name, gradient in self.gradients.items():
