@@ -43,7 +43,7 @@ func TestBenchRefuses(t *testing.T) {
 		`--device "tpu": allowed`:             "loss --device tpu",
 		"--workers 0: allowed: 1 to 64":       "allreduce --workers 2,0",
 		"--mib 5000: allowed: 1 to 4096":      "allreduce --mib 5000",
-		`--codec "float8": allowed: float32,`: "allreduce --codec float8",
+		`--codec "float8": allowed: exact64,`: "allreduce --codec float8",
 		`--path "udp": allowed`:               "allreduce --path udp",
 		"--rounds 0: allowed":                 "allreduce --rounds 0",
 		"--mib 1: allowed: 16 to 65536":       "checkpoint --mib 1",
