@@ -30,7 +30,7 @@ type grant struct {
 	wait    *wait    // set if the job lacks min workers
 }
 
-// gift is a member that a gang gives up for a job, or for nobody if the gang is too large.
+// gift is a member that a gang gives up for a job. to is nil if the gang is too large.
 type gift struct {
 	worker string
 	to     *claim
@@ -96,7 +96,7 @@ func compareShares(a, b *share) int {
 		cmp.Compare(a.turns[0].SubmittedIndex, b.turns[0].SubmittedIndex))
 }
 
-// keepMembers gives a job its members, unless they leave whatever other jobs want.
+// keepMembers gives a job its members, except those that leave in any case.
 func (a *allocator) keepMembers(c *claim) {
 	c.size = c.countMembers()
 	c.share.size += c.size

@@ -116,7 +116,7 @@ func (a *allocator) mayPass(c, first *claim) bool {
 }
 
 // findTurn returns the job after whose time limit a waiting job has min workers of a group, and
-// room for them in its queue. It returns nil if nobody knows when that will be.
+// room for them in its queue. It returns nil if that time is unknown.
 func (a *allocator) findTurn(c *claim, group []*pool) *claim {
 	if a.limited == nil {
 		a.limited = slices.DeleteFunc(slices.Clone(a.claims), func(o *claim) bool { return o.Demand.TimeLimitMs == 0 })

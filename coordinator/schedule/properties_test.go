@@ -310,7 +310,7 @@ func (m *simulation) sawRestart(worker string) {
 	maps.DeleteFunc(m.refusedAt, func(key [2]string, _ time.Time) bool { return key[1] == worker })
 }
 
-// sawRefusal forgives what was done for the job if nobody could know that this worker refuses it.
+// sawRefusal forgives what was done for the job if this worker had not refused it before.
 func (m *simulation) sawRefusal(worker, job string) {
 	m.Refusals++
 	if _, known := m.refusedAt[[2]string{job, worker}]; known || !m.jobs[job].refusers[worker] {

@@ -21,7 +21,7 @@ func (a *allocator) listSources() {
 		case a.isStalled(c):
 			stalled = append(stalled, source{c, true})
 		case len(a.shares) == 1 && c.Demand.Priority == a.claims[0].Demand.Priority:
-			// Nobody outranks it.
+			// No job outranks it.
 		case (c.isIntact() || c.hasEnded()) && c.isTraining():
 			if c.size > c.minSize() {
 				spare = append(spare, source{c, false})
@@ -87,7 +87,7 @@ func (a *allocator) takeMembers(c *claim, group []*pool, need int) bool {
 	}
 	goal, free := c.size+need, a.countFree(c, group, usable)
 	used, enough := a.attempt(c, goal, free, a.sources)
-	if enough && len(used) > 1 { // the last gang may give so many that others are needless
+	if enough && len(used) > 1 { // the last gang may make the others needless
 		a.rollBack()
 		slices.Reverse(used)
 		if _, enough = a.attempt(c, goal, free, used); !enough {

@@ -102,7 +102,7 @@ func markFinishing(j *logpb.Job, r *Result, at stamp, generation uint64) error {
 		return nil
 	}
 	wish, why := j.Wish, j.WishReason
-	changeState(j, at, logpb.JobState_JOB_STATE_FINISHING, history.Finishing())
+	changeState(j, at, logpb.JobState_JOB_STATE_FINISHING, history.Finishing(LastStep(j.Demand)))
 	j.Wish, j.WishReason = wish, why
 	return nil
 }

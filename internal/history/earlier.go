@@ -104,7 +104,7 @@ func matchFirst(patterns []pattern, text string) (d Detail, found bool) {
 	return Detail{Kind: KindNote}, false
 }
 
-// Parse returns the fields of an event of an earlier version, as far as its sentence has them.
+// Parse returns the fields that the sentence of an earlier version's event contains.
 func Parse(text string) Detail {
 	match := generationPattern.FindStringSubmatch(text)
 	if match == nil {

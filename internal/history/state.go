@@ -147,9 +147,9 @@ func CancelledInQueue(person string) Line {
 	return Line{Detail{Kind: KindCancelled}, "cancelled" + byPerson(person) + " while it had no workers"}
 }
 
-// Finishing says that a job only lacks its final checkpoint.
-func Finishing() Line {
-	return Line{Detail{Kind: KindFinishing}, "the last step is done; storing the final checkpoint"}
+// Finishing says that a job only lacks its final checkpoint. last is 0 if the job counts epochs.
+func Finishing(last int64) Line {
+	return Line{Detail{Kind: KindFinishing, Step: last}, "the last step is done; storing the final checkpoint"}
 }
 
 // Succeeded says that the final checkpoint is committed.
