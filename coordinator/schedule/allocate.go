@@ -254,11 +254,11 @@ func (a *allocator) listOffers(c *claim) []offer {
 		w, access := a.v.Workers[o.id], a.accessOf(c, o.pool)
 		r := ranked{o, a.heldStep(c, o.id), 2}
 		switch {
-		case access == barred || onlyReady && w.Prepared != c.Id || !slices.Contains(c.group, o.pool):
+		case access == barred || onlyReady && !c.isReady(w) || !slices.Contains(c.group, o.pool):
 			continue
 		case access == doubtful:
 			r.rank = 4
-		case w.Prepared == c.Id:
+		case c.isReady(w):
 			r.rank = 0
 		case w.Asked == c.Id:
 			r.rank = 1

@@ -148,7 +148,7 @@ func (r *reconciler) prepareJoiners(c *claim) (due bool) {
 	joiners, complete := r.listAtHand(c)
 	slices.Sort(joiners)
 	for _, id := range joiners {
-		if w := r.v.Workers[id]; w.Prepared == c.Id {
+		if w := r.v.Workers[id]; c.isReady(w) {
 			ready, due = append(ready, id), due || r.now.Sub(w.AttachedAt) >= r.policy.GrowDelay
 		} else {
 			unready = append(unready, id)
@@ -178,7 +178,7 @@ func (r *reconciler) prepareWorkers(j *logpb.Job, ready, unready, spares []strin
 func (r *reconciler) pickSpares(c *claim) (spares []string) {
 	lacking := c.countMembers()
 	for _, o := range r.knowing[c.Id] {
-		if w := r.v.Workers[o.id]; r.to[o.id] == nil && (w.Prepared == c.Id || w.Asked == c.Id) {
+		if w := r.v.Workers[o.id]; r.to[o.id] == nil && cmp.Or(w.Asked, w.Prepared) == c.Id {
 			lacking--
 		}
 	}

@@ -19,7 +19,7 @@ func (r *reconciler) replaceGang(c *claim) {
 	staying := slices.DeleteFunc(slices.Clone(g.survivors), func(id string) bool { _, moved := r.to[id]; return moved })
 	joiners, complete := r.listAtHand(c)
 	if len(staying) >= c.minSize() { // it does not wait for workers that still have to prepare
-		joiners, complete = slices.DeleteFunc(joiners, func(id string) bool { return r.v.Workers[id].Prepared != c.Id }), true
+		joiners, complete = slices.DeleteFunc(joiners, func(id string) bool { return !c.isReady(r.v.Workers[id]) }), true
 	}
 	slices.Sort(joiners)
 	members, pause := slices.Concat(staying, joiners), c.Wish == logpb.JobAction_JOB_ACTION_PAUSE

@@ -159,6 +159,10 @@ func isIdle(w *logpb.Worker, known *Worker) bool {
 	return (known.Holding.Job == "" || known.Holding.Left) && !known.Draining && known.Incarnation == w.Incarnation
 }
 
+// isReady reports whether a worker has prepared for the job, and has not begun to prepare for
+// another.
+func (c *claim) isReady(w Worker) bool { return w.Prepared == c.Id && cmp.Or(w.Asked, c.Id) == c.Id }
+
 // isSteady reports whether a member that is present wants to stay, may stay, and has left no
 // generation.
 func isSteady(c *claim, w *logpb.Worker, known *Worker, seat *state.Seat) bool {
