@@ -145,9 +145,13 @@ test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cu
 	go test -tags lean -timeout 30m ./device/cpu ./dataset/importer
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
 
+# Flax comes from PyPI: its package of conda-forge does not fit this JAX.
+EXAMPLE_PACKAGES := transformers=5.17.0 peft=0.18.1 timm=1.0.27 \
+	flax==0.12.6 optax==0.2.8 absl-py==2.3.1 msgpack==1.1.2 treescope==0.1.10
+
 .PHONY: test-examples
-test-examples: deps ## train the programs in examples/ to their end, with faults, LoRA too; 15 minutes, downloads 1 GB once
-	RINGLEADER_TORCH=$$(scripts/program-python.sh transformers=5.17.0 peft=0.18.1 timm=1.0.27 flax=0.12.6 optax=0.2.8) && export RINGLEADER_TORCH && \
+test-examples: deps ## train the programs in examples/ to their end, with faults, LoRA too, and try timm's optimizers; 30 minutes, downloads 1 GB once
+	RINGLEADER_TORCH=$$(scripts/program-python.sh $(EXAMPLE_PACKAGES)) && export RINGLEADER_TORCH && \
 		go test ./e2e -count=1 -timeout 1h -v -run 'TestWholeExamples|TestProgramOnData|TestLoRA' -whole-examples && \
 		go test ./program -count=1 -timeout 1h -v -run TestOptimizersOfTimm -timm
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Prints the path of a Python with PyTorch for CPUs, JAX and NumPy, which is created in the cache if
-# necessary: 430 MB to download, 2 GB on disk. It needs micromamba. Arguments are further packages.
+# necessary: 430 MB to download, 2 GB on disk. It needs micromamba. Arguments are further packages:
+# NAME=VERSION from conda-forge, NAME==VERSION from PyPI and without its dependencies.
 #
 #   RINGLEADER_TORCH=$(scripts/program-python.sh) go test ./program ./e2e
 set -euo pipefail
@@ -16,7 +17,12 @@ if [ ! -e "$environment/.complete" ]; then
   }
   rm -rf "$environment"
   mkdir -p .cache
-  grep -v '^#' $packages | xargs micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "$@" >&2
+  conda=() pypi=()
+  for package in "$@"; do
+    if [[ $package == *==* ]]; then pypi+=("$package"); else conda+=("$package"); fi
+  done
+  grep -v '^#' $packages | xargs micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "${conda[@]}" >&2
+  [ ${#pypi[@]} = 0 ] || "$environment/bin/python" -m pip install --quiet --root-user-action ignore --no-deps "${pypi[@]}" >&2
   touch "$environment/.complete"
 fi
 echo "$environment/bin/python"
