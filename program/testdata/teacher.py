@@ -3,6 +3,7 @@ def model(config):
     torch.manual_seed(0)
     student = nn.Sequential(nn.Linear(4, 300), nn.Linear(300, 300), nn.Linear(300, 1))
     frozen = {name: copy.deepcopy(student).requires_grad_(False) for name in ("target", "average", "base")}
+    frozen["base"].append(nn.Dropout(0.5)).eval()
     return nn.ModuleDict({"student": student, **frozen})
 
 

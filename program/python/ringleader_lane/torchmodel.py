@@ -34,6 +34,7 @@ class TorchModel:
     """
 
     function = "loss"  # computes the loss
+    keeps_modes = False  # of frozen parts; the bits of jobs with a built-in optimizer must stay
 
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         """device is the name of a torch.device."""
@@ -43,8 +44,14 @@ class TorchModel:
             raise Refused(
                 f"model returned a {type(self.network).__name__}; want a torch.nn.Module", "model"
             )
-        self.notes = note_resting(self.network)  # with the function that each is about
+        resting = [layer for layer in self.network.modules() if not layer.training]
+        kept = list_frozen_parts(self.network) if self.keeps_modes else []
+        was_training = self.network.training
         self.network.train()
+        for layer in kept:
+            layer.eval()
+        # with the function that each is about
+        self.notes = note_woken(self.network, resting) if was_training else []
         self.parameters = {n: p for n, p in self.network.named_parameters() if p.requires_grad}
         for name, p in self.parameters.items():
             if torch.nn.parameter.is_lazy(p):
@@ -182,14 +189,27 @@ class DrawOnHost(torch.overrides.TorchFunctionMode):  # type: ignore[misc]
         return drawn if func is torch.randperm else drawn.to(self.target)  # indices fit any tensor
 
 
-def note_resting(network: torch.nn.Module) -> list[tuple[str, str]]:
-    """Names layers that model has put in eval mode, if that mode changes what they do."""
-    resting = [
-        name
+def list_frozen_parts(network: torch.nn.Module) -> list[torch.nn.Module]:
+    """Returns the frozen parts in eval mode, such as a teacher, whose parents are in train mode."""
+    children = (
+        child for layer in network.modules() if layer.training for child in layer.children()
+    )
+    return [
+        child
+        for child in children
+        if not child.training and {p.requires_grad for p in child.parameters()} == {False}
+    ]
+
+
+def note_woken(network: torch.nn.Module, resting: list[torch.nn.Module]) -> list[tuple[str, str]]:
+    """Names layers that have left eval mode, if that mode changes what they do."""
+    known = set(resting)
+    woken = [
+        f"the {type(layer).__name__} {name}"
         for name, layer in network.named_modules()
-        if network.training and not layer.training
+        if layer.training and layer in known
         if getattr(layer, "track_running_stats", False) or "Dropout" in type(layer).__name__
     ]
-    more = f" and {len(resting) - 1} more layers" if len(resting) > 1 else ""
+    more = f" and {len(woken) - 1} more layers" if len(woken) > 1 else ""
     text = "in eval() mode, and the job calls train(); to freeze a layer, call its eval() in loss"
-    return [("model", f"model returns {name}{more} {text}") for name in resting[:1]]
+    return [("model", f"model returns {first}{more} {text}") for first in woken[:1]]

@@ -44,6 +44,8 @@ class TorchRecipe(TorchModel):
     empty. On a GPU, one process updates and computes all shards, and there are no slots.
     """
 
+    keeps_modes = True
+
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         super().__init__(functions, config, device)
         import torch._dynamo  # noqa: F401  each optimizer imports it, which takes seconds
