@@ -182,7 +182,7 @@ func (m *simulation) tick(quiet bool) {
 		m.advanceWorker(w)
 	}
 	for j := range m.s.View().Jobs() {
-		if state.Live(j) {
+		if j = m.s.View().Job(j.Id); state.Live(j) { // the leader may have decided meanwhile
 			m.v.Trained[j.Id] += passed
 			m.advanceGang(j)
 		}
