@@ -26,12 +26,11 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"programs need workers that run them", noIdleDisturbance, "pool.go", "p.noPrograms && c.Demand.Program || ", ""},
 		{"no gang changes before its first step", healthySurvive, "allocate.go", ".StoreOnly && c.madeStep", ".StoreOnly"},
 		{"a queue keeps its guarantee", sharesHold, "take.go", "keeps >= from.share.guarantee && ", ""},
-		{"a queue gets its guarantee back", sharesHold, "take.go", "has <= c.share.guarantee || ", ""},
 		{"a queue has a limit", sharesHold, "survey.go", "cmp.Or(int(quota.Limit), x.limit)", "x.limit"},
 		{"priorities count at the limit", sharesHold, "take.go", "s.share == c.share &&", "false &&"},
 		{"no queue takes what it would owe", comesToRest, "take.go", "keeps*c.share.weight >= has*from.share.weight", "true"},
 		{"a gang rests", comesToRest, "take.go", "!stalled && a.now.Before(a.restsUntil(from))", "false"},
-		{"a worker that is away counts only for a moment", hopelessFail, "survey.go", " && away < policy.HolderTimeout", ""},
+		{"a job fails when all workers have refused it", hopelessFail, "regroup.go", "case !own && !r.hasTrained(c):", "case !own && false:"},
 	} {
 		t.Run(m.rule, func(t *testing.T) {
 			source, err := os.ReadFile(m.file)

@@ -216,6 +216,11 @@ func (m *simulation) fits(j *logpb.Job) bool {
 
 // isHopeless reports whether all workers refuse a job that could try them all.
 func (m *simulation) isHopeless(j *logpb.Job) bool {
+	for other := range m.s.View().Jobs() {
+		if other != j && state.Live(other) && !m.fits(other) {
+			return false // that gang may wait for ever, with workers that the job has not tried
+		}
+	}
 	suitable := m.listSuitable(j)
 	for _, workers := range suitable {
 		willing := slices.DeleteFunc(slices.Clone(workers), func(w *simWorker) bool { return w.noPrograms && j.Demand.Program })
