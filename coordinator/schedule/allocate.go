@@ -91,7 +91,14 @@ func compareShares(a, b *share) int {
 		c := x.turns[0]
 		return min(1, max(0, x.level()+max(1, c.minSize()-c.size)-x.guarantee))
 	}
-	return cmp.Or(cmp.Compare(beyond(a), beyond(b)), cmp.Compare(a.level()*b.weight, b.level()*a.weight),
+	// A gang that waits for members is no further back than a queued job.
+	training := func(x *share) int {
+		if c := x.turns[0]; c.hasEnded() && c.size < c.minSize() {
+			return x.level() - c.size
+		}
+		return x.level()
+	}
+	return cmp.Or(cmp.Compare(beyond(a), beyond(b)), cmp.Compare(training(a)*b.weight, training(b)*a.weight),
 		cmp.Compare(b.turns[0].Demand.Priority, a.turns[0].Demand.Priority),
 		cmp.Compare(a.turns[0].SubmittedIndex, b.turns[0].SubmittedIndex))
 }
