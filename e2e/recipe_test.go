@@ -114,7 +114,7 @@ func TestLoRA(t *testing.T) {
 	}
 	python, out := pythontest.Torch(t), t.TempDir()
 	limit = 15 * time.Minute
-	dir, _ := runLocal(t, "../examples/programs/lora.yaml", "--workers", "1", "--fault", "join:worker@2",
+	dir, _ := runLocal(t, "../examples/programs/lora.yaml", "--workers", "2", "--fault", "kill:worker:1@2",
 		"--set", "how.python="+python, "--set", "what.steps=6", "--set", "how.checkpoint.every=3")
 	steps, _ := filepath.Glob(dir + "/store/step-*")
 	for _, step := range steps {
