@@ -61,7 +61,8 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		}
 	}
 	if p.Job.What.HasProgram() && ctx.Err() == nil {
-		r.report.curves, _ = runs.ReadCurves(ctx, p.Opener, p.Job.How.Store) // the page can do without
+		// After an error the page has fewer curves.
+		r.report.curves, _ = runs.ReadCurves(ctx, p.Opener, p.Job.How.Store)
 	}
 	for _, e := range []error{began, writeState(p.Dir, state), r.losses.Close(), r.report.writePageFile(p.Dir)} {
 		if e != nil {

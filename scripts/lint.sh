@@ -71,8 +71,11 @@ vulnerable() {
 }
 
 check "gofmt" formatted
-check "go vet" go vet ./...
-check "go vet, lean" go vet -tags lean ./device/cpu ./dataset/importer ./cmd/ringleader
+# The check cgocall opens the files that cached output of cgo names. With -trimpath, that output may
+# come from another clone, which may be gone.
+check "go vet" go vet -cgocall=false ./...
+check "go vet, cgo" env GOFLAGS=-buildvcs=false go vet -cgocall $(go list -f '{{if .CgoFiles}}{{.ImportPath}}{{end}}' ./...)
+check "go vet, lean" go vet -cgocall=false -tags lean ./device/cpu ./dataset/importer ./cmd/ringleader
 check "staticcheck" staticcheck ./...
 python=$(scripts/python-venv.sh scripts/lint-requirements.txt)
 check "ruff" "$python" -m ruff check --quiet

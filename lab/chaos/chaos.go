@@ -24,7 +24,8 @@ type Options struct {
 	Store  string // directory, s3 or both; empty: both if there is a server
 	Minio  string // binary of the S3 server
 	Dir    string // new or empty; empty: a temporary directory
-	// Python has NumPy, and trains a program with its own optimizer in each third round; empty: none
+	// Python has NumPy, and trains a program with its own optimizer in each third round.
+	// Empty: all rounds train the recommender.
 	Python string
 }
 
