@@ -52,7 +52,8 @@ def optimizer(model, config):
 			if got, want := joiner.finish(t).Digest(), alone.finish(t).Digest(); got != want {
 				t.Errorf("digest %s after a join, %s without", got, want)
 			}
-			if got := alone.evaluate(t); got["distance"] > 1e-3 && !strings.HasPrefix(name, "kron") { // random
+			// Kron draws random numbers, which the ordinary loop does not seed by the step.
+			if got := alone.evaluate(t); got["distance"] > 1e-3 && !strings.HasPrefix(name, "kron") {
 				t.Errorf("%v; want the result of an ordinary loop", got)
 			}
 		})
