@@ -23,7 +23,7 @@ type State struct {
 	// Own is the state of a program that has its own optimizer, or nil. With it there are no
 	// moments, and Params does not count: Load sets it to the float32 tensors of Own.Model.
 	Own *OwnState
-	// Frozen is the rest of the model, for Plan; nil: there is none. Load leaves it out.
+	// Frozen is the rest of the model, for Plan; it may be nil. Load leaves it out.
 	Frozen *Frozen
 }
 

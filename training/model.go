@@ -33,7 +33,7 @@ type Model struct {
 	// Keeper, if it is not nil, holds and updates the state. The source then needs no Init and no
 	// Evaluate, and its lanes get no Params. It needs SharedMemory and Figures.
 	Keeper Keeper
-	// OneLane says that gradients are computed one after the other, whatever lanes the device has.
+	// OneLane says that gradients are computed one after the other, on the device's first lane.
 	OneLane bool
 	// Frozen is what checkpoints have beside Tensors; nil: nothing.
 	Frozen *checkpoints.Frozen

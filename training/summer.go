@@ -8,7 +8,7 @@ import (
 
 // Summer is implemented by Gradients that can convert and sum their shards where they compute them,
 // such as on a GPU that the trainer cannot reach. A pass then copies one vector to the host,
-// whatever its number of shards. The words are those of exact32: see exact.ToBlocks. The model must
+// for any number of shards. The words are those of exact32: see exact.ToBlocks. The model must
 // have Outliers and whole blocks. The trainer may call Gradient instead, with the same result.
 type Summer interface {
 	// BeginSum begins a sum of 0, for blocks with these exponents.

@@ -101,7 +101,9 @@ class TorchKeeper(Keeper):
         self.tensors = self.check_form(function)
         settings = read_settings(self.network)
         self.summed.update(settings["trained"])
-        before, self.hashes = self.hashes, self.hash_tensors(self.tensors)
+        before, self.finite = self.hashes, set[int]()
+        hashes = hash_tensors(self.tensors.values(), self.device, self.note_finite)
+        self.hashes = dict(zip(self.tensors, hashes, strict=True))
         self.changed = [name for name in self.tensors if self.hashes[name] != before[name]]
         self.stored.update(self.changed, self.summed)
         for name in self.summed:
@@ -114,6 +116,11 @@ class TorchKeeper(Keeper):
         settings["summed"] = [name for name in self.tensors if name in self.summed]
         self.recipe.follow_settings(settings)
         return settings
+
+    def note_finite(self, t: torch.Tensor) -> None:
+        """Saves check_update a pass over a large parameter."""
+        if t.requires_grad and t.nbytes > 1 << 16 and t.detach().sum().isfinite():
+            self.finite.add(id(t))
 
     def check_form(self, function: str) -> Tensors:
         """Returns the model's tensors, which must have the names, shapes and types of the first."""
@@ -196,7 +203,8 @@ class TorchKeeper(Keeper):
         return rate if self.parts.has_scheduler else self.parts.read_rate()
 
     def check_update(self, function: str) -> None:
-        floats = [name for name in self.changed if self.tensors[name].is_floating_point()]
+        unknown = (name for name in self.changed if id(self.tensors[name]) not in self.finite)
+        floats = [name for name in unknown if self.tensors[name].is_floating_point()]
         sums = [self.tensors[name].detach().sum(dtype=torch.float32) for name in floats]
         finite = torch.stack(sums).isfinite().tolist() if sums else []
         for name in (name for name, is_finite in zip(floats, finite, strict=True) if not is_finite):

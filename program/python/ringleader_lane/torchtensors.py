@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 import mmap
+import os
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import numpy
@@ -16,6 +18,8 @@ from .memory import KEYS, ROW, hash_memory, view_memory
 from .tensorfile import OPTIMIZER, TYPES, Stored
 
 CPU = torch.device("cpu")
+
+MAX_THREADS, THREAD_BYTES = 8, 16 << 20  # that hash a model, and the least that each gets
 
 Tensors = dict[str, torch.Tensor]
 
@@ -81,15 +85,37 @@ def flat_bytes(t: torch.Tensor) -> torch.Tensor:
     return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
 
 
-def hash_tensors(tensors: Iterable[torch.Tensor], device: torch.device) -> list[int]:
-    """Returns a hash of each tensor. A GPU computes them itself, and has other ones than a CPU."""
+def map_tensors(function: Callable[[torch.Tensor], Any], tensors: list[torch.Tensor]) -> list[Any]:
+    """Calls a function for each tensor of the CPU. Threads share a large model."""
+    threads = min(MAX_THREADS, sum(t.nbytes for t in tensors) // THREAD_BYTES)
+    if threads < 2:
+        return list(map(function, tensors))
+    with ThreadPoolExecutor(min(threads, len(os.sched_getaffinity(0)))) as pool:
+        return list(pool.map(function, tensors))
+
+
+def hash_on_host(t: torch.Tensor) -> int:
+    dense = t if is_dense(t) else t.contiguous()
+    return hash_memory(view_memory(dense.data_ptr(), dense.nbytes))
+
+
+def hash_tensors(
+    tensors: Iterable[torch.Tensor],
+    device: torch.device,
+    visit: Callable[[torch.Tensor], None] = lambda _: None,
+) -> list[int]:
+    """Returns a hash of each tensor. A GPU computes them itself, and has other ones than a CPU.
+
+    On a CPU, visit gets each tensor while it is in the cache, on any thread.
+    """
+
+    def hash_and_visit(t: torch.Tensor) -> int:
+        value = hash_on_host(t)
+        visit(t)
+        return value
+
     if device == CPU:
-        return [
-            hash_memory(
-                view_memory(t.data_ptr(), t.nbytes) if is_dense(t) else flat_bytes(t).numpy()
-            )
-            for t in tensors
-        ]
+        return map_tensors(hash_and_visit, list(tensors))
     keys = torch.from_numpy(KEYS.view(numpy.int64)).to(device)
     hashes = [hash_on_device(flat_bytes(t), keys) for t in tensors]
     return list(torch.stack(hashes).to(CPU).tolist()) if hashes else []
