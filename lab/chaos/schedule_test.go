@@ -24,7 +24,8 @@ func TestDrawSchedule(t *testing.T) {
 			t.Errorf("round %d: %v; want %d faults in the order of their steps", round, s.Faults, FaultsPerRound)
 		}
 		checkSchedule(t, s, faults)
-		for _, f := range faults {
+		s.trainProgram()
+		for _, f := range append(faults, mustParse(t, s.Faults...)...) {
 			seen[f.kind+":"+f.target] = true
 		}
 	}
