@@ -26,7 +26,7 @@ func DescribeProgram(m model.Trainable) *program.Description {
 
 // ReadWholeModel returns all tensors of a loaded checkpoint's model: see checkpoints.WholeModel.
 func (o Opener) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoints.RawTensor, error) {
-	store, dir, err := o.OpenRun(ctx, c.URL)
+	store, dir, err := o.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -78,6 +78,8 @@ type Checkpoint struct {
 	URL      string
 	RunURL   string   // of the call that loaded the checkpoint
 	Job      job.Spec // only from LoadCheckpointWithJob
+
+	storeURL, dir string // where it was read; a renamed copy is not at URL
 }
 
 // LoadCheckpoint loads one checkpoint, or the newest good checkpoint of a run. Newer, damaged
@@ -97,8 +99,9 @@ func (o Opener) readCheckpoint(ctx context.Context, runURL string, warn io.Write
 		return nil, err
 	}
 	defer store.Close()
-	c := &Checkpoint{RunURL: runURL}
+	c := &Checkpoint{RunURL: runURL, storeURL: store.URL()}
 	read := func(dir string) (err error) {
+		c.dir = dir
 		if keep {
 			c.State, c.Manifest, err = checkpoints.Load(ctx, store, dir)
 		} else if problems := checkpoints.Verify(ctx, store, dir); len(problems) > 0 {
@@ -148,8 +151,17 @@ func (o Opener) readJob(ctx context.Context, c *Checkpoint) error {
 	return nil
 }
 
+// reopenCheckpoint opens the store of a checkpoint, and returns its directory there.
+func (o Opener) reopenCheckpoint(ctx context.Context, c *Checkpoint) (checkpoints.Store, string, error) {
+	if c.storeURL == "" {
+		return o.OpenRun(ctx, c.URL)
+	}
+	store, err := o.OpenStore(ctx, c.storeURL)
+	return store, c.dir, err
+}
+
 func (o Opener) readJobText(ctx context.Context, c *Checkpoint) ([]byte, error) {
-	store, dir, err := o.OpenRun(ctx, c.URL)
+	store, dir, err := o.reopenCheckpoint(ctx, c)
 	if err != nil {
 		return nil, err
 	}

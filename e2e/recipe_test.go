@@ -52,7 +52,11 @@ func TestOwnOptimizer(t *testing.T) {
 	if _, err := os.Stat(out + "/model/outer-30.npy"); err != nil {
 		t.Error(err)
 	}
-	mustRun(t, "checkpoint", "export", alone, "--out", out+"/model.safetensors")
+	last, _ := filepath.Glob(alone + "/store/step-00000030-*")
+	if err := os.CopyFS(out+"/renamed", os.DirFS(last[0])); err != nil {
+		t.Fatal(err)
+	}
+	mustRun(t, "checkpoint", "export", out+"/renamed", "--out", out+"/model.safetensors")
 	mustRun(t, "checkpoint", "import", out+"/model.safetensors", "--job", job, "--out", out+"/start")
 	var files []string
 	for i, flags := range [][]string{{"--resume", out + "/start"}, {"--start-from", alone}} {
