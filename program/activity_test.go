@@ -2,6 +2,7 @@ package program
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,5 +39,20 @@ double = torch.compile(lambda x: 2 * x, backend=backend, dynamic=False)
 	l, _, _ := openLane(t, open(t, o))
 	if _, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestEndOfANewLane: the worker ends a lane that has no process group of its own yet.
+func TestEndOfANewLane(t *testing.T) {
+	p := open(t, optionsFor(pythontest.NumPy(t), regression+`
+import os, signal
+forks = []
+os.register_at_fork(after_in_parent=lambda: forks.append(1), after_in_child=lambda: forks and signal.pause())
+`))
+	p.opener.hang = 5 * time.Second
+	lane, err := p.opener.fork(&p.options)
+	noError(t, err)
+	if _, how := lane.end(); lane.signal != syscall.SIGKILL {
+		t.Errorf("the lane has ended with %q; want SIGKILL", how)
 	}
 }

@@ -116,7 +116,11 @@ func (p *process) close() {
 }
 
 // kill ends the process and those that it has started.
-func (p *process) kill(s syscall.Signal) { _ = syscall.Kill(-p.pid, s) }
+func (p *process) kill(s syscall.Signal) {
+	if syscall.Kill(-p.pid, s) != nil {
+		_ = syscall.Kill(p.pid, s) // a new lane has no group of its own yet
+	}
+}
 
 // end ends the process. It says where the program was if the process had crashed, and how the
 // process has ended.
