@@ -28,6 +28,11 @@ type bulkConn struct {
 	proves bool
 }
 
+// ringOrder makes each send happen before each later receive, in Go's memory model. A member
+// overwrites a chunk only after the chunk has gone around the ring. The race detector cannot see
+// that order in writev, vmsplice, raw reads or the memory of other processes.
+var ringOrder atomic.Uint32
+
 // bulkSender sends frames. One goroutine uses it.
 type bulkSender struct {
 	*bulkConn
@@ -50,6 +55,7 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 	if b.hashed {
 		putHash(b.header[:], payload)
 	}
+	ringOrder.Add(1)
 	parts := net.Buffers(b.vector[:0])
 	if len(b.unsent) > 0 {
 		parts = append(parts, b.unsent)
@@ -71,6 +77,7 @@ func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
 			return err
 		}
 		b.sealed = sealed
+		ringOrder.Add(1) // sealing has read the payload
 		parts = append(parts, sealed)
 	}
 	_, err := parts.WriteTo(b.raw)
@@ -133,6 +140,7 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 	if err := b.fill(ctx, b.header[:], &b.headed); err != nil {
 		return nil, err
 	}
+	ringOrder.Load()
 	n, err := parseHeader(&b.frame, b.header[:])
 	if err != nil {
 		return nil, err

@@ -45,6 +45,7 @@ func (l *link) sendShared(ctx context.Context, f *allreduce.Frame) error {
 	}
 	putHeader(q.headers[slot][:], f)
 	q.position++
+	ringOrder.Add(1)
 	l.publishCounter(&q.sent, q.position)
 	return nil
 }
@@ -73,6 +74,7 @@ func (l *link) receiveShared(ctx context.Context) (*allreduce.Frame, error) {
 		l.endLink(err, false)
 		return nil, l.Err()
 	}
+	ringOrder.Load()
 	q.held = true
 	return &q.frame, nil
 }
