@@ -53,7 +53,7 @@ class Custom(torch.optim.SGD):
 		"seeded generator":   {strings.Replace(update, "# here", "", 1) + "model[0].bias.data += torch.rand(1) / 100", "no error"},
 		"new tensor":         {update + "model.register_buffer('late', torch.ones(1))", ": update adds, removes, ties or reshapes late"},
 		"NaN":                {update + "if step == 5: model[2].bias.data /= 0", ": update writes NaN or infinity to 2.bias"},
-		"NaN in a large one": {"def model(config): return nn.Sequential(nn.Linear(4, 9000), nn.Linear(9000, 1))\n" + update + "if step == 5: model[0].weight.data[7] /= 0", ": update writes NaN or infinity to 0.weight"},
+		"NaN in a large one": {"def model(config): return nn.Sequential(nn.Linear(4, 3000), nn.Linear(3000, 3000), nn.Linear(3000, 1))\n" + update + "if step == 5: model[1].weight.data[7] /= 0", ": update writes NaN or infinity to 1.weight"},
 		"raises":             {failing + "raise ValueError('half-way')  # here", " in update: ValueError: half-way"},
 		"dies":               {"import ctypes\n" + failing + "ctypes.string_at(0)  # here", " in update: signal 11"},
 		"hidden counter":     {custom + "self.calls += 1", ": optimizer keeps Custom.calls outside of state_dict()"},

@@ -7,6 +7,7 @@ import mmap
 import os
 from typing import Any
 
+import numpy
 import torch
 
 from .channel import Message, map_memory
@@ -117,9 +118,11 @@ class TorchKeeper(Keeper):
         self.recipe.follow_settings(settings)
         return settings
 
-    def note_finite(self, t: torch.Tensor) -> None:
+    def note_finite(self, t: torch.Tensor, memory: memoryview) -> None:
         """Saves check_update a pass over a large parameter."""
-        if t.requires_grad and t.nbytes > 1 << 16 and t.detach().sum().isfinite():
+        if t.dtype != torch.float32 or len(memory) <= 1 << 16:
+            return
+        if numpy.isfinite(numpy.einsum("i->", numpy.frombuffer(memory, numpy.float32))):
             self.finite.add(id(t))
 
     def check_form(self, function: str) -> Tensors:

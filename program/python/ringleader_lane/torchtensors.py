@@ -22,6 +22,7 @@ CPU = torch.device("cpu")
 MAX_THREADS, THREAD_BYTES = 8, 16 << 20  # that hash a model, and the least that each gets
 
 Tensors = dict[str, torch.Tensor]
+Visit = Callable[[torch.Tensor, memoryview], None]
 
 
 def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
@@ -85,37 +86,35 @@ def flat_bytes(t: torch.Tensor) -> torch.Tensor:
     return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
 
 
-def map_tensors(function: Callable[[torch.Tensor], Any], tensors: list[torch.Tensor]) -> list[Any]:
-    """Calls a function for each tensor of the CPU. Threads share a large model."""
-    threads = min(MAX_THREADS, sum(t.nbytes for t in tensors) // THREAD_BYTES)
+def hash_on_host(tensors: list[torch.Tensor], visit: Visit) -> list[int]:
+    """Threads share a large model.
+
+    They must not compute with PyTorch: it sets up each new thread, and fails if two do so at once.
+    """
+    dense = [t if is_dense(t) else t.detach().contiguous() for t in tensors]
+    memories = [view_memory(t.data_ptr(), t.nbytes) for t in dense]
+
+    def hash_and_visit(t: torch.Tensor, memory: memoryview) -> int:
+        value = hash_memory(memory)
+        visit(t, memory)
+        return value
+
+    threads = min(MAX_THREADS, sum(map(len, memories)) // THREAD_BYTES)
     if threads < 2:
-        return list(map(function, tensors))
+        return list(map(hash_and_visit, tensors, memories))
     with ThreadPoolExecutor(min(threads, len(os.sched_getaffinity(0)))) as pool:
-        return list(pool.map(function, tensors))
-
-
-def hash_on_host(t: torch.Tensor) -> int:
-    dense = t if is_dense(t) else t.contiguous()
-    return hash_memory(view_memory(dense.data_ptr(), dense.nbytes))
+        return list(pool.map(hash_and_visit, tensors, memories))
 
 
 def hash_tensors(
-    tensors: Iterable[torch.Tensor],
-    device: torch.device,
-    visit: Callable[[torch.Tensor], None] = lambda _: None,
+    tensors: Iterable[torch.Tensor], device: torch.device, visit: Visit = lambda *_: None
 ) -> list[int]:
     """Returns a hash of each tensor. A GPU computes them itself, and has other ones than a CPU.
 
-    On a CPU, visit gets each tensor while it is in the cache, on any thread.
+    On a CPU, visit gets each tensor and its bytes while they are in the cache, on any thread.
     """
-
-    def hash_and_visit(t: torch.Tensor) -> int:
-        value = hash_on_host(t)
-        visit(t)
-        return value
-
     if device == CPU:
-        return map_tensors(hash_and_visit, list(tensors))
+        return hash_on_host(list(tensors), visit)
     keys = torch.from_numpy(KEYS.view(numpy.int64)).to(device)
     hashes = [hash_on_device(flat_bytes(t), keys) for t in tensors]
     return list(torch.stack(hashes).to(CPU).tolist()) if hashes else []
