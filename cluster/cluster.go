@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -207,13 +208,16 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 
 // Replace starts a new process in the place of one that has ended. The new process has the same
 // name, address and data. workerFlags are additional flags if the process is a worker.
-func (c *Cluster) Replace(ended *Process, workerFlags ...string) (err error) {
+// After an error the ended process keeps its place.
+func (c *Cluster) Replace(ended *Process, workerFlags ...string) error {
 	if i := slices.Index(c.Coordinators, ended); i >= 0 {
-		c.Coordinators[i], err = c.startCoordinator(i)
+		p, err := c.startCoordinator(i)
+		c.Coordinators[i] = cmp.Or(p, ended)
 		return err
 	}
 	i := slices.Index(c.Workers, ended)
-	c.Workers[i], err = c.startWorker(i, workerFlags)
+	p, err := c.startWorker(i, workerFlags)
+	c.Workers[i] = cmp.Or(p, ended)
 	return err
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/device/timed"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -97,11 +97,12 @@ func (o *StepOptions) openWorkload(ctx context.Context, dev *timed.Device) (*wor
 // the loss's horizon.
 func (o *StepOptions) openSynthetic(ctx context.Context, dev *timed.Device, what job.What) (_ *workload, err error) {
 	const windows = 16
-	dir, err := os.MkdirTemp("", "ringleader-bench-")
+	temp, err := scratch.CreateTemp("ringleader-bench-")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }() // OpenData has a copy
+	defer func() { err = errors.Join(err, temp.Remove()) }() // OpenData has a copy
+	dir := temp.Path
 	data := filepath.Join(dir, "data")
 	meta, err := synth.Write(data, synth.Options{
 		Users: what.Shards * what.UsersPerShard, Items: 20000, Actions: windows * what.Model.Window, Topics: 16,

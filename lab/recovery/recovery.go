@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/internal/scratch"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -93,11 +93,12 @@ func (p Parts) String() string {
 
 // Measure measures the faults that o selects, each on a separate cluster.
 func Measure(ctx context.Context, opener backends.Opener, o Options, show *progress.Display) (reports []*Report, err error) {
-	dir, err := os.MkdirTemp("", "ringleader-bench-")
+	temp, err := scratch.CreateTemp("ringleader-bench-")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, temp.Remove()) }()
+	dir := temp.Path
 	spec, parameters, err := makeJob(ctx, opener, o, dir)
 	if err != nil {
 		return nil, err
