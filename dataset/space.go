@@ -30,8 +30,8 @@ type probe struct {
 
 const (
 	spaceProbes = 32
-	// Vectors of one space differ in at most so many of the 64 signs, on average. That is a cosine
-	// of .9999, while rounding to half precision leaves .9999999.
+	// mostOtherSigns limits the mean number of the 64 signs that differ within one space. The limit
+	// equals a cosine of .9999. Rounding to half precision leaves a cosine of .9999999.
 	mostOtherSigns = .25
 	// mostOtherLength is the largest mean difference of their lengths, as a fraction.
 	mostOtherLength = .01
@@ -80,7 +80,7 @@ func newProbe(id uint32, vector []float32) probe {
 	return p
 }
 
-// probes decodes the fingerprint. A text that is none has no probes.
+// probes decodes the fingerprint. An invalid fingerprint has no probes.
 func (s Space) probes() []probe {
 	raw, err := base64.StdEncoding.DecodeString(string(s))
 	list := make([]probe, len(raw)/binary.Size(probe{}))

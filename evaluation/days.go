@@ -82,8 +82,8 @@ func findUser(d *dataset.Dataset, id string) dataset.Sequence {
 // isKnown tells whether an item had an action when the days began.
 func (d *Days) isKnown(item int32) bool { return int(item) < d.items && d.firstMS[item] <= d.endMS }
 
-// unknownScore ranks an item after all others, whatever the terms add. The vector of an item
-// without an earlier action may know the days.
+// unknownScore ranks an item without an earlier action last. No term can outweigh it. The vector
+// of such an item may contain information from the evaluated days.
 const unknownScore = -1e6
 
 // scoreWithTowers calls do with the towers' scores of each member, as scoreMembers does.

@@ -17,7 +17,7 @@ func (x *export) checkSize(ctx context.Context) error {
 		return err
 	}
 	if err != nil || current.checkSameModel(&x.id) == nil && current.AsOfMS > x.AsOfMS {
-		return nil // there is none, or it stays the current one
+		return nil // no current generation opens, or the current one is newer
 	}
 	kept := min(float64(x.users)/float64(current.Users), float64(x.meta.Items)/float64(current.Items))
 	change := fmt.Sprintf("readers have %d users and %d items, and data set %s has %d and %d",

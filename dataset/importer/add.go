@@ -22,7 +22,7 @@ import (
 // unless Cut or EvalDays is set. Holdout and the options for requests have no effect.
 type AddOptions struct {
 	Options
-	// KeepDays drops the actions that are at least so many days older than the last one; 0: none.
+	// Add drops each action that is at least KeepDays days older than the last one. 0 keeps all.
 	KeepDays float64
 }
 
