@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/job"
@@ -39,6 +40,8 @@ type Config struct {
 	// Stores is the folder or URL below which jobs without how.store get a store. Empty: such jobs
 	// are refused. All coordinators should have the same value.
 	Stores string
+	// OpenStore opens a store below Stores. nil: the coordinator reads and writes no files of jobs.
+	OpenStore func(ctx context.Context, url string) (checkpoints.Store, error)
 
 	// Version is that of the program. A worker of another version may not know all fields of a job.
 	Version string

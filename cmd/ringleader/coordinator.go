@@ -99,6 +99,11 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 		return cfg, exitcode.With(exitcode.Usage, fmt.Errorf("--ring-encryption %q: allowed: on, off", c.encryption))
 	}
 	cfg.Version, cfg.Policy.ClearRing = version, c.encryption == "off"
+	if cfg.Stores != "" {
+		confined := opener
+		confined.Allowed = []string{cfg.Stores}
+		cfg.OpenStore = confined.OpenStore
+	}
 	if c.join {
 		if len(cfg.Peers) == 0 {
 			return cfg, exitcode.With(exitcode.Usage, errors.New("--join: --peers must name coordinators of the running cluster"))
