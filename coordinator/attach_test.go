@@ -80,9 +80,9 @@ func BenchmarkAttach(b *testing.B) {
 	attach := func(incarnation string) {
 		var sessions []*session
 		for i := range workers {
-			sess := newSession(fmt.Sprintf("w%05d", i))
+			reg := &rpcpb.Register{WorkerId: fmt.Sprintf("w%05d", i), Incarnation: incarnation, Address: "a:1", Device: "cpu", NumericsClass: "k"}
+			sess := newSession(reg)
 			sessions = append(sessions, sess)
-			reg := &rpcpb.Register{WorkerId: sess.id, Incarnation: incarnation, Address: "a:1", Device: "cpu", NumericsClass: "k"}
 			l.postEvent(context.Background(), func() error { return l.attachWorker(sess, reg) })
 		}
 		for _, s := range sessions {

@@ -40,6 +40,7 @@ type leadership struct {
 	workers  map[string]schedule.Worker
 	progress map[string]*rpcpb.Progress // by job: the newest of the current generation
 	curves   curves                     // shared
+	drained  drainedWorkers             // shared
 	// by job: the last progress that was written to the log
 	marked     map[string]mark
 	paces      map[slowMember]pace
@@ -63,7 +64,14 @@ type knowledge struct {
 	notes    map[string]string
 	waits    map[string]schedule.Wait // by job with a note
 	progress map[string]*rpcpb.Progress
-	attached map[string]bool // by worker: whether it drains
+	attached map[string]attachedWorker
+}
+
+// attachedWorker is what the leader knows of a worker beyond the log.
+type attachedWorker struct {
+	draining bool
+	version  string
+	programs *bool // nil: the worker does not say whether it runs programs
 }
 
 type mark struct {
@@ -324,14 +332,15 @@ func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
 	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), attached: old.attached}
 	if l.attachedChanged {
-		l.attachedChanged, p.attached = false, make(map[string]bool, len(l.sessions))
-		for id := range l.sessions {
-			p.attached[id] = l.workers[id].Draining
+		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
+		for id, s := range l.sessions {
+			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs}
 		}
 	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) {
 		return
 	}
 	l.public.Store(p)
+	l.drained.forgetAttached(p.attached)
 	l.c.changed.notifyAll()
 }
 

@@ -3,11 +3,13 @@ package coordinator
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -19,10 +21,11 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 		return nil, err
 	}
 	v := s.c.fsm.View()
-	out := &rpcpb.ListJobsResponse{}
+	out := &rpcpb.ListJobsResponse{Filtered: req.Filter != nil}
+	matches := newMatcher(req)
 	if req.Limit <= 0 {
 		for j := range v.Jobs() {
-			if !state.IsArchived(j) && isSelected(j, req) {
+			if matches(j) && hasState(j, req.States) {
 				out.Jobs = append(out.Jobs, l.summarizeJob(j))
 			}
 		}
@@ -38,11 +41,11 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 	}
 	counts := map[rpcpb.JobState]int32{}
 	for j := range v.NewestJobs() {
-		if state.IsArchived(j) || req.Owner != "" && j.Owner != req.Owner {
+		if !matches(j) {
 			continue
 		}
 		counts[shownState(j)]++
-		if j.SubmittedIndex >= before || !isSelected(j, req) {
+		if j.SubmittedIndex >= before || !hasState(j, req.States) {
 			continue
 		}
 		if n := len(out.Jobs); n < int(req.Limit) {
@@ -60,10 +63,31 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 	return out, nil
 }
 
-// isSelected reports whether a request asks for jobs of this owner and state.
-func isSelected(j *logpb.Job, req *rpcpb.ListJobsRequest) bool {
-	return (req.Owner == "" || j.Owner == req.Owner) &&
-		(len(req.States) == 0 || slices.Contains(req.States, shownState(j)))
+// hasState reports whether a job is in one of the states. No states stand for all.
+func hasState(j *logpb.Job, states []rpcpb.JobState) bool {
+	return len(states) == 0 || slices.Contains(states, shownState(j))
+}
+
+// newMatcher returns a function that reports whether a job is listed, and has the owner and the
+// filter of a request.
+func newMatcher(req *rpcpb.ListJobsRequest) func(*logpb.Job) bool {
+	f := req.Filter
+	words := slices.Compact(slices.Sorted(strings.FieldsSeq(strings.ToLower(f.GetSearch()))))
+	is := func(want, have string) bool { return want == "" || want == have }
+	return func(j *logpb.Job) bool {
+		return !state.IsArchived(j) && is(req.Owner, j.Owner) && is(f.GetName(), j.Demand.Name) &&
+			is(f.GetQueue(), j.Demand.Queue) && is(f.GetSweep(), sweep.Of(j.Key)) && hasWords(j, words)
+	}
+}
+
+// hasWords reports whether a search finds a job. A short word would be part of many random texts,
+// so only the beginning of the id counts, and no random key.
+func hasWords(j *logpb.Job, words []string) bool {
+	if len(words) == 0 {
+		return true
+	}
+	text := strings.ToLower(strings.Join([]string{j.Demand.Name, sweep.ChosenKey(j.Key), j.Owner, j.Demand.Queue}, " "))
+	return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) && !strings.HasPrefix(j.Id, w) })
 }
 
 // GetJob implements the service.

@@ -137,12 +137,12 @@ func (l *leadership) collectWorkers(gauge setGauge) {
 	type kind struct{ state, device string }
 	counts, attached, v := map[kind]int{}, l.public.Load().attached, l.c.fsm.View()
 	for w := range v.Workers() {
-		draining, here := attached[w.Id]
+		known, here := attached[w.Id]
 		k := kind{"idle", state.DeviceKind(w.Device)}
 		switch {
 		case !here:
 			k.state = "away"
-		case draining:
+		case known.draining:
 			k.state = "draining"
 		case v.GangOf(w.Id) != nil:
 			k.state = "training"

@@ -203,16 +203,17 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	slices.SortFunc(out.Coordinators, func(a, b *rpcpb.CoordinatorInfo) int {
 		return strings.Compare(a.Address, b.Address)
 	})
-	var attached map[string]bool
+	var attached map[string]attachedWorker
 	if l := s.c.leading.Load(); l != nil {
-		attached = l.public.Load().attached
+		attached, out.DrainedWorkers = l.public.Load().attached, l.drained.listWorkers(s.c.cfg.Now())
 	}
 	v := s.c.fsm.View()
 	for w := range v.Workers() {
-		draining, here := attached[w.Id]
+		known, here := attached[w.Id]
 		info := &rpcpb.WorkerInfo{
 			Id: w.Id, Address: w.Address, Host: w.Host, Device: w.Device, NumericsClass: w.NumericsClass,
-			Attached: here, Draining: draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
+			Attached: here, Draining: known.draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
+			Version: known.version, Programs: known.programs,
 		}
 		if j := v.GangOf(w.Id); j != nil {
 			info.JobId = j.Id

@@ -17,7 +17,10 @@ import (
 // session is one worker's stream. It remembers what was sent on this stream, so that a new stream
 // repeats everything.
 type session struct {
-	id   string
+	id       string
+	version  string // of the worker's program
+	programs *bool  // as in attachedWorker
+
 	out  chan *rpcpb.AttachResponse
 	over chan struct{} // closed by endStream
 	once sync.Once
@@ -42,8 +45,15 @@ type stepKey struct {
 
 const maxOut = 64
 
-func newSession(id string) *session {
-	return &session{id: id, out: make(chan *rpcpb.AttachResponse, maxOut), over: make(chan struct{})}
+func newSession(reg *rpcpb.Register) *session {
+	s := &session{
+		id: reg.WorkerId, version: state.BoundText(reg.Version),
+		out: make(chan *rpcpb.AttachResponse, maxOut), over: make(chan struct{}),
+	}
+	if reg.Programs || reg.NoPrograms {
+		s.programs = new(!reg.NoPrograms)
+	}
+	return s
 }
 
 // endStream ends the stream with a status. Later calls have no effect.
@@ -75,7 +85,7 @@ func (s *service) Attach(stream rpcpb.CoordinatorService_AttachServer) error {
 	if err := checkRegister(reg); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
-	sess := newSession(reg.WorkerId)
+	sess := newSession(reg)
 	ctx := stream.Context()
 	if !l.postEvent(ctx, func() error { return l.attachWorker(sess, reg) }) {
 		return s.notLeader(ctx)

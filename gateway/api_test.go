@@ -120,6 +120,7 @@ func TestBadRequests(t *testing.T) {
 		{"POST", "/v1/jobs/job-none/pause", "", 404, "not found"},
 		{"POST", "/v1/jobs/job-none/stop", "", 404, "pause, resume, cancel or retry"},
 		{"POST", "/v1/workers/w/drain", "", 404, "not attached"},
+		{"POST", "/v1/workers/w/undrain", "", 404, "no drained worker"},
 		{"PATCH", "/v1/jobs/job-none", `{"how": {"priority": 1}}`, 404, "not found"},
 		{"PATCH", "/v1/jobs/job-none", `7`, 400, "want fields of a job"},
 		{"PUT", "/v1/queues/ads", `{"weight": 0}`, 400, "want 1 to 1000"},

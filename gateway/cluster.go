@@ -9,11 +9,25 @@ import (
 
 func listWorkers(r *http.Request, s *session) (any, error) {
 	info, err := s.Cluster(r.Context())
-	return map[string]any{"workers": api.DescribeWorkers(info.GetWorkers())}, err
+	return map[string]any{"workers": api.DescribeAllWorkers(info)}, err
 }
 
 func drainWorker(r *http.Request, s *session) (any, error) {
 	return nil, s.Drain(r.Context(), r.PathValue("id"))
+}
+
+// undrainWorker answers 204 if the worker is attached, and 202 if it is about to attach.
+func undrainWorker(w http.ResponseWriter, r *http.Request, s *session) error {
+	attached, err := s.Undrain(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if attached {
+		w.WriteHeader(http.StatusNoContent)
+	} else {
+		w.WriteHeader(http.StatusAccepted)
+	}
+	return nil
 }
 
 func listCoordinators(r *http.Request, s *session) (any, error) {

@@ -52,7 +52,7 @@ func (g *Gateway) viewCluster(r *http.Request, s *session) (*clusterView, error)
 	if err != nil {
 		return nil, err
 	}
-	workers := api.DescribeWorkers(info.Workers)
+	workers := api.DescribeAllWorkers(info)
 	v.Counts = countWorkers(workers, running.Counts)
 	if len(queues) > 1 {
 		v.Queues = api.DescribeQueues(queues)
@@ -68,11 +68,11 @@ func (g *Gateway) viewCluster(r *http.Request, s *session) (*clusterView, error)
 func countWorkers(workers []api.Worker, jobs []*rpcpb.JobCount) []workerCount {
 	states := map[string]int{}
 	for _, w := range workers {
-		states[w.State]++
+		states[w.ShownState()]++
 	}
 	counts := []workerCount{
 		{"Workers that train", states["training"]}, {"Idle", states["idle"]},
-		{"Draining", states["draining"]}, {"Away", states["away"]}, {"Jobs that wait", 0},
+		{"Draining or drained", states["draining"] + states["drained"]}, {"Away", states["away"]}, {"Jobs that wait", 0},
 	}
 	for _, c := range jobs {
 		if c.State == rpcpb.JobState_JOB_STATE_QUEUED {
@@ -97,6 +97,14 @@ func newWorkerRows(workers []api.Worker, running []*rpcpb.JobInfo) (rows []worke
 		rows = append(rows, workerRow{w, cmp.Or(names[w.JobID], w.JobID), paces[w.ID]})
 	}
 	return rows
+}
+
+func undrainFromPage(w http.ResponseWriter, r *http.Request, s *session) error {
+	if _, err := s.Undrain(r.Context(), r.PathValue("id")); err != nil {
+		return err
+	}
+	http.Redirect(w, r, "/workers", http.StatusSeeOther)
+	return nil
 }
 
 func (g *Gateway) showCluster(w http.ResponseWriter, r *http.Request, s *session) error {

@@ -1,18 +1,26 @@
 package gateway
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 )
 
+// maxCompared is the number of jobs that stand side by side, and of the colours of curves.
 const maxCompared = 8
 
 // comparison is the page that shows jobs side by side.
@@ -22,6 +30,7 @@ type comparison struct {
 	Jobs  []api.Job
 	Plots []plot
 	Rows  []comparedRow
+	Table *jobTable // in the place of Rows
 	Data  plotData
 }
 
@@ -31,31 +40,86 @@ type comparedRow struct {
 	Differs bool
 }
 
+// showComparison shows a few jobs side by side. More jobs, and those that filters select, get a
+// table with a row for each job, and the first rows get curves.
 func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *session) error {
-	ids := strings.Fields(strings.ReplaceAll(strings.Join(r.URL.Query()["job"], " "), ",", " "))
-	if len(ids) > maxCompared {
-		return refuseValue("job", strings.Join(ids, " "), fmt.Sprintf("at most %d jobs", maxCompared))
+	q := r.URL.Query()
+	ids, more, err := chooseCompared(r.Context(), s, q)
+	if err != nil {
+		return err
 	}
-	v := &comparison{frame: g.newFrame(s, "Compare", "compare"), Asked: strings.Join(ids, " ")}
+	v := &comparison{frame: g.newFrame(s, "Compare", "compare")}
+	if v.Jobs, err = getJobs(r.Context(), s, ids); err != nil {
+		return err
+	}
+	if filtered := len(keepFilters(q)) > 0; filtered || len(ids) > maxCompared {
+		v.Table = newJobTable(v.Jobs, q)
+		v.Table.More, v.Jobs = more, v.Table.listFirstJobs()
+	} else {
+		v.Asked, v.Rows = strings.Join(ids, " "), compareJobs(v.Jobs)
+	}
 	byName := map[string][]api.Curve{}
-	for _, id := range ids {
-		got, err := s.GetCurve(r.Context(), id)
+	for i, j := range v.Jobs {
+		got, err := s.GetCurve(r.Context(), j.ID)
 		if err != nil {
 			return err
 		}
-		j := api.DescribeJob(got.Job)
-		v.Jobs = append(v.Jobs, j)
 		for _, c := range orderCurves(g.readCurves(r.Context(), got, drawnPoints)) {
-			byName[c.Name] = append(byName[c.Name], c)
-			v.Data.Curves = append(v.Data.Curves, namedCurve{c, j.Name + " " + j.ID})
+			if byName[c.Name] == nil { // the place of a curve decides its colour
+				byName[c.Name] = slices.Repeat([]api.Curve{{Name: c.Name, Steps: []int64{}, Values: []float64{}}}, len(v.Jobs))
+			}
+			byName[c.Name][i] = c
 		}
 	}
 	for _, name := range slices.SortedFunc(maps.Keys(byName), compareNames) {
 		v.Plots = append(v.Plots, newPlot(name, name == "loss", byName[name], nil))
+		for i, c := range byName[name] {
+			v.Data.Curves = append(v.Data.Curves, namedCurve{c, v.Jobs[i].Name + " " + v.Jobs[i].ID})
+		}
 	}
 	commonKind(v.Jobs).titlePlots(v.Plots)
-	v.Rows = compareJobs(v.Jobs)
 	return writePage(w, http.StatusOK, "compare", v)
+}
+
+// chooseCompared returns the jobs that a query names, or that its filters select. more reports that
+// older jobs are left out.
+func chooseCompared(ctx context.Context, s *session, q url.Values) (ids []string, more bool, err error) {
+	ids = strings.Fields(strings.ReplaceAll(strings.Join(q["job"], " "), ",", " "))
+	filters := keepFilters(q)
+	if len(ids) > sweep.MaxJobs || len(ids) > 0 && len(filters) > 0 {
+		return nil, false, refuseValue("job", strings.Join(ids, " "), fmt.Sprintf("at most %d jobs, and no filter beside them", sweep.MaxJobs))
+	}
+	if len(filters) == 0 {
+		return ids, false, nil
+	}
+	req, err := readListRequest(filters)
+	if err != nil {
+		return nil, false, err
+	}
+	req.Limit = sweep.MaxJobs
+	list, err := s.ListPage(ctx, req)
+	for _, j := range slices.Backward(list.GetJobs()) {
+		ids = append(ids, j.Id)
+	}
+	return ids, list.GetNext() != "", err
+}
+
+// getJobs returns jobs with their specs and checkpoints, and without their histories.
+func getJobs(ctx context.Context, s *session, ids []string) ([]api.Job, error) {
+	jobs := make([]api.Job, len(ids))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(8)
+	for i, id := range ids {
+		calls.Go(func() error {
+			j, err := s.Get(ctx, id)
+			if err == nil {
+				j.Events = nil
+				jobs[i] = api.DescribeJob(j)
+			}
+			return err
+		})
+	}
+	return jobs, calls.Wait()
 }
 
 // commonKind returns the kind that all jobs have, or anyKind.
@@ -79,7 +143,7 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		for i := range jobs {
 			row.Values = append(row.Values, value(i))
 		}
-		row.Differs = differs && len(slices.Compact(slices.Clone(row.Values))) > 1
+		row.Differs = differs && differ(row.Values)
 		rows = append(rows, row)
 	}
 	add("state", false, func(i int) string { return jobs[i].State })
@@ -98,33 +162,56 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		}
 		return "–"
 	})
-	fields := make([]map[string]string, len(jobs))
-	names := map[string]string{} // of all jobs; the values do not count
-	for i, j := range jobs {
-		fields[i] = map[string]string{}
-		flattenJSON("", j.Spec, fields[i])
-		maps.Copy(names, fields[i])
-	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if slices.ContainsFunc(fields, func(f map[string]string) bool { return f[name] != fields[0][name] }) {
-			add(name, strings.HasPrefix(name, "what."),
-				func(i int) string { return printable.Abbreviate(fields[i][name]) })
-		}
+	for name, values := range findDifferences(jobs) {
+		add(name, strings.HasPrefix(name, "what."), func(i int) string { return printable.Abbreviate(values[i]) })
 	}
 	return rows
 }
 
-func bestScore(checkpoints []api.Checkpoint) string {
-	best := math.Inf(-1)
-	for _, c := range checkpoints {
-		if c.Score != nil {
-			best = max(best, *c.Score)
+// findDifferences yields the fields in which the specs of jobs differ, by name, each with the
+// values of all jobs.
+func findDifferences(jobs []api.Job) iter.Seq2[string, []string] {
+	byName := map[string][]string{}
+	for i, j := range jobs {
+		fields := map[string]string{}
+		flattenJSON("", j.Spec, fields)
+		for name, value := range fields {
+			if byName[name] == nil {
+				byName[name] = make([]string, len(jobs))
+			}
+			byName[name][i] = value
 		}
 	}
-	if math.IsInf(best, -1) {
-		return "–"
+	delete(byName, "") // of a job that ended long ago, and has no spec
+	return func(yield func(string, []string) bool) {
+		for _, name := range slices.Sorted(maps.Keys(byName)) {
+			if values := byName[name]; differ(values) && !yield(name, values) {
+				return
+			}
+		}
 	}
-	return fmt.Sprintf("%.4f", best)
+}
+
+func differ(values []string) bool {
+	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
+}
+
+// findBestScore returns the highest score of the checkpoints, or NaN.
+func findBestScore(checkpoints []api.Checkpoint) float64 {
+	best := math.NaN()
+	for _, c := range checkpoints {
+		if c.Score != nil && cmp.Less(best, *c.Score) {
+			best = *c.Score
+		}
+	}
+	return best
+}
+
+func bestScore(checkpoints []api.Checkpoint) string {
+	if best := findBestScore(checkpoints); !math.IsNaN(best) {
+		return fmt.Sprintf("%.4f", best)
+	}
+	return "–"
 }
 
 // flattenJSON adds the values of an object under their paths: what.optimizer.lr.

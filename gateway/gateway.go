@@ -83,7 +83,7 @@ func inJSON(call func(*http.Request, *session) (any, error)) answerer {
 		if document == nil {
 			w.WriteHeader(http.StatusNoContent)
 		} else {
-			writeJSON(w, http.StatusOK, document)
+			writeJSON(w, http.StatusOK, addWarnings(w, document))
 		}
 		return nil
 	}
@@ -98,24 +98,25 @@ func (g *Gateway) newRoutes() http.Handler {
 	})
 	m.HandleFunc("GET /readyz", g.answerReady)
 	for pattern, answer := range map[string]answerer{
-		"GET /v1/jobs":                inJSON(listJobs),
-		"POST /v1/jobs":               submitJob,
-		"GET /v1/jobs/{id}":           inJSON(getJob),
-		"PATCH /v1/jobs/{id}":         inJSON(patchJob),
-		"POST /v1/jobs/{id}/{action}": inJSON(controlJob),
-		"GET /v1/jobs/{id}/events":    streamEvents,
-		"GET /v1/jobs/{id}/series":    inJSON(g.getSeries),
-		"GET /v1/jobs/{id}/logs":      g.getLogs,
-		"GET /v1/workers":             inJSON(listWorkers),
-		"POST /v1/workers/{id}/drain": inJSON(drainWorker),
-		"GET /v1/queues":              inJSON(listQueues),
-		"PUT /v1/queues/{name}":       inJSON(putQueue),
-		"DELETE /v1/queues/{name}":    inJSON(deleteQueue),
-		"GET /v1/coordinators":        inJSON(listCoordinators),
-		"GET /v1/openapi.json":        getSpecification,
-		"GET /metrics":                g.getMetrics,
+		"GET /v1/jobs":                  inJSON(listJobs),
+		"POST /v1/jobs":                 submitJob,
+		"GET /v1/jobs/{id}":             inJSON(getJob),
+		"PATCH /v1/jobs/{id}":           inJSON(patchJob),
+		"POST /v1/jobs/{id}/{action}":   inJSON(controlJob),
+		"GET /v1/jobs/{id}/events":      streamEvents,
+		"GET /v1/jobs/{id}/series":      inJSON(g.getSeries),
+		"GET /v1/jobs/{id}/logs":        g.getLogs,
+		"GET /v1/workers":               inJSON(listWorkers),
+		"POST /v1/workers/{id}/drain":   inJSON(drainWorker),
+		"POST /v1/workers/{id}/undrain": undrainWorker,
+		"GET /v1/queues":                inJSON(listQueues),
+		"PUT /v1/queues/{name}":         inJSON(putQueue),
+		"DELETE /v1/queues/{name}":      inJSON(deleteQueue),
+		"GET /v1/coordinators":          inJSON(listCoordinators),
+		"GET /v1/openapi.json":          getSpecification,
+		"GET /metrics":                  g.getMetrics,
 	} {
-		m.Handle(pattern, g.withSession(answer, writeProblem))
+		m.Handle(pattern, g.withSession(checkQuery(pattern, answer), writeProblem))
 	}
 	m.Handle("/v1/", g.withSession(func(w http.ResponseWriter, r *http.Request, _ *session) error {
 		return explainPath(m, r)

@@ -1,19 +1,72 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
+
+const (
+	defaultJobs = 100
+	maxJobs     = 1000 // in an answer
+)
+
+// filterNames are the parameters of a list of jobs that select by a text.
+var filterNames = []string{"owner", "name", "queue", "sweep", "search"}
+
+// readListRequest reads the query of a list of jobs.
+func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
+	req := &rpcpb.ListJobsRequest{After: q.Get("after"), Owner: q.Get("owner"), Filter: &rpcpb.JobFilter{
+		Name: q.Get("name"), Queue: q.Get("queue"), Sweep: q.Get("sweep"), Search: q.Get("search"),
+	}}
+	for _, name := range append(filterNames, "after") {
+		if text := q.Get(name); len(text) > maxFilter || !utf8.ValidString(text) {
+			return nil, refuseValue(name, text, fmt.Sprintf("at most %d bytes of UTF-8", maxFilter))
+		}
+	}
+	for _, name := range q["state"] {
+		i := slices.Index(api.StateNames(), name)
+		if i < 0 && name != "" {
+			return nil, refuseValue("state", name, strings.Join(api.StateNames(), ", "))
+		} else if i >= 0 {
+			req.States = append(req.States, rpcpb.JobState(i+1))
+		}
+	}
+	limit, err := readNumber(q, "limit", defaultJobs, 1, maxJobs)
+	req.Limit = int32(limit)
+	return req, err
+}
+
+const maxFilter = 1000 // bytes
+
+func listJobs(r *http.Request, s *session) (any, error) {
+	req, err := readListRequest(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	list, err := s.ListPage(r.Context(), req)
+	answer := map[string]any{"jobs": api.DescribeJobs(list.GetJobs())}
+	if next := list.GetNext(); next != "" {
+		answer["next"] = next
+	}
+	return answer, err
+}
 
 // jobsView is the page with all jobs.
 type jobsView struct {
 	frame
 	Chips    []chip
-	Owner    string
+	Search   string
+	Filters  []filter // without the search
+	States   []string // that were asked for
+	Compare  string   // link to the comparison of all jobs that the filters select
 	Filtered bool
 	Jobs     []jobRow
 	Next     string // link to older jobs
@@ -26,8 +79,15 @@ type chip struct {
 	Chosen     bool
 }
 
+// filter is a parameter of the page's query.
+type filter struct {
+	Name, Value string
+	Without     string // link to the page without this filter
+}
+
 type jobRow struct {
 	api.Job
+	ChosenKey           string
 	Workers, MaxWorkers int
 	Left                string
 	Spark               string
@@ -46,6 +106,7 @@ func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) e
 	}
 	v := newJobsView(q, req, list)
 	v.frame = g.newFrame(s, "Jobs", "jobs")
+	v.Problem = joinProblems(findIgnored("GET /v1/jobs", r.URL.RawQuery))
 	if req.After == "" { // older jobs hardly change
 		v.Live = "/jobs/live?" + q.Encode()
 	}
@@ -53,7 +114,15 @@ func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) e
 }
 
 func newJobsView(q url.Values, req *rpcpb.ListJobsRequest, list *rpcpb.ListJobsResponse) *jobsView {
-	v := &jobsView{Owner: req.Owner, Filtered: len(req.States) > 0 || req.Owner != ""}
+	v := &jobsView{Search: q.Get("search"), States: q["state"]}
+	for _, name := range filterNames {
+		if value := q.Get(name); value != "" && name != "search" {
+			v.Filters = append(v.Filters, filter{name, value, jobsLink(q, name, "")})
+		}
+	}
+	if chosen := keepFilters(q); len(chosen) > 0 {
+		v.Filtered, v.Compare = true, "/compare?"+chosen.Encode()
+	}
 	all := chip{Name: "all", Link: jobsLink(q, "state", ""), Chosen: len(req.States) == 0}
 	v.Chips = []chip{all}
 	for _, c := range list.Counts {
@@ -70,14 +139,23 @@ func newJobsView(q url.Values, req *rpcpb.ListJobsRequest, list *rpcpb.ListJobsR
 	return v
 }
 
+// keepFilters returns the parameters of a query that select jobs.
+func keepFilters(q url.Values) url.Values {
+	kept := url.Values{}
+	for _, name := range append(filterNames, "state") {
+		if q.Get(name) != "" {
+			kept[name] = q[name]
+		}
+	}
+	return kept
+}
+
 // jobsLink returns the page of jobs with one choice changed. Another state begins at the newest
 // job.
 func jobsLink(q url.Values, key, value string) string {
-	changed := url.Values{}
-	for _, k := range []string{"state", "owner", "limit"} {
-		if q.Get(k) != "" {
-			changed[k] = q[k]
-		}
+	changed := keepFilters(q)
+	if q.Get("limit") != "" {
+		changed["limit"] = q["limit"]
 	}
 	changed.Set(key, value)
 	if value == "" {
@@ -91,7 +169,7 @@ func jobsLink(q url.Values, key, value string) string {
 
 func newJobRow(j *rpcpb.JobInfo) jobRow {
 	row := jobRow{Job: api.DescribeJob(j), MaxWorkers: int(j.MaxWorkers), Spark: drawSparkline(j.Losses)}
-	row.Left = timeLeft(&row.Job)
+	row.Left, row.ChosenKey = timeLeft(&row.Job), sweep.ChosenKey(j.Key)
 	switch row.State {
 	case "running", "finishing":
 		row.Workers = len(lastOf(row.Generations)[0].Members)

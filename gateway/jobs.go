@@ -19,39 +19,6 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-const (
-	defaultJobs = 100
-	maxJobs     = 1000 // in an answer
-)
-
-// readListRequest reads the query of a list of jobs.
-func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
-	req := &rpcpb.ListJobsRequest{After: q.Get("after"), Owner: q.Get("owner")}
-	for _, name := range q["state"] {
-		i := slices.Index(api.StateNames(), name)
-		if i < 0 && name != "" {
-			return nil, refuseValue("state", name, strings.Join(api.StateNames(), ", "))
-		} else if i >= 0 {
-			req.States = append(req.States, rpcpb.JobState(i+1))
-		}
-	}
-	limit, err := readNumber(q, "limit", defaultJobs, 1, maxJobs)
-	req.Limit = int32(limit)
-	return req, err
-}
-
-func listJobs(r *http.Request, s *session) (any, error) {
-	req, err := readListRequest(r.URL.Query())
-	if err != nil {
-		return nil, err
-	}
-	list, err := s.ListPage(r.Context(), req)
-	return struct {
-		Jobs []api.Job `json:"jobs"`
-		Next string    `json:"next,omitempty"`
-	}{api.DescribeJobs(list.GetJobs()), list.GetNext()}, err
-}
-
 // describeJob returns the document of the job that a call has returned.
 func describeJob(j *rpcpb.JobInfo, err error) (any, error) {
 	if err != nil {

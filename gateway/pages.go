@@ -33,15 +33,16 @@ func (g *Gateway) addPages(m *http.ServeMux) {
 	})
 	m.Handle("GET /{$}", http.RedirectHandler("/jobs", http.StatusSeeOther))
 	for pattern, answer := range map[string]answerer{
-		"GET /jobs":                g.showJobs,
-		"GET /jobs/live":           g.followJobs,
-		"GET /jobs/{id}":           g.showJob,
-		"GET /jobs/{id}/live":      g.followJob,
-		"POST /jobs/{id}/{action}": steerJob,
-		"GET /workers":             g.showCluster,
-		"GET /workers/live":        g.followCluster,
-		"POST /workers/{id}/drain": drainFromPage,
-		"GET /compare":             g.showComparison,
+		"GET /jobs":                  g.showJobs,
+		"GET /jobs/live":             g.followJobs,
+		"GET /jobs/{id}":             g.showJob,
+		"GET /jobs/{id}/live":        g.followJob,
+		"POST /jobs/{id}/{action}":   steerJob,
+		"GET /workers":               g.showCluster,
+		"GET /workers/live":          g.followCluster,
+		"POST /workers/{id}/drain":   drainFromPage,
+		"POST /workers/{id}/undrain": undrainFromPage,
+		"GET /compare":               g.showComparison,
 		"/": func(_ http.ResponseWriter, r *http.Request, _ *session) error {
 			return refuse(http.StatusNotFound, "there is no page %s", r.URL.Path)
 		},

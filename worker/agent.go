@@ -325,6 +325,7 @@ func (a *agent) registration() *rpcpb.Register {
 		SplitsSegments: true,
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,
+		Programs:       !a.cfg.NoPrograms,
 		Label:          a.cfg.Labels.Map(),
 		Holding:        a.currentHolding(),
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"testing"
@@ -9,14 +10,16 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/faketime"
 )
 
-// TestDrainedWorkerWaits checks that a drained worker waits until its file is removed.
+// TestDrainedWorkerWaits checks that a drained worker waits until its file is removed, also without
+// coordinators.
 func TestDrainedWorkerWaits(t *testing.T) {
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	faketime.Test(t, func(t *testing.T) {
-		waitWhileDrained(t.Context(), dir, log)
+		noLeader := func() (bool, error) { return false, errors.New("no leader") }
+		waitWhileDrained(t.Context(), dir, log, noLeader)
 		rememberDrain(dir, log)()
 		works := make(chan struct{})
-		go func() { waitWhileDrained(t.Context(), dir, log); close(works) }()
+		go func() { waitWhileDrained(t.Context(), dir, log, noLeader); close(works) }()
 		time.Sleep(time.Hour)
 		select {
 		case <-works:

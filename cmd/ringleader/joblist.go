@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,12 +15,15 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // listFlags choose the jobs of job list.
 type listFlags struct {
 	states      []string
 	owner, name string
+	filter      rpcpb.JobFilter // without the name, so that --name works with earlier coordinators
 	limit       int
 }
 
@@ -28,7 +32,8 @@ func jobList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the jobs of a cluster",
-		Example: "  ringleader job list\n  ringleader job list --state queued,running --owner ann",
+		Example: "  ringleader job list\n  ringleader job list --state queued,running --owner ann\n" +
+			"  ringleader job list --search nightly\n  ringleader job list --sweep tune",
 		PreRunE: func(*cobra.Command, []string) error { return exitcode.With(exitcode.Usage, choice.check()) },
 	}
 	f := cmd.Flags()
@@ -36,17 +41,24 @@ func jobList() *cobra.Command {
 		"STATE,...: only jobs in these states: "+strings.Join(api.StateNames(), ", "))
 	f.StringVar(&choice.owner, "owner", "", "NAME: only jobs that this person submitted")
 	f.StringVar(&choice.name, "name", "", "NAME: only jobs with this name")
+	f.StringVar(&choice.filter.Queue, "queue", "", "NAME: only jobs in this queue")
+	f.StringVar(&choice.filter.Sweep, "sweep", "", "KEY: only the jobs of the sweep with this key")
+	f.StringVar(&choice.filter.Search, "search", "", "WORDS: only jobs that have each word in their name, key, owner or queue, or at the start of their id")
 	f.IntVar(&choice.limit, "limit", 0, "N: only the newest N of these jobs (default: all)")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
-		jobs, err := cl.List(ctx)
+		list, err := cl.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &choice.filter})
 		if err != nil {
 			return err
 		}
-		const header = "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tREASON"
-		return printList(out, asJSON, choice.chooseJobs(api.DescribeJobs(jobs)), header, func(j api.Job) string {
+		// Scripts count columns from the left, and the reason has blanks. New columns go between.
+		const header = "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tKEY\tQUEUE\tREASON"
+		return printList(out, asJSON, choice.chooseJobs(api.DescribeJobs(list.Jobs)), header, func(j api.Job) string {
 			age := formatAge(time.Since(j.Submitted))
-			return strings.Join([]string{j.ID, j.Name, j.Owner, j.State, formatStep(j, "/"), age, j.Reason}, "\t")
+			return strings.Join([]string{
+				j.ID, j.Name, j.Owner, j.State, formatStep(j, "/"), age,
+				cmp.Or(sweep.ChosenKey(j.Key), "-"), cmp.Or(j.Queue, "-"), j.Reason,
+			}, "\t")
 		})
 	})
 }
@@ -124,6 +136,9 @@ func printJob(w io.Writer, j api.Job) error {
 	fmt.Fprintf(t,
 		"job\t%s\nkey\t%s\nname\t%s\nowner\t%s\nstate\t%s\nreason\t%s\njob digest\t%s\nstep\t%s\nstore\t%s\n",
 		j.ID, j.Key, j.Name, j.Owner, j.State, j.Reason, j.JobDigest, formatStep(j, " of "), j.Store())
+	if j.Queue != "" {
+		fmt.Fprintf(t, "queue\t%s\n", j.Queue)
+	}
 	if n := len(j.Generations); n > 0 && j.Ended.IsZero() {
 		g, p := j.Generations[n-1], j.Progress
 		for rank, id := range g.Members {

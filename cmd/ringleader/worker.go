@@ -67,13 +67,13 @@ it trains the job together with others.
 On SIGTERM the worker leaves after its current step, and the others continue.
 
 After "ringleader worker drain", a worker that is started again with the same
---dir stays away from the cluster until the file DIR/drained is removed.`,
+--dir stays away from the cluster until "ringleader worker undrain".`,
 		Example: "  ringleader worker --dir /var/lib/ringleader-worker --token-file token\n" +
 			"  ringleader worker --dir /var/lib/ringleader-worker --token-file token \\\n" +
 			"      --coordinators 10.0.0.1:7600,10.0.0.2:7600,10.0.0.3:7600",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
-			waitWhileDrained(ctx, w.dir, newDaemonLog())
+			w.waitForUndrain(ctx, newDaemonLog())
 			if ctx.Err() != nil {
 				return nil // stopped while it was drained
 			}
@@ -96,7 +96,7 @@ After "ringleader worker drain", a worker that is started again with the same
 			return w.runWorker(ctx, cfg)
 		},
 	}
-	cmd.AddCommand(workerList(), workerDrain())
+	cmd.AddCommand(workerList(), workerDrain(), workerUndrain())
 	w.registerFlags(cmd)
 	return cmd
 }

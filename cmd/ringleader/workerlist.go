@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -25,10 +26,11 @@ func workerList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS"
-		return printList(out, asJSON, api.DescribeWorkers(info.Workers), header, func(w api.Worker) string {
+		const header = "WORKER\tSTATE\tJOB\tHOST\tADDRESS\tDEVICE\tNUMERICS CLASS\tENCRYPTION\tLABELS\tVERSION\tPROGRAMS"
+		return printList(out, asJSON, api.DescribeAllWorkers(info), header, func(w api.Worker) string {
 			return strings.Join([]string{
-				w.ID, w.State, w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
+				w.ID, w.ShownState(), w.JobID, w.Host, w.Address, w.Device, w.NumericsClass, w.RingEncryption, string(w.Labels),
+				cmp.Or(w.Version, "unknown"), cmp.Or(w.Programs, "unknown"),
 			}, "\t")
 		})
 	})
@@ -42,9 +44,8 @@ The gang continues without the worker and loses no step. If the gang becomes
 smaller than how.workers.min, the job waits for another worker.
 
 The command ends when the worker has left the cluster. If a supervisor starts
-the worker again, the worker stays away until the file "drained" in its --dir is
-removed. SIGTERM to the worker's process also lets it leave, and is not
-remembered.`,
+the worker again, the worker stays away until "ringleader worker undrain".
+SIGTERM to the worker's process also lets it leave, and is not remembered.`,
 		Example: "  ringleader worker drain w-abcdefghij",
 	}, listAttachedWorkers, drainWorker)
 }
@@ -70,6 +71,56 @@ func drainWorker(ctx context.Context, cl *client.Client, args []string, out io.W
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
+}
+
+func workerUndrain() *cobra.Command {
+	return clusterCommand(&cobra.Command{
+		Use: "undrain ID", Short: "Let a drained worker work again",
+		Long: `
+The worker must run: a supervisor has started it again, and "worker list" shows
+it as drained. The command ends when the worker has joined the cluster.
+
+Removing the file "drained" in the worker's --dir does the same.`,
+		Example: "  ringleader worker undrain w-abcdefghij",
+	}, listDrainedWorkers, undrainWorker)
+}
+
+// How long worker undrain waits for a worker.
+const (
+	restartLimit = 5 * time.Second // until a supervisor has started it, or a new leader hears it
+	attachLimit  = time.Minute     // until it has opened its device
+)
+
+// undrainWorker repeats the request until the worker is attached, because a leader may fail before
+// it tells the worker.
+func undrainWorker(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
+	began, accepted := time.Now(), false
+	for {
+		attached, err := cl.Undrain(ctx, args[0])
+		accepted = accepted || err == nil
+		switch waited := time.Since(began); {
+		case attached:
+			_, err = fmt.Fprintf(out, "%s is attached\n", args[0])
+			return err
+		case err != nil && (status.Code(err) != codes.NotFound || !accepted && waited > restartLimit):
+			return err
+		case waited > attachLimit:
+			return fmt.Errorf("undrain worker %s: it has not attached after %v; read its log", args[0], attachLimit)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+func listDrainedWorkers(ctx context.Context, cl *client.Client) (ids []string, err error) {
+	info, err := cl.Cluster(ctx)
+	for _, w := range info.GetDrainedWorkers() {
+		ids = append(ids, w.Id)
+	}
+	return ids, err
 }
 
 // describeWorkers lists the attached workers for an error text.

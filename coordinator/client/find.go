@@ -218,13 +218,23 @@ type method[Q, A any] func(rpcpb.CoordinatorServiceClient, context.Context, *Q, 
 // callLeader calls a method at the leader and repeats the call after a failure. Repeating the call
 // must be safe.
 func callLeader[Q, A any](ctx context.Context, c *Client, what string, m method[Q, A], req *Q) (*A, error) {
+	return callService(ctx, c, what, func(ctx context.Context, conn *grpc.ClientConn, o grpc.CallOption) (*A, error) {
+		return m(rpcpb.NewCoordinatorServiceClient(conn), ctx, req, o)
+	})
+}
+
+// call calls a method of any service that has one answer.
+type call[A any] func(context.Context, *grpc.ClientConn, grpc.CallOption) (*A, error)
+
+// callService is callLeader for any service of the coordinators.
+func callService[A any](ctx context.Context, c *Client, what string, m call[A]) (*A, error) {
 	outer := ctx
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
 	s := c.newLeaderSearch()
 	for {
 		addr := s.nextAddress()
-		answer, err := callOnce(ctx, c, addr, m, req)
+		answer, err := callOnce(ctx, c, addr, m)
 		if err == nil {
 			s.rememberLeader(addr)
 			return answer, nil
@@ -240,7 +250,7 @@ func callLeader[Q, A any](ctx context.Context, c *Client, what string, m method[
 	}
 }
 
-func callOnce[Q, A any](ctx context.Context, c *Client, addr string, m method[Q, A], req *Q) (*A, error) {
+func callOnce[A any](ctx context.Context, c *Client, addr string, m call[A]) (*A, error) {
 	conn, err := c.connectionTo(addr)
 	if err != nil {
 		return nil, err
@@ -248,7 +258,7 @@ func callOnce[Q, A any](ctx context.Context, c *Client, addr string, m method[Q,
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
 	var trailer metadata.MD
-	answer, err := m(rpcpb.NewCoordinatorServiceClient(conn), ctx, req, grpc.Trailer(&trailer))
+	answer, err := m(ctx, conn, grpc.Trailer(&trailer))
 	return answer, readAnswer(err, trailer)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -19,6 +20,10 @@ type Job struct {
 	Key string `json:"key"`
 	// Owner is the person who submitted the job.
 	Owner string `json:"owner"`
+	// Queue is missing for the default queue, and if the coordinators are of an earlier version.
+	Queue string `json:"queue,omitempty"`
+	// Sweep is the key of the sweep that the job's key belongs to.
+	Sweep string `json:"sweep,omitempty"`
 	// queued, running, paused, finishing, succeeded, failed, cancelled
 	State  string `json:"state"`
 	Reason string `json:"reason"`
@@ -92,6 +97,7 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 		JobDigest: j.JobDigest, Step: CurrentStep(j), Steps: j.Steps,
 		Submitted: timeOfMillis(j.SubmittedMs), Generations: []Generation{}, Checkpoints: []Checkpoint{}, Spec: j.Spec,
 	}
+	o.Queue, o.Sweep = j.Queue, sweep.Of(j.Key)
 	o.ReasonDetail = describeDetail(history.Read(j.ReasonDetail))
 	if j.EndedMs != 0 {
 		o.Ended = timeOfMillis(j.EndedMs)

@@ -1,6 +1,10 @@
 package api
 
 import (
+	"maps"
+	"slices"
+	"strings"
+
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -17,6 +21,35 @@ type Worker struct {
 	Labels        job.Labels `json:"labels,omitzero"`
 	// on or off: of the gradients that the worker sends to other machines
 	RingEncryption string `json:"ring_encryption"`
+	// Version is that of the worker's program. It is missing if the worker is away or does not say.
+	Version string `json:"version,omitempty"`
+	// allowed or refused: jobs with a what.program. It is missing if the worker is away or does not
+	// say.
+	Programs string `json:"programs,omitempty"`
+	// Drained says that the worker was started again after a drain, and waits. Its State is away.
+	Drained bool `json:"drained"`
+}
+
+// ShownState returns the state for people, who tell a drained worker from one that is away.
+func (w Worker) ShownState() string {
+	if w.Drained {
+		return "drained"
+	}
+	return w.State
+}
+
+// DescribeAllWorkers returns the workers of a cluster by id, with those that are drained. The
+// result is not nil.
+func DescribeAllWorkers(cluster *rpcpb.ClusterResponse) []Worker {
+	byID := map[string]*rpcpb.WorkerInfo{}
+	for _, w := range slices.Concat(cluster.GetWorkers(), cluster.GetDrainedWorkers()) {
+		if !byID[w.Id].GetAttached() {
+			byID[w.Id] = w
+		}
+	}
+	return DescribeWorkers(slices.SortedFunc(maps.Values(byID), func(a, b *rpcpb.WorkerInfo) int {
+		return strings.Compare(a.Id, b.Id)
+	}))
 }
 
 // DescribeWorkers converts the descriptions that coordinators send. The result is not nil.
@@ -30,9 +63,20 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 		}
 		list = append(list, Worker{
 			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
+			w.Version, describePrograms(w), w.Drained,
 		})
 	}
 	return list
+}
+
+func describePrograms(w *rpcpb.WorkerInfo) string {
+	switch {
+	case w.Programs == nil:
+		return ""
+	case *w.Programs:
+		return "allowed"
+	}
+	return "refused"
 }
 
 // workerState returns the name that users see for the state of a worker.

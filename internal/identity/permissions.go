@@ -29,6 +29,9 @@ var permissions = map[string][]Role{
 	rpcpb.CoordinatorService_ListTokens_FullMethodName:        {Admin},
 	rpcpb.CoordinatorService_RevokeToken_FullMethodName:       {Admin},
 
+	rpcpb.DrainService_UndrainWorker_FullMethodName: {Admin},
+	rpcpb.DrainService_ReportDrained_FullMethodName: {Worker},
+
 	rpcpb.CoordinatorService_Attach_FullMethodName: {Worker},
 	rpcpb.RingService_Ring_FullMethodName:          {Worker},
 	rpcpb.PeerService_FetchState_FullMethodName:    {Worker},

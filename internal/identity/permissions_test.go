@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -14,21 +16,27 @@ import (
 // allowed is the table as the documentation has it: the methods of each role.
 var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
-	Worker:      {"Attach", "Ring", "FetchState"},
+	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues"},
 	Submitter:   {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"DrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
+		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
 	"": nil, // a caller that has proved nothing
 }
 
 func TestRolesAgainstAllMethods(t *testing.T) {
-	services := rpcpb.File_rpcpb_rpc_proto.Services()
+	var services []protoreflect.ServiceDescriptor
+	protoregistry.GlobalFiles.RangeFilesByPackage(rpcpb.File_rpcpb_rpc_proto.Package(), func(f protoreflect.FileDescriptor) bool {
+		for s := range f.Services().Len() {
+			services = append(services, f.Services().Get(s))
+		}
+		return true
+	})
 	methods, guard := 0, NewGuard(nil, nil)
-	for s := range services.Len() {
-		for m := range services.Get(s).Methods().Len() {
-			method := services.Get(s).Methods().Get(m)
-			full := fmt.Sprintf("/%s/%s", services.Get(s).FullName(), method.Name())
+	for _, s := range services {
+		for m := range s.Methods().Len() {
+			method := s.Methods().Get(m)
+			full := fmt.Sprintf("/%s/%s", s.FullName(), method.Name())
 			methods++
 			if permissions[full] == nil {
 				t.Errorf("%s: no role may call the method; add it to permissions", full)

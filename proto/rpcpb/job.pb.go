@@ -160,6 +160,7 @@ type JobInfo struct {
 	MaxWorkers    int32                  `protobuf:"varint,16,opt,name=max_workers,json=maxWorkers,proto3" json:"max_workers,omitempty"`
 	Losses        []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"`                        // recent course of the loss, for lists with a limit
 	ReasonDetail  *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"` // earlier versions send none
+	Queue         string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: the default queue; earlier versions send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +319,13 @@ func (x *JobInfo) GetReasonDetail() *Detail {
 		return x.ReasonDetail
 	}
 	return nil
+}
+
+func (x *JobInfo) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
 }
 
 // GenerationInfo is one membership of the gang.
@@ -823,6 +831,7 @@ type ListJobsRequest struct {
 	After         string                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`                                           // with limit: only jobs that were submitted before this one
 	States        []JobState             `protobuf:"varint,3,rep,packed,name=states,proto3,enum=ringleader.rpc.v1.JobState" json:"states,omitempty"` // empty: all
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`                                           // empty: all
+	Filter        *JobFilter             `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`                                         // earlier versions ignore it: see ListJobsResponse.filtered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,18 +894,96 @@ func (x *ListJobsRequest) GetOwner() string {
 	return ""
 }
 
+func (x *ListJobsRequest) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+// JobFilter selects the jobs that match all its fields. An empty field matches all jobs.
+type JobFilter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Queue string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Sweep string                 `protobuf:"bytes,3,opt,name=sweep,proto3" json:"sweep,omitempty"` // key of a sweep: the keys of its jobs begin with SWEEP:NAME=
+	// Words. Each begins the job's id, or is part of its name, key, owner or queue, in any case.
+	Search        string `protobuf:"bytes,4,opt,name=search,proto3" json:"search,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobFilter) Reset() {
+	*x = JobFilter{}
+	mi := &file_rpcpb_job_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobFilter) ProtoMessage() {}
+
+func (x *JobFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
+func (*JobFilter) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *JobFilter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobFilter) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobFilter) GetSweep() string {
+	if x != nil {
+		return x.Sweep
+	}
+	return ""
+}
+
+func (x *JobFilter) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*JobInfo             `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`     // with limit: the value of after for more jobs; empty: there are none
-	Counts        []*JobCount            `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty"` // with limit: how many jobs of the owner are in each state
+	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`          // with limit: the value of after for more jobs; empty: there are none
+	Counts        []*JobCount            `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty"`      // with limit: how many jobs of the owner and the filter are in each state
+	Filtered      bool                   `protobuf:"varint,4,opt,name=filtered,proto3" json:"filtered,omitempty"` // the request's filter was applied
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +995,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1008,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobInfo {
@@ -945,6 +1032,13 @@ func (x *ListJobsResponse) GetCounts() []*JobCount {
 	return nil
 }
 
+func (x *ListJobsResponse) GetFiltered() bool {
+	if x != nil {
+		return x.Filtered
+	}
+	return false
+}
+
 type JobCount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         JobState               `protobuf:"varint,1,opt,name=state,proto3,enum=ringleader.rpc.v1.JobState" json:"state,omitempty"`
@@ -955,7 +1049,7 @@ type JobCount struct {
 
 func (x *JobCount) Reset() {
 	*x = JobCount{}
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1061,7 @@ func (x *JobCount) String() string {
 func (*JobCount) ProtoMessage() {}
 
 func (x *JobCount) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1074,7 @@ func (x *JobCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCount.ProtoReflect.Descriptor instead.
 func (*JobCount) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobCount) GetState() JobState {
@@ -1008,7 +1102,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1114,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1127,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -1060,7 +1154,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1166,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1179,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetJobResponse) GetJob() *JobInfo {
@@ -1115,7 +1209,7 @@ type CurvePoint struct {
 
 func (x *CurvePoint) Reset() {
 	*x = CurvePoint{}
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1221,7 @@ func (x *CurvePoint) String() string {
 func (*CurvePoint) ProtoMessage() {}
 
 func (x *CurvePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1234,7 @@ func (x *CurvePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CurvePoint.ProtoReflect.Descriptor instead.
 func (*CurvePoint) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CurvePoint) GetStep() int64 {
@@ -1181,7 +1275,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1287,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1300,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1232,7 +1326,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1338,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1351,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchJobResponse) GetJob() *JobInfo {
@@ -1277,7 +1371,7 @@ type ControlJobRequest struct {
 
 func (x *ControlJobRequest) Reset() {
 	*x = ControlJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1383,7 @@ func (x *ControlJobRequest) String() string {
 func (*ControlJobRequest) ProtoMessage() {}
 
 func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1396,7 @@ func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobRequest.ProtoReflect.Descriptor instead.
 func (*ControlJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ControlJobRequest) GetId() string {
@@ -1328,7 +1422,7 @@ type ControlJobResponse struct {
 
 func (x *ControlJobResponse) Reset() {
 	*x = ControlJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1434,7 @@ func (x *ControlJobResponse) String() string {
 func (*ControlJobResponse) ProtoMessage() {}
 
 func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1447,7 @@ func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobResponse.ProtoReflect.Descriptor instead.
 func (*ControlJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ControlJobResponse) GetJob() *JobInfo {
@@ -1374,7 +1468,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1480,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1493,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeJobRequest) GetId() string {
@@ -1425,7 +1519,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1531,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1544,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChangeJobResponse) GetJob() *JobInfo {
@@ -1474,7 +1568,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1580,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1593,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Queue) GetName() string {
@@ -1550,7 +1644,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1656,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1669,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Quota) GetDevice() string {
@@ -1616,7 +1710,7 @@ type ChangeQueueRequest struct {
 
 func (x *ChangeQueueRequest) Reset() {
 	*x = ChangeQueueRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1722,7 @@ func (x *ChangeQueueRequest) String() string {
 func (*ChangeQueueRequest) ProtoMessage() {}
 
 func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1735,7 @@ func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ChangeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeQueueRequest) GetQueue() *Queue {
@@ -1666,7 +1760,7 @@ type ChangeQueueResponse struct {
 
 func (x *ChangeQueueResponse) Reset() {
 	*x = ChangeQueueResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1772,7 @@ func (x *ChangeQueueResponse) String() string {
 func (*ChangeQueueResponse) ProtoMessage() {}
 
 func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1785,7 @@ func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ChangeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 type ListQueuesRequest struct {
@@ -1702,7 +1796,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1808,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1821,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 type ListQueuesResponse struct {
@@ -1739,7 +1833,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1845,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1858,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1783,7 +1877,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1889,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1902,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -1827,7 +1921,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1933,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1946,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryJobResponse) GetJob() *JobInfo {
@@ -1883,7 +1977,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +1989,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +2002,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Progress) GetJobId() string {
@@ -1999,7 +2093,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\x95\x05\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xab\x05\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2021,7 +2115,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\vmax_workers\x18\x10 \x01(\x05R\n" +
 	"maxWorkers\x12\x16\n" +
 	"\x06losses\x18\x11 \x03(\x01R\x06losses\x12>\n" +
-	"\rreason_detail\x18\x12 \x01(\v2\x19.ringleader.rpc.v1.DetailR\freasonDetail\"\xcb\x01\n" +
+	"\rreason_detail\x18\x12 \x01(\v2\x19.ringleader.rpc.v1.DetailR\freasonDetail\x12\x14\n" +
+	"\x05queue\x18\x13 \x01(\tR\x05queue\"\xcb\x01\n" +
 	"\x0eGenerationInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x1d\n" +
@@ -2071,16 +2166,23 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"storePlace\"[\n" +
 	"\x11SubmitJobResponse\x12,\n" +
 	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\x12\x18\n" +
-	"\aexisted\x18\x02 \x01(\bR\aexisted\"\x88\x01\n" +
+	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xbe\x01\n" +
 	"\x0fListJobsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x123\n" +
 	"\x06states\x18\x03 \x03(\x0e2\x1b.ringleader.rpc.v1.JobStateR\x06states\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\x8b\x01\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x124\n" +
+	"\x06filter\x18\x05 \x01(\v2\x1c.ringleader.rpc.v1.JobFilterR\x06filter\"c\n" +
+	"\tJobFilter\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
+	"\x05sweep\x18\x03 \x01(\tR\x05sweep\x12\x16\n" +
+	"\x06search\x18\x04 \x01(\tR\x06search\"\xa7\x01\n" +
 	"\x10ListJobsResponse\x12.\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1a.ringleader.rpc.v1.JobInfoR\x04jobs\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x123\n" +
-	"\x06counts\x18\x03 \x03(\v2\x1b.ringleader.rpc.v1.JobCountR\x06counts\"Q\n" +
+	"\x06counts\x18\x03 \x03(\v2\x1b.ringleader.rpc.v1.JobCountR\x06counts\x12\x1a\n" +
+	"\bfiltered\x18\x04 \x01(\bR\bfiltered\"Q\n" +
 	"\bJobCount\x121\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1b.ringleader.rpc.v1.JobStateR\x05state\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x05R\x04jobs\"5\n" +
@@ -2178,7 +2280,7 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
@@ -2190,30 +2292,31 @@ var file_rpcpb_job_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),    // 7: ringleader.rpc.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),   // 8: ringleader.rpc.v1.SubmitJobResponse
 	(*ListJobsRequest)(nil),     // 9: ringleader.rpc.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),    // 10: ringleader.rpc.v1.ListJobsResponse
-	(*JobCount)(nil),            // 11: ringleader.rpc.v1.JobCount
-	(*GetJobRequest)(nil),       // 12: ringleader.rpc.v1.GetJobRequest
-	(*GetJobResponse)(nil),      // 13: ringleader.rpc.v1.GetJobResponse
-	(*CurvePoint)(nil),          // 14: ringleader.rpc.v1.CurvePoint
-	(*WatchJobRequest)(nil),     // 15: ringleader.rpc.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),    // 16: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobRequest)(nil),   // 17: ringleader.rpc.v1.ControlJobRequest
-	(*ControlJobResponse)(nil),  // 18: ringleader.rpc.v1.ControlJobResponse
-	(*ChangeJobRequest)(nil),    // 19: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),   // 20: ringleader.rpc.v1.ChangeJobResponse
-	(*Queue)(nil),               // 21: ringleader.rpc.v1.Queue
-	(*Quota)(nil),               // 22: ringleader.rpc.v1.Quota
-	(*ChangeQueueRequest)(nil),  // 23: ringleader.rpc.v1.ChangeQueueRequest
-	(*ChangeQueueResponse)(nil), // 24: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesRequest)(nil),   // 25: ringleader.rpc.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 26: ringleader.rpc.v1.ListQueuesResponse
-	(*RetryJobRequest)(nil),     // 27: ringleader.rpc.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),    // 28: ringleader.rpc.v1.RetryJobResponse
-	(*Progress)(nil),            // 29: ringleader.rpc.v1.Progress
+	(*JobFilter)(nil),           // 10: ringleader.rpc.v1.JobFilter
+	(*ListJobsResponse)(nil),    // 11: ringleader.rpc.v1.ListJobsResponse
+	(*JobCount)(nil),            // 12: ringleader.rpc.v1.JobCount
+	(*GetJobRequest)(nil),       // 13: ringleader.rpc.v1.GetJobRequest
+	(*GetJobResponse)(nil),      // 14: ringleader.rpc.v1.GetJobResponse
+	(*CurvePoint)(nil),          // 15: ringleader.rpc.v1.CurvePoint
+	(*WatchJobRequest)(nil),     // 16: ringleader.rpc.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),    // 17: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobRequest)(nil),   // 18: ringleader.rpc.v1.ControlJobRequest
+	(*ControlJobResponse)(nil),  // 19: ringleader.rpc.v1.ControlJobResponse
+	(*ChangeJobRequest)(nil),    // 20: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),   // 21: ringleader.rpc.v1.ChangeJobResponse
+	(*Queue)(nil),               // 22: ringleader.rpc.v1.Queue
+	(*Quota)(nil),               // 23: ringleader.rpc.v1.Quota
+	(*ChangeQueueRequest)(nil),  // 24: ringleader.rpc.v1.ChangeQueueRequest
+	(*ChangeQueueResponse)(nil), // 25: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesRequest)(nil),   // 26: ringleader.rpc.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 27: ringleader.rpc.v1.ListQueuesResponse
+	(*RetryJobRequest)(nil),     // 28: ringleader.rpc.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),    // 29: ringleader.rpc.v1.RetryJobResponse
+	(*Progress)(nil),            // 30: ringleader.rpc.v1.Progress
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
-	29, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
+	30, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
 	3,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
 	4,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
 	5,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
@@ -2223,24 +2326,25 @@ var file_rpcpb_job_proto_depIdxs = []int32{
 	4,  // 8: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
 	2,  // 9: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
 	0,  // 10: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	2,  // 11: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	11, // 12: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 13: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 14: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	14, // 15: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 16: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 17: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 18: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 19: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	22, // 20: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	21, // 21: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	21, // 22: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 23: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	10, // 11: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 12: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	12, // 13: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 14: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 15: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	15, // 16: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 17: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 18: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 19: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 20: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	23, // 21: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	22, // 22: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	22, // 23: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 24: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2255,7 +2359,7 @@ func file_rpcpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -177,10 +177,13 @@ type ClusterResponse struct {
 	Peers        []string `protobuf:"bytes,7,rep,name=peers,proto3" json:"peers,omitempty"`                 // flag --peers of the coordinator
 	AppliedIndex uint64   `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// Counts the extensions of the log that the coordinator knows; 0: it ignores JobChanged.
-	LogVersion    int32 `protobuf:"varint,9,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
-	RingClear     *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off; absent in earlier versions
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LogVersion int32 `protobuf:"varint,9,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	RingClear  *bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3,oneof" json:"ring_clear,omitempty"` // flag --ring-encryption is off; absent in earlier versions
+	// Workers that were started again after a drain, and wait. Only the leader knows them. For a
+	// while, such a worker is also among workers, where it is not attached.
+	DrainedWorkers []*WorkerInfo `protobuf:"bytes,11,rep,name=drained_workers,json=drainedWorkers,proto3" json:"drained_workers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClusterResponse) Reset() {
@@ -283,6 +286,13 @@ func (x *ClusterResponse) GetRingClear() bool {
 	return false
 }
 
+func (x *ClusterResponse) GetDrainedWorkers() []*WorkerInfo {
+	if x != nil {
+		return x.DrainedWorkers
+	}
+	return nil
+}
+
 type CoordinatorInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -356,7 +366,10 @@ type WorkerInfo struct {
 	Label         map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	// The worker's gang sends gradients between machines without encryption. For a worker in no gang, or
 	// in a gang of one: the coordinators allow that.
-	RingClear     bool `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
+	RingClear     bool   `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
+	Version       string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`          // of the worker's program; empty if it is away or does not say
+	Programs      *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
+	Drained       bool   `protobuf:"varint,13,opt,name=drained,proto3" json:"drained,omitempty"`         // the worker waits for UndrainWorker
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +470,27 @@ func (x *WorkerInfo) GetLabel() map[string]string {
 func (x *WorkerInfo) GetRingClear() bool {
 	if x != nil {
 		return x.RingClear
+	}
+	return false
+}
+
+func (x *WorkerInfo) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *WorkerInfo) GetPrograms() bool {
+	if x != nil && x.Programs != nil {
+		return *x.Programs
+	}
+	return false
+}
+
+func (x *WorkerInfo) GetDrained() bool {
+	if x != nil {
+		return x.Drained
 	}
 	return false
 }
@@ -1299,6 +1333,7 @@ type Register struct {
 	Label          map[string]string      `protobuf:"bytes,11,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
 	Version        string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`                                                                       // of the program; earlier versions send none
 	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program; earlier versions do not say
+	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the worker accepts them. Without either field, that is unknown
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1406,6 +1441,13 @@ func (x *Register) GetVersion() string {
 func (x *Register) GetNoPrograms() bool {
 	if x != nil {
 		return x.NoPrograms
+	}
+	return false
+}
+
+func (x *Register) GetPrograms() bool {
+	if x != nil {
+		return x.Programs
 	}
 	return false
 }
@@ -3463,7 +3505,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x0frpcpb/job.proto\"\x10\n" +
-	"\x0eClusterRequest\"\x96\x03\n" +
+	"\x0eClusterRequest\"\xde\x03\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3477,12 +3519,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"logVersion\x12\"\n" +
 	"\n" +
 	"ring_clear\x18\n" +
-	" \x01(\bH\x00R\tringClear\x88\x01\x01B\r\n" +
+	" \x01(\bH\x00R\tringClear\x88\x01\x01\x12F\n" +
+	"\x0fdrained_workers\x18\v \x03(\v2\x1d.ringleader.rpc.v1.WorkerInfoR\x0edrainedWorkersB\r\n" +
 	"\v_ring_clear\"Q\n" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xf1\x02\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xd3\x03\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3496,11 +3539,15 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05label\x18\t \x03(\v2(.ringleader.rpc.v1.WorkerInfo.LabelEntryR\x05label\x12\x1d\n" +
 	"\n" +
 	"ring_clear\x18\n" +
-	" \x01(\bR\tringClear\x1a8\n" +
+	" \x01(\bR\tringClear\x12\x18\n" +
+	"\aversion\x18\v \x01(\tR\aversion\x12\x1f\n" +
+	"\bprograms\x18\f \x01(\bH\x00R\bprograms\x88\x01\x01\x12\x18\n" +
+	"\adrained\x18\r \x01(\bR\adrained\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"$\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
+	"\t_programs\"$\n" +
 	"\x12DrainWorkerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x15\n" +
 	"\x13DrainWorkerResponse\"\x0f\n" +
@@ -3546,7 +3593,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedH\x00R\tevaluated\x129\n" +
 	"\bprepared\x18\f \x01(\v2\x1b.ringleader.rpc.v1.PreparedH\x00R\bprepared\x126\n" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholdingB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xe6\x03\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x82\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -3560,7 +3607,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05label\x18\v \x03(\v2&.ringleader.rpc.v1.Register.LabelEntryR\x05label\x12\x18\n" +
 	"\aversion\x18\f \x01(\tR\aversion\x12\x1f\n" +
 	"\vno_programs\x18\r \x01(\bR\n" +
-	"noPrograms\x1a8\n" +
+	"noPrograms\x12\x1a\n" +
+	"\bprograms\x18\x0e \x01(\bR\bprograms\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3886,82 +3934,83 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
 	5,  // 1: ringleader.rpc.v1.ClusterResponse.workers:type_name -> ringleader.rpc.v1.WorkerInfo
-	48, // 2: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
-	10, // 3: ringleader.rpc.v1.ListTokensResponse.tokens:type_name -> ringleader.rpc.v1.TokenInfo
-	20, // 4: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
-	22, // 5: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	50, // 6: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
-	25, // 7: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
-	26, // 8: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
-	27, // 9: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
-	30, // 10: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
-	28, // 11: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
-	29, // 12: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	31, // 13: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
-	21, // 14: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
-	21, // 15: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	49, // 16: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	0,  // 17: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 18: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	24, // 19: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
-	51, // 20: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	35, // 21: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	36, // 22: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	38, // 23: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	39, // 24: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	40, // 25: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	42, // 26: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	41, // 27: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 28: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	34, // 29: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	33, // 30: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	37, // 31: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	1,  // 32: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 33: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	47, // 34: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	52, // 35: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	53, // 36: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	54, // 37: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	55, // 38: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	56, // 39: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	57, // 40: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	58, // 41: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	59, // 42: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	60, // 43: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 44: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 45: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 46: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 47: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 48: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 49: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 50: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 51: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	43, // 52: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	45, // 53: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	61, // 54: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	62, // 55: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	63, // 56: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	64, // 57: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	65, // 58: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	66, // 59: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	67, // 60: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	68, // 61: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	69, // 62: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 63: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 64: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 65: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 66: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 67: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 68: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 69: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	32, // 70: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	44, // 71: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	46, // 72: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	54, // [54:73] is the sub-list for method output_type
-	35, // [35:54] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	5,  // 2: ringleader.rpc.v1.ClusterResponse.drained_workers:type_name -> ringleader.rpc.v1.WorkerInfo
+	48, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
+	10, // 4: ringleader.rpc.v1.ListTokensResponse.tokens:type_name -> ringleader.rpc.v1.TokenInfo
+	20, // 5: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
+	22, // 6: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	50, // 7: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
+	25, // 8: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
+	26, // 9: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
+	27, // 10: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
+	30, // 11: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
+	28, // 12: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
+	29, // 13: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	31, // 14: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
+	21, // 15: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
+	21, // 16: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	49, // 17: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	0,  // 18: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 19: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	24, // 20: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
+	51, // 21: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
+	35, // 22: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	36, // 23: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	38, // 24: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	39, // 25: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	40, // 26: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	42, // 27: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	41, // 28: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 29: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	34, // 30: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	33, // 31: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	37, // 32: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	1,  // 33: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 34: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	47, // 35: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	52, // 36: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	53, // 37: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	54, // 38: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	55, // 39: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	56, // 40: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	57, // 41: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	58, // 42: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	59, // 43: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	60, // 44: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 45: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 46: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 47: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 48: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 49: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 50: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 51: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 52: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	43, // 53: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	45, // 54: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	61, // 55: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	62, // 56: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	63, // 57: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	64, // 58: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	65, // 59: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	66, // 60: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	67, // 61: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	68, // 62: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	69, // 63: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 64: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 65: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 66: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 67: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 68: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 69: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 70: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	32, // 71: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	44, // 72: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	46, // 73: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	55, // [55:74] is the sub-list for method output_type
+	36, // [36:55] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -3971,6 +4020,7 @@ func file_rpcpb_rpc_proto_init() {
 	}
 	file_rpcpb_job_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
+	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[17].OneofWrappers = []any{
 		(*AttachRequest_Register)(nil),
 		(*AttachRequest_Heartbeat)(nil),
