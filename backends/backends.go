@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
 // storeURLs lists the forms of a store URL, for error texts.
@@ -30,6 +31,8 @@ type Opener struct {
 	Programs      bool
 	ProgramUser   string // runs them; empty: the user of this process
 	ProgramDevice string // on which they compute: cpu, or cuda:N; empty: cpu
+	// Sandbox confines programs, and has its own user in the place of ProgramUser; nil: unconfined.
+	Sandbox *sandbox.Sandbox
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 }

@@ -195,13 +195,13 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 		"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--isa",
 		c.config.ISA, "--id", name,
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
-		c.tokenFile, "--allow-programs",
+		c.tokenFile, "--allow-programs", "--sandbox", "off", // the program is the user's own
 	}
 	if c.config.Lanes > 0 {
 		args = append(args, "--lanes", fmt.Sprint(c.config.Lanes))
 	}
 	if self, err := user.Current(); err == nil {
-		args = append(args, "--program-user", self.Username) // the program is the user's own
+		args = append(args, "--program-user", self.Username)
 	}
 	return c.startProcess(name, append(args, flags...))
 }

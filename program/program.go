@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -52,6 +53,10 @@ type Options struct {
 	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
 	// It may be nil.
 	MeasureTowers func(context.Context, func(context.Context) (*Embedder, error)) (training.Evaluation, error)
+	// Sandbox starts the interpreter, as its own user in the place of User; nil: unconfined.
+	Sandbox *sandbox.Sandbox
+	Access  sandbox.Access // what the program may use below the paths that Sandbox hides
+	Dir     string         // working directory, which Access names if it is hidden; empty: this process's
 
 	sequences *sequences // of Data
 }

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
-	"github.com/ringleader-dev/ringleader/internal/scratch"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
 //go:embed python/*.py python/ringleader_lane/*.py
@@ -64,27 +64,22 @@ func startPython(o *Options) (*process, error) {
 	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's signals do not reach it
-	var home *scratch.Dir
-	if home, err = chooseUser(cmd, o.User); err != nil {
-		p.close()
-		return nil, err
-	}
-	removeHome := func() {
-		if home != nil {
-			_ = home.Remove() // the next process removes what stays
-		}
-	}
+	cmd.Dir = o.Dir
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
-	if err := cmd.Start(); err != nil {
+	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
+	removeHome, err := box.Start(cmd, o.Access)
+	if err != nil {
 		log.Close(time.Second)
-		removeHome()
 		p.close()
+		if !errors.As(err, new(*exec.Error)) && !isErrorOf(cmd.Path, err) {
+			return nil, err
+		}
 		advice := "install Python there, or name the interpreter of a virtual environment"
-		if o.User != "" && errors.Is(err, os.ErrPermission) {
-			advice = "programs run as " + o.User + ": want a Python that this user can run, or another --program-user of the worker"
+		if box.User() != "" && errors.Is(err, os.ErrPermission) {
+			advice = "programs run as " + box.User() + ": want a Python that this user can run, or another --program-user of the worker"
 		}
 		return nil, fmt.Errorf("how.python: %w; %s", err, advice)
 	}
@@ -101,26 +96,17 @@ func startPython(o *Options) (*process, error) {
 	return p, nil
 }
 
-// secrets are parts of the names of environment variables that a program must not get.
-var secrets = []string{
-	"AWS_", "RINGLEADER_", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "CREDENTIAL", "API_KEY", "PRIVATE",
-}
-
-// harmless are words that only look like those of secrets.
-var harmless = strings.NewReplacer("TOKENIZER", "", "MAX_TOKENS", "", "NEW_TOKENS", "", "NUM_TOKENS", "", "TOKENS_PER_", "")
-
-// isSecret tells whether a program must not get an entry NAME=VALUE of the environment.
-func isSecret(entry string) bool {
-	name, _, _ := strings.Cut(entry, "=")
-	name = harmless.Replace(strings.ToUpper(name))
-	return slices.ContainsFunc(secrets, func(part string) bool { return strings.Contains(name, part) })
+// isErrorOf tells whether an error concerns the file at path.
+func isErrorOf(path string, err error) bool {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	return ok && failed.Path == path
 }
 
 // listSecrets returns the names of the variables that environment leaves out.
 func listSecrets(all []string) []string {
 	names := []string{}
 	for _, entry := range all {
-		if name, _, _ := strings.Cut(entry, "="); isSecret(entry) {
+		if name, _, _ := strings.Cut(entry, "="); sandbox.IsSecret(entry) {
 			names = append(names, name)
 		}
 	}
@@ -130,7 +116,7 @@ func listSecrets(all []string) []string {
 // environment returns the variables for a program: those of this process without secrets, and
 // settings that make libraries compute the same bits each time.
 func environment(all []string) []string {
-	return append(slices.DeleteFunc(slices.Clone(all), isSecret),
+	return append(slices.DeleteFunc(slices.Clone(all), sandbox.IsSecret),
 		"OMP_NUM_THREADS=1", "MKL_NUM_THREADS=1", "OPENBLAS_NUM_THREADS=1", // a lane is one thread
 		// XLA reads no flag after a word without a dash.
 		"XLA_FLAGS=--xla_gpu_deterministic_ops=true --xla_cpu_multi_thread_eigen=false intra_op_parallelism_threads=1",

@@ -27,7 +27,9 @@ identify() {
   [[ $text != *"Apache License"* ]] || names+=(Apache-2.0)
   [[ $text != *"Mozilla Public License"* ]] || names+=(MPL-2.0)
   [[ $text != *"Permission is hereby granted, free of charge"* ]] || names+=(MIT)
-  if [[ $text == *"Redistribution and use in source and binary forms"* ]]; then
+  if [[ $text == *"SPDX-License-Identifier: BSD-3-Clause OR GPL-2.0-only"* ]]; then
+    names+=(BSD-3-Clause) # the user chooses
+  elif [[ $text == *"Redistribution and use in source and binary forms"* ]]; then
     [[ $text == *"Neither the name"* ]] && names+=(BSD-3-Clause) || names+=(BSD-2-Clause)
   fi
   [ ${#names[@]} -gt 0 ] || { echo "notices.sh: unknown licence in $1" >&2; return 1; }
@@ -37,14 +39,14 @@ identify() {
 
 # collect MODULE DIRECTORY: adds a row to the table, and the module to the list of each of its texts.
 # Equal texts are printed once, without the appendix of the Apache licence, which only explains its use.
-# MPL-2.0 requires no copy of its text.
+# MPL-2.0 requires no copy of its text. Of "BSD or GPL", only the first is printed.
 collect() {
   local file key found=""
-  for file in "$2"/{LICENSE,LICENCE,COPYING,NOTICE}{,.txt,.md}; do
+  for file in "$2"/{LICENSE,License,LICENCE,COPYING,NOTICE}{,.txt,.md}; do
     [ -f "$file" ] || continue
     case $file in */NOTICE*) ;; *) found=$(identify "$file") ;; esac
     [ "$found" != MPL-2.0 ] || continue
-    sed '/^ *END OF TERMS AND CONDITIONS/,$d' "$file" | tr -d '\r' | sed 's/[ \t]*$//' | sed -e '/./,$!d' >"$work/text"
+    sed '/^ *END OF TERMS AND CONDITIONS/,$d; /^GPL v2\.0:$/,$d' "$file" | tr -d '\r' | sed 's/[ \t]*$//' | sed -e '/./,$!d' >"$work/text"
     key=$(tr -d '[:space:]' <"$work/text" | sha256sum | cut -c1-16)
     cp "$work/text" "$work/$key.text"
     echo "$1" >>"$work/$key.modules"

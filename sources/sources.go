@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -30,6 +31,8 @@ type Opener struct {
 	ProgramUser   string   // runs them; empty: the user of this process
 	ProgramDevice string   // on which they compute: cpu, or cuda:N; empty: cpu
 	Environment   []string // for them, NAME=VALUE; they do not get variables with secrets
+	// Sandbox confines them, and has its own user in the place of ProgramUser; nil: unconfined.
+	Sandbox *sandbox.Sandbox
 }
 
 // Open implements training.Open.

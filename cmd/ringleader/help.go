@@ -72,7 +72,7 @@ var rareFlags = []string{
 	// of several commands
 	"isa", "own-products", "lanes", "placement", "log-format",
 	// worker
-	"id", "cache", "cache-size", "cache-age", "advertise", "program-user", "metrics-password-file",
+	"id", "cache", "cache-size", "cache-age", "advertise", "program-user", "sandbox", "sandbox-hide", "sandbox-allow", "metrics-password-file",
 	// coordinator
 	"raft-heartbeat", "ring-encryption",
 	// serve

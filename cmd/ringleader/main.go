@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
 // opener opens the stores, runs and data sets that flags and arguments name.
@@ -28,6 +29,7 @@ var opener = backends.Opener{Getenv: os.Getenv, Environment: os.Environ()}
 var stderr io.Writer = os.Stderr
 
 func main() {
+	sandbox.RunLauncher()
 	build, _ := debug.ReadBuildInfo() // nil without module support
 	version = chooseVersion(version, build)
 	w := daemonlog.NewWriter(os.Stderr)

@@ -50,6 +50,7 @@ type workerFlags struct {
 	metrics    metricsFlags
 	programs   bool
 	runAs      string
+	sandbox    sandboxFlags
 	supervised bool
 
 	sources sources.Opener // of the worker's jobs
@@ -121,6 +122,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	addLogFormat(cmd)
 	f.BoolVar(&w.programs, "allow-programs", false, "train jobs with a what.program, which is code of those who submit jobs")
 	f.StringVar(&w.runAs, "program-user", "", "NAME: user that runs programs (default: nobody if the worker is root, else the worker's user)")
+	w.sandbox.registerFlags(f)
 	registerSupervised(cmd, &w.supervised)
 }
 
@@ -131,7 +133,11 @@ const maxCacheGiB = 1 << 30 // an exbibyte
 func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	confined := opener
 	confined.Allowed, confined.Programs, confined.ProgramUser, confined.ProgramDevice = w.allow, w.programs, w.programUser(), w.device.Name
-	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: newDaemonLog()}
+	log := newDaemonLog()
+	if confined.Sandbox, err = w.openSandbox(log); err != nil {
+		return cfg, err
+	}
+	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}
@@ -162,7 +168,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	cfg.ID = ringleader.WorkerID(w.id)
 	w.sources = sources.Opener{CacheDir: filepath.Join(cmp.Or(w.cache, w.dir), "data"), Log: cfg.Log,
 		CacheLimit: dataset.CacheLimit{Bytes: w.cacheGiB << 30, Age: w.cacheAge},
-		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ()}
+		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox}
 	cfg.OpenSource = w.sources.Open
 	if w.programs {
 		w.device.GPUs = opener.CountGPUs()

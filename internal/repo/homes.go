@@ -47,6 +47,7 @@ var moduleHomes = map[string][]string{
 	"golang.org/x/sync":                 anywhere,
 	"golang.org/x/sys":                  anywhere,
 
+	"github.com/landlock-lsm/go-landlock": {"internal/sandbox"},
 	"github.com/prometheus/client_golang": {"coordinator", "worker", "serving/server", "cmd/..."},
 }
 

@@ -54,7 +54,7 @@ func Create(path string) (*Dir, error) {
 // for temporary files. In containers /tmp may be read-only. CreateTemp then tries /var/tmp and the
 // working directory.
 func CreateTemp(prefix string) (*Dir, error) {
-	d, err := createIn(os.TempDir(), prefix)
+	d, err := CreateIn(os.TempDir(), prefix)
 	if err == nil {
 		return d, nil
 	}
@@ -62,19 +62,19 @@ func CreateTemp(prefix string) (*Dir, error) {
 		return nil, fmt.Errorf("%w; TMPDIR must name a directory that can be written", err)
 	}
 	for _, parent := range []string{"/var/tmp", "."} {
-		if d, err := createIn(parent, prefix); err == nil {
+		if d, err := CreateIn(parent, prefix); err == nil {
 			return d, nil
 		}
 	}
 	return nil, fmt.Errorf("%w; TMPDIR names another directory for temporary files", err)
 }
 
-// createIn creates a directory with a new name in parent. It first removes such directories of dead
-// processes.
-func createIn(parent, prefix string) (*Dir, error) {
+// CreateIn creates a directory with a new name in parent. It first removes such directories of dead
+// processes. The name is short, because the path of a unix socket has at most 107 bytes.
+func CreateIn(parent, prefix string) (*Dir, error) {
 	removeAbandoned(parent, prefix)
 	for {
-		d, err := Create(filepath.Join(parent, prefix+rand.Text()))
+		d, err := Create(filepath.Join(parent, prefix+rand.Text()[:12]))
 		if errors.Is(err, ErrInUse) {
 			continue // another process has taken the new directory for an abandoned one
 		}

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
+)
+
+// sandboxFlags are the flags of worker that confine programs.
+type sandboxFlags struct {
+	mode        string
+	hide, allow []string
+}
+
+func (s *sandboxFlags) registerFlags(f *pflag.FlagSet) {
+	f.StringVar(&s.mode, "sandbox", "auto",
+		"MODE: hide the worker's secrets and other jobs' files from programs: auto (warn if the kernel cannot), on (refuse to start then), off")
+	f.StringArrayVar(&s.hide, "sandbox-hide", nil, "PATH: further file or folder that programs can neither read nor change (repeatable)")
+	f.StringArrayVar(&s.allow, "sandbox-allow", nil, "PATH: file or folder below a hidden one that programs may read and change (repeatable)")
+}
+
+// openSandbox returns the sandbox in which the worker starts programs.
+func (w *workerFlags) openSandbox(log *slog.Logger) (*sandbox.Sandbox, error) {
+	s := &w.sandbox
+	if !slices.Contains([]string{"auto", "on", "off"}, s.mode) {
+		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--sandbox %q: want auto, on or off", s.mode))
+	}
+	if s.mode == "off" && len(s.hide) > 0 {
+		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--sandbox-hide %s: --sandbox off hides nothing; want auto or on", s.hide[0]))
+	}
+	if s.mode == "off" || !w.programs {
+		return sandbox.Unconfined(w.programUser()), nil
+	}
+	if err := sandbox.Check(); err != nil && s.mode == "on" {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--sandbox on: %w", err))
+	} else if err != nil {
+		log.Warn("programs are not confined: they can read all files of their user, such as those of other jobs", "reason", err)
+	}
+	for _, path := range slices.Concat(s.hide, s.allow) {
+		if _, err := os.Stat(path); err != nil {
+			log.Warn("a path of --sandbox-hide or --sandbox-allow is missing", "error", err)
+		}
+	}
+	return sandbox.New(sandbox.Config{
+		User: w.programUser(), Allow: s.allow, Spare: w.dir, Environment: os.Environ(),
+		Hide: append([]string{w.cluster.tokenFile, w.metrics.passwordFile, w.dir, w.cache}, s.hide...),
+	}), nil
+}

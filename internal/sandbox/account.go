@@ -1,0 +1,121 @@
+package sandbox
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader/internal/scratch"
+)
+
+// account is the user that runs a command.
+type account struct {
+	uid, gid int
+	other    *user.User // nil for the user of this process
+}
+
+// findAccount returns the user with this name, or the user of this process if the name is empty.
+func findAccount(name string) (account, error) {
+	if name == "" {
+		return account{uid: os.Getuid(), gid: os.Getgid()}, nil
+	}
+	u, err := user.Lookup(name)
+	if err != nil {
+		return account{}, fmt.Errorf("run the program as another user: %w", err)
+	}
+	uid, uidErr := strconv.Atoi(u.Uid)
+	gid, gidErr := strconv.Atoi(u.Gid)
+	if uidErr != nil || gidErr != nil {
+		return account{}, fmt.Errorf("run the program as %s: user %s and group %s: want numbers", name, u.Uid, u.Gid)
+	}
+	return account{uid, gid, u}, nil
+}
+
+func (a account) hasName() bool {
+	_, err := user.LookupId(strconv.Itoa(a.uid))
+	return err == nil
+}
+
+// setNames adds the user's name and home to an environment. Libraries keep caches under the user's
+// name, so a user without a name gets one.
+func (a account) setNames(environment []string) []string {
+	switch {
+	case a.other != nil:
+		return append(environment, "HOME="+a.other.HomeDir, "USER="+a.other.Username, "LOGNAME="+a.other.Username)
+	case !a.hasName():
+		return append(environment, "USER=uid"+strconv.Itoa(a.uid))
+	}
+	return environment
+}
+
+// start starts a command as this user.
+func (a account) start(cmd *exec.Cmd) error {
+	if a.other != nil {
+		if cmd.SysProcAttr == nil {
+			cmd.SysProcAttr = &syscall.SysProcAttr{}
+		}
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(a.uid), Gid: uint32(a.gid)}
+	}
+	return cmd.Start()
+}
+
+// startUnconfined starts a command with the user's own home. A user without one gets a temporary
+// home, which release removes.
+func (a account) startUnconfined(cmd *exec.Cmd) (release func(), err error) {
+	release = func() {}
+	if !a.canUse(lookUp(cmd.Env, "HOME")) {
+		if home, failed := scratch.CreateTemp("ringleader-home"); failed == nil { // most programs need no home
+			release = func() { _ = home.Remove() } // the next process removes what stays
+			cmd.Env = append(cmd.Env, "HOME="+home.Path)
+			err = a.chownTree(home.Path)
+		}
+	}
+	if err == nil {
+		err = a.start(cmd)
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// canUse tells whether the user can write a home, or finds packages or models there, as in a
+// read-only home of an image.
+func (a account) canUse(home string) bool {
+	if home == "" {
+		return a.other == nil && a.hasName() // libraries look the home up
+	}
+	var stat unix.Stat_t
+	if unix.Stat(home+"/.cache", &stat) == nil || unix.Stat(home+"/.local", &stat) == nil {
+		return true
+	}
+	if a.other == nil {
+		return unix.Access(home, unix.W_OK) == nil
+	}
+	return unix.Stat(home, &stat) == nil && int(stat.Uid) == a.uid
+}
+
+// chownTree gives a folder and all below it to the user. It follows no links. A folder's turn comes
+// after that of its content, so the user cannot swap what is still to come.
+func (a account) chownTree(dir string) error {
+	if a.other == nil {
+		return nil
+	}
+	var paths []string
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		paths = append(paths, path)
+		return err
+	})
+	for i := len(paths) - 1; i >= 0 && err == nil; i-- {
+		err = os.Lchown(paths[i], a.uid, a.gid)
+	}
+	return err
+}

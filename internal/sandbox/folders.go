@@ -1,0 +1,105 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader/internal/scratch"
+)
+
+// NewFolder creates an empty folder that only commands with it in their Access can use. The caller
+// fills it, calls Chown, and removes it in the end. If this process dies, a later call removes it.
+func (s *Sandbox) NewFolder() (*scratch.Dir, error) {
+	if s = s.orUnconfined(); !s.private {
+		return scratch.CreateTemp("ringleader-folder")
+	}
+	return s.createFolder()
+}
+
+// Chown gives a folder and all below it to the user that runs commands. No command may be able to
+// write there meanwhile.
+func (s *Sandbox) Chown(dir string) error {
+	who, err := findAccount(s.User())
+	if err != nil {
+		return err
+	}
+	return who.chownTree(dir)
+}
+
+// listRoots returns the directories for private folders, the best one first. All workers of one
+// user choose the same root, so each of them hides the folders of the others. /var/tmp precedes
+// /tmp because the parent of a hidden path takes no new files, and many programs write to /tmp.
+func (s *Sandbox) listRoots() (roots []string) {
+	parents := []string{"/var/tmp", "/tmp", s.config.Spare}
+	if chosen := os.TempDir(); chosen != "/tmp" {
+		parents = append([]string{chosen}, parents...)
+	}
+	for _, parent := range parents {
+		if parent != "" {
+			roots = append(roots, filepath.Join(resolve(parent), "ringleader-"+strconv.Itoa(os.Getuid())))
+		}
+	}
+	return roots
+}
+
+// createFolder creates a private folder in the first root that can be written.
+func (s *Sandbox) createFolder() (*scratch.Dir, error) {
+	var failures []string
+	for _, root := range s.listRoots() {
+		var dir *scratch.Dir
+		err := createRoot(root)
+		if err == nil {
+			dir, err = scratch.CreateIn(root, "")
+		}
+		if err == nil {
+			return dir, nil
+		}
+		failures = append(failures, err.Error())
+	}
+	return nil, fmt.Errorf("make a folder for the program: %s; TMPDIR must name a directory that can be written", strings.Join(failures, "; "))
+}
+
+// createRoot creates a directory that other users can only pass through. It refuses a directory
+// that another user has put there.
+func createRoot(root string) error {
+	if err := os.Mkdir(root, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	var stat unix.Stat_t
+	if err := unix.Lstat(root, &stat); err != nil || stat.Mode&unix.S_IFMT != unix.S_IFDIR || int(stat.Uid) != os.Geteuid() {
+		return fmt.Errorf("%s is not a directory of this user", root)
+	}
+	return os.Chmod(root, 0o711) // the umask may have taken bits away
+}
+
+// createHome creates a home with a link to each entry of the user's own home that is not hidden. So
+// a program finds the user's packages, caches and data below "~", and its new files are private.
+func createHome(home, own string, hidden *hiddenSet) error {
+	if err := os.Mkdir(home, 0o700); err != nil || own == "" || own == "/" {
+		return err
+	}
+	own = resolve(own)
+	entries, _ := os.ReadDir(own) // the user may have no home
+	for _, entry := range entries {
+		from, to := filepath.Join(home, entry.Name()), filepath.Join(own, entry.Name())
+		var err error
+		switch {
+		case hidden.covers(to):
+		case hidden.parents[to] && strings.HasPrefix(entry.Name(), "."):
+			err = createHome(from, to, hidden) // libraries want to add their folders to ~/.config
+		default:
+			err = os.Symlink(to, from)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

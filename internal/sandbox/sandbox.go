@@ -1,0 +1,153 @@
+// Package sandbox starts the code of jobs so that it cannot read the secrets of the worker or the
+// files of other jobs. The kernel enforces that with Landlock: see landlock(7).
+//
+// Begin with New and Sandbox.Start. docs/security.md says what is protected.
+package sandbox
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+)
+
+// Config says who runs commands, and what they cannot read.
+type Config struct {
+	User string // runs the commands, which only root can choose; empty: the user of this process
+	// Commands can neither read nor change these files and folders, which need not exist yet. The
+	// usual places of credentials are hidden too: see findCredentials.
+	Hide []string
+	// All commands may read and change these paths, also if they lie below hidden ones.
+	Allow []string
+	Environment []string // of this process, os.Environ(), which names places of credentials
+	// Spare gets the private folders if no directory for temporary files can be written; optional.
+	Spare string
+}
+
+// Sandbox starts commands. Its methods may be called at the same time. A nil *Sandbox is
+// Unconfined("").
+type Sandbox struct {
+	config  Config
+	private bool // each command gets a home and a temporary folder
+	abi     int  // version of Landlock; 0: nothing is hidden
+
+	mu    sync.Mutex
+	later []string // hidden by Hide
+}
+
+// New returns a sandbox. It hides nothing if Check returns an error. See RunLauncher too.
+func New(c Config) *Sandbox {
+	abi, _ := findABI() // Check returns the error
+	return &Sandbox{config: c, private: true, abi: abi}
+}
+
+// Unconfined returns a sandbox for a person's own code. It only chooses the user (empty: that of
+// this process), withholds secret variables, and gives a home to a user without one.
+func Unconfined(user string) *Sandbox { return &Sandbox{config: Config{User: user}} }
+
+// Check returns an error if the kernel cannot confine commands.
+func Check() error {
+	_, err := findABI()
+	return err
+}
+
+func (s *Sandbox) orUnconfined() *Sandbox {
+	if s == nil {
+		return Unconfined("")
+	}
+	return s
+}
+
+// User returns the name of the user that runs commands, or "" for the user of this process.
+func (s *Sandbox) User() string { return s.orUnconfined().config.User }
+
+// Hide hides a further path from the commands that start from now on.
+func (s *Sandbox) Hide(path string) {
+	s = s.orUnconfined()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.later, path) {
+		s.later = append(s.later, path)
+	}
+}
+
+// Access names files and folders that one command may use although they lie below hidden ones. They
+// must exist, and their modes must admit the sandbox's user: see Chown.
+type Access struct {
+	Read  []string // to read and execute
+	Write []string // to change too
+}
+
+// Start starts a command as the sandbox's user, without the secret variables of cmd.Env (nil: of
+// this process). The caller calls cmd.Wait, and then release, which removes the command's home and
+// temporary folder. If cmd.Dir is hidden, access must name it.
+func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (release func(), err error) {
+	s = s.orUnconfined()
+	who, err := findAccount(s.config.User)
+	if err != nil {
+		return nil, err
+	}
+	cmd.Env = who.setNames(slices.DeleteFunc(cmd.Environ(), IsSecret))
+	if !s.private {
+		return who.startUnconfined(cmd)
+	}
+	own, err := s.createFolder()
+	if err != nil {
+		return nil, err
+	}
+	release = func() { _ = own.Remove() } // the next folder's creation removes what stays
+	if err := s.startIn(own.Path, cmd, who, access); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// startIn starts a command whose home and temporary folder lie in the empty folder own.
+func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access) error {
+	hidden := s.findHidden()
+	home, temporary := own+"/home", own+"/tmp"
+	err := os.Mkdir(temporary, 0o700)
+	if err == nil {
+		err = createHome(home, lookUp(cmd.Env, "HOME"), hidden)
+	}
+	if err == nil {
+		err = who.chownTree(own)
+	}
+	if err != nil {
+		return fmt.Errorf("make a home for the program: %w", err)
+	}
+	cmd.Env = append(cmd.Env, "HOME="+home, "TMPDIR="+temporary, "TMP="+temporary, "TEMP="+temporary)
+	if s.abi == 0 {
+		return who.start(cmd)
+	}
+	access.Write = append(slices.Clone(access.Write), own)
+	rules, err := buildRuleset(s.abi, hidden, s.config.Allow, access)
+	if err != nil {
+		return fmt.Errorf("confine the program: %w", err)
+	}
+	defer rules.Close()
+	return startConfined(cmd, who, rules)
+}
+
+// Run starts a command as Start does, and waits for its end.
+func (s *Sandbox) Run(cmd *exec.Cmd, access Access) error {
+	release, err := s.Start(cmd, access)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return cmd.Wait()
+}
+
+// findHidden returns what a command that starts now must not reach.
+func (s *Sandbox) findHidden() *hiddenSet {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	present := slices.DeleteFunc(append(s.listRoots(), findCredentials(s.config.Environment)...), func(path string) bool {
+		_, err := os.Lstat(path)
+		return err != nil // to hide it would needlessly close its parent to new files
+	})
+	return newHiddenSet(slices.Concat(s.config.Hide, s.later, present))
+}
