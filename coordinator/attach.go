@@ -107,7 +107,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	l.workers[id], l.sessions[id] = w, a.sess
 	l.due, l.attachedChanged = true, true
 	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
-		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(),
+		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores,
 	}}})
 	return l.onDispute(a.sess, h.GetJobId(), h.GetGeneration(), h.GetDispute())
 }

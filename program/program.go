@@ -56,7 +56,7 @@ type Options struct {
 	// Sandbox starts the interpreter, as its own user in the place of User; nil: unconfined.
 	Sandbox *sandbox.Sandbox
 	Access  sandbox.Access // what the program may use below the paths that Sandbox hides
-	Dir     string         // working directory, which Access names if it is hidden; empty: this process's
+	Dir     string         // working directory, in Access if it is hidden; empty: this process's
 
 	sequences *sequences // of Data
 }

@@ -26,7 +26,7 @@ identify() {
   text=$(tr -s '[:space:]' ' ' <"$1")
   [[ $text != *"Apache License"* ]] || names+=(Apache-2.0)
   [[ $text != *"Mozilla Public License"* ]] || names+=(MPL-2.0)
-  [[ $text != *"Permission is hereby granted, free of charge"* ]] || names+=(MIT)
+  [[ $text != *" is hereby granted, free of charge"* ]] || names+=(MIT)
   if [[ $text == *"SPDX-License-Identifier: BSD-3-Clause OR GPL-2.0-only"* ]]; then
     names+=(BSD-3-Clause) # the user chooses
   elif [[ $text == *"Redistribution and use in source and binary forms"* ]]; then

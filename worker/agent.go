@@ -161,6 +161,9 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 	case e.Lost != nil:
 		a.cfg.Log.Warn("leader lost", "error", e.Lost)
 	case e.Connected != nil:
+		if a.cfg.LearnStores != nil && e.Connected.Stores != "" {
+			a.cfg.LearnStores(e.Connected.Stores)
+		}
 		a.cfg.Log.Info("attached", "worker", a.cfg.ID, "term", e.Connected.Term)
 		a.cfg.Observer.Attached()
 		if a.verdict != nil {

@@ -71,7 +71,10 @@ type Config struct {
 	// Drained is called when a user tells the worker to leave, before it leaves. A supervisor may
 	// start the process again, so the caller should remember the call. nil: nothing is called.
 	Drained func()
-	Metrics *Metrics // nil: the worker keeps them for itself
+	// LearnStores is called with the place below which a leader puts the stores of jobs, before
+	// that leader gives the worker anything to do. nil: nothing is called.
+	LearnStores func(url string)
+	Metrics     *Metrics // nil: the worker keeps them for itself
 }
 
 // validate returns an error for each required field that is missing.

@@ -138,6 +138,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 		return cfg, err
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
+	cfg.LearnStores = hideStores(confined.Sandbox)
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}

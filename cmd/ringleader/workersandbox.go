@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
@@ -51,4 +52,13 @@ func (w *workerFlags) openSandbox(log *slog.Logger) (*sandbox.Sandbox, error) {
 		User: w.programUser(), Allow: s.allow, Spare: w.dir, Environment: os.Environ(),
 		Hide: append([]string{w.cluster.tokenFile, w.metrics.passwordFile, w.dir, w.cache}, s.hide...),
 	}), nil
+}
+
+// hideStores returns a function that hides a folder of stores. Programs have no keys for S3.
+func hideStores(box *sandbox.Sandbox) func(url string) {
+	return func(url string) {
+		if path, err := backends.LocalPath(url); err == nil {
+			box.Hide(path)
+		}
+	}
 }

@@ -71,7 +71,8 @@ func (a account) start(cmd *exec.Cmd) error {
 func (a account) startUnconfined(cmd *exec.Cmd) (release func(), err error) {
 	release = func() {}
 	if !a.canUse(lookUp(cmd.Env, "HOME")) {
-		if home, failed := scratch.CreateTemp("ringleader-home"); failed == nil { // most programs need no home
+		// Most programs need no home, so they start without one if it cannot be made.
+		if home, failed := scratch.CreateTemp("ringleader-home"); failed == nil {
 			release = func() { _ = home.Remove() } // the next process removes what stays
 			cmd.Env = append(cmd.Env, "HOME="+home.Path)
 			err = a.chownTree(home.Path)

@@ -54,7 +54,8 @@ func RunLauncher() {
 		canLaunch.Store(true)
 		return
 	}
-	runtime.LockOSThread() // only this thread is confined; exec ends all others, also those of C
+	// Only this thread is confined. Exec ends all others, also those of C libraries.
+	runtime.LockOSThread()
 	fd, _ := strconv.Atoi(os.Args[1]) // the parent has formatted it
 	syscall.CloseOnExec(fd)
 	syscall.CloseOnExec(fd + 1)

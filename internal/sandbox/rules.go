@@ -110,7 +110,7 @@ func (r *ruleset) allowEntry(path string, entry fs.DirEntry, rights uint64) erro
 	case r.hidden.parents[path]:
 		return r.allow(path, rights)
 	case entry.IsDir():
-		flags = unix.O_DIRECTORY // mounts an automounted disk, whose rule would otherwise be covered
+		flags = unix.O_DIRECTORY // automounts now: a later mount would cover the rule
 	}
 	file, info, err := openPath(path, flags)
 	if err != nil {
@@ -120,7 +120,8 @@ func (r *ruleset) allowEntry(path string, entry fs.DirEntry, rights uint64) erro
 	if r.hidden.hasInode(info) {
 		return nil // rules belong to inodes
 	}
-	if err := r.addRule(file, info, rights); !errors.Is(err, unix.EBADFD) { // a mounted namespace takes no rule
+	// A mounted namespace takes no rule.
+	if err := r.addRule(file, info, rights); !errors.Is(err, unix.EBADFD) {
 		return err
 	}
 	return nil

@@ -19,7 +19,7 @@ type Config struct {
 	// usual places of credentials are hidden too: see findCredentials.
 	Hide []string
 	// All commands may read and change these paths, also if they lie below hidden ones.
-	Allow []string
+	Allow       []string
 	Environment []string // of this process, os.Environ(), which names places of credentials
 	// Spare gets the private folders if no directory for temporary files can be written; optional.
 	Spare string

@@ -127,7 +127,7 @@ func TestHidden(t *testing.T) {
 		s.Hide(dir + "/stores")
 		sh := startShell(t, s, dir, Access{Read: []string{dir + "/worker/env"}, Write: []string{dir + "/worker/uv"}})
 		sh.can("cat etc/tokenizer.json data/a/rows worker/env/python", "ls . etc", "echo >data/new && mv data/new data/a/ && cat data/a/new",
-			"mkdir worker/uv/d && mv worker/uv/x worker/uv/d/", "echo >>worker/shared/x", "f=$(mktemp -p /dev/shm) && cat $f && rm $f", "cat /proc/self/environ")
+			"mkdir worker/uv/d && mv worker/uv/x worker/uv/d/", "echo >>worker/shared/x", "f=$(mktemp -p /dev/shm) && cat $f && rm $f", "wc /proc/self/environ")
 		sh.cannot("cat etc/token", "cat etc/alias", "cat data/alias", "cat etc/twin", "cat worker/id", "cat links/key", "cat vault/key",
 			"echo >etc/token", "rm -f etc/token", "mv etc/token data/", "mv etc data/", "ln etc/token data/copy", "ln -sf /etc/passwd links/key",
 			"echo >worker/env/python", "echo >worker/env/new", "mkdir stores")
@@ -160,7 +160,7 @@ func TestCredentialsAndHome(t *testing.T) {
 	sh.can("cat keys/bundle /dev/null ~/.cache/model ~/data/rows ~/.config/tool/settings", "mkdir ~/.config/new ~/.new", "echo >~/.cache/more",
 		"test -e home/.cache/more -a ! -e home/.new -a ! -e ~/.aws", `test -z "$HF_TOKEN" -a "$HF_HOME" = /hub`)
 	sh.end()
-	if _, err := os.Stat(dir + "/home/data/rows"); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, "home", "data", "rows")); err != nil {
 		t.Errorf("the removal of the private home has followed a link: %v", err)
 	}
 }

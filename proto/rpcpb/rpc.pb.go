@@ -2634,6 +2634,7 @@ type Registered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	HeartbeatMs   int64                  `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // interval for the worker's heartbeats
+	Stores        string                 `protobuf:"bytes,3,opt,name=stores,proto3" json:"stores,omitempty"`                               // the leader's --stores, which the worker hides from programs; may be empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2680,6 +2681,13 @@ func (x *Registered) GetHeartbeatMs() int64 {
 		return x.HeartbeatMs
 	}
 	return 0
+}
+
+func (x *Registered) GetStores() string {
+	if x != nil {
+		return x.Stores
+	}
+	return ""
 }
 
 // Assign makes a worker a member of a generation. A worker refuses an assignment that is not newer,
@@ -3726,11 +3734,12 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x06shards\x18\x03 \x03(\x05R\x06shards\x12\x10\n" +
 	"\x03pin\x18\x04 \x01(\bR\x03pin\x12\x1d\n" +
 	"\n" +
-	"resume_url\x18\x05 \x01(\tR\tresumeUrl\"C\n" +
+	"resume_url\x18\x05 \x01(\tR\tresumeUrl\"[\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
-	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\"\xf1\x02\n" +
+	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xf1\x02\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
