@@ -40,6 +40,8 @@ type Config struct {
 	Parallel int
 	Stall    time.Duration // an attempt fails when no byte moved in either direction for this long
 	Attempts int           // per request
+
+	role profile // whose role gives the credentials if AccessKey is empty; zero: none
 }
 
 // DefaultConfig returns the default sizes and timeouts; the caller adds the bucket.
@@ -54,7 +56,8 @@ const minPart = 5 << 20
 // "%", "?" and "#" have no meaning. getenv (os.Getenv) reads the standard variables of AWS:
 // AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, AWS_REGION or AWS_DEFAULT_REGION, AWS_ACCESS_KEY_ID with
 // AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN. Endpoint and region may also come from the profile
-// in AWS's configuration file.
+// in AWS's configuration file. If the profile has a role_arn, the store assumes that role; a
+// credential_source reads the environment of the process, not getenv.
 func FromURL(address string, getenv func(string) string) (Config, error) {
 	rest, ok := strings.CutPrefix(address, "s3://")
 	bucket, prefix, _ := strings.Cut(rest, "/")
@@ -69,14 +72,11 @@ func FromURL(address string, getenv func(string) string) (Config, error) {
 	}
 	c := DefaultConfig()
 	c.Bucket, c.Prefix = bucket, strings.Trim(prefix, "/")
-	profile, err := readProfile(getenv)
-	if err := cmp.Or(err, profile.checkRole(getenv)); err != nil {
-		return Config{}, err
-	}
-	c.Endpoint = cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), profile.endpoint)
-	c.Region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile.region)
 	if id, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY"); id != "" && secret != "" {
 		c.AccessKey, c.SecretKey, c.SessionToken = id, secret, getenv("AWS_SESSION_TOKEN")
+	}
+	if err := c.applyProfile(getenv); err != nil {
+		return Config{}, err
 	}
 	return c, c.Validate()
 }
@@ -142,6 +142,9 @@ const roleTimeout = 3 * time.Second
 func (c Config) findCredentials() *credentials.Credentials {
 	if c.AccessKey != "" {
 		return credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken)
+	}
+	if c.role != (profile{}) {
+		return credentials.New(&roleProvider{config: c, now: time.Now})
 	}
 	return credentials.NewChainCredentials([]credentials.Provider{
 		&credentials.EnvAWS{},

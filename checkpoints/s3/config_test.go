@@ -88,33 +88,8 @@ s3 =
 			t.Errorf("%v: endpoint %q, region %q, %v; want %q, %q", test.env, c.Endpoint, c.Region, err, test.endpoint, test.region)
 		}
 	}
-	if err := os.WriteFile(path, []byte("[default"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := FromURL("s3://bucket", func(name string) string { return map[string]string{"HOME": home}[name] }); err == nil || !strings.Contains(err.Error(), path) {
-		t.Errorf("malformed file: %v, want an error that names it", err)
-	}
-}
-
-// TestRole checks that a profile with a role is refused, unless the environment has credentials.
-func TestRole(t *testing.T) {
-	dir := t.TempDir()
-	for file, text := range map[string]string{
-		"config":      "[profile batch]\nrole_arn = arn:aws:iam::123456789012:role/train\nsource_profile = default\n",
-		"credentials": "[default]\naws_access_key_id = a\naws_secret_access_key = b\n[old]\nrole_arn = arn:x\n",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, test := range []struct{ profile, variable, want string }{
-		{"", "", ""}, {"batch", "", "role/train"}, {"old", "", "arn:x"}, {"batch", "AWS_ACCESS_KEY_ID", ""}, {"batch", "AWS_WEB_IDENTITY_TOKEN_FILE", ""},
-	} {
-		env := map[string]string{"AWS_CONFIG_FILE": dir + "/config", "AWS_SHARED_CREDENTIALS_FILE": dir + "/credentials", "AWS_PROFILE": test.profile, test.variable: "x"}
-		_, err := FromURL("s3://bucket", func(name string) string { return env[name] })
-		if err == nil != (test.want == "") || err != nil && !(strings.Contains(err.Error(), test.want) && strings.Contains(err.Error(), test.profile)) {
-			t.Errorf("profile %q with %q: %v, want an error with %q", test.profile, test.variable, err, test.want)
-		}
+	if _, err := FromURL("s3://bucket", func(name string) string { return map[string]string{"AWS_CONFIG_FILE": home}[name] }); err == nil || !strings.Contains(err.Error(), home) {
+		t.Errorf("a file that cannot be read: %v, want an error that names it", err)
 	}
 }
 

@@ -2,93 +2,102 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
-	"gopkg.in/ini.v1"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 )
 
-// profile holds the settings of a profile in AWS's configuration file that concern S3.
-type profile struct{ name, region, endpoint, role string }
+// profile names a profile in AWS's shared files.
+type profile struct {
+	name            string
+	configFile      string // empty: none
+	credentialsFile string // empty: none
+	stsEndpoint     string // that gives out the profile's role; empty: Amazon's
+}
 
-// checkRole returns an error if the credentials would come from the role of the profile: the client
-// library does not assume roles, and would pass over the setting. Credentials in the environment
-// have precedence over the profile.
-func (p profile) checkRole(getenv func(string) string) error {
-	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_WEB_IDENTITY_TOKEN_FILE", "MINIO_ROOT_USER", "MINIO_ACCESS_KEY"} {
-		if getenv(name) != "" {
-			return nil
+// findProfile returns the profile AWS_PROFILE (default: "default") in the files AWS_CONFIG_FILE
+// (default: ~/.aws/config) and AWS_SHARED_CREDENTIALS_FILE (default: ~/.aws/credentials).
+func findProfile(getenv func(string) string) profile {
+	findFile := func(variable, name string) string {
+		if home := getenv("HOME"); getenv(variable) == "" && home != "" {
+			return filepath.Join(home, ".aws", name)
+		}
+		return getenv(variable)
+	}
+	return profile{
+		name:       cmp.Or(getenv("AWS_PROFILE"), "default"),
+		configFile: findFile("AWS_CONFIG_FILE", "config"), credentialsFile: findFile("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
+	}
+}
+
+// readSettings returns the settings of the profile. A missing file or profile has none.
+func (p profile) readSettings() (awsconfig.SharedConfig, error) {
+	for _, path := range []string{p.configFile, p.credentialsFile} {
+		// AWS's package would pass over a file that it cannot open.
+		if _, err := os.ReadFile(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return awsconfig.SharedConfig{}, fmt.Errorf("read AWS's configuration file: %w", err)
 		}
 	}
-	if p.role == "" {
+	settings, err := awsconfig.LoadSharedConfigProfile(context.Background(), p.name, func(o *awsconfig.LoadSharedConfigOptions) {
+		o.ConfigFiles, o.CredentialsFiles = []string{p.configFile}, []string{p.credentialsFile}
+	})
+	// A missing source_profile is a fault, and its error wraps this one.
+	if _, missing := err.(awsconfig.SharedConfigProfileNotExistError); err != nil && !missing {
+		return settings, fmt.Errorf("AWS profile %q: %w", p.name, err)
+	}
+	return settings, nil
+}
+
+// applyProfile sets endpoint, region and role. The environment precedes the profile.
+func (c *Config) applyProfile(getenv func(string) string) error {
+	p := findProfile(getenv)
+	hasKeys := slices.ContainsFunc(credentialVariables, func(name string) bool { return getenv(name) != "" })
+	settings, err := p.readSettings()
+	c.Region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), settings.Region)
+	c.Endpoint, p.stsEndpoint = findEndpoint("S3", getenv, settings), findEndpoint("STS", getenv, settings)
+	// A faulty profile does no harm if the environment has keys and an endpoint.
+	if err != nil && (!hasKeys || c.Endpoint == "") {
+		return err
+	}
+	// Credentials of the environment precede the profile, unless they are the source of its role.
+	if settings.RoleARN == "" || hasKeys && settings.CredentialSource != "Environment" {
 		return nil
 	}
-	return fmt.Errorf("AWS profile %q: role_arn %s is not supported: set AWS_PROFILE to another profile, with "+
-		"credential_process = aws configure export-credentials --profile %s", p.name, p.role, p.name)
+	c.role, c.AccessKey, c.SecretKey, c.SessionToken = p, "", "", ""
+	return checkRole(settings)
 }
 
-// readProfile reads the profile AWS_PROFILE (default: "default") from the files AWS_CONFIG_FILE
-// (default: ~/.aws/config) and AWS_SHARED_CREDENTIALS_FILE (default: ~/.aws/credentials). A missing
-// file is an empty profile.
-func readProfile(getenv func(string) string) (profile, error) {
-	file, err := readSettings(getenv, "AWS_CONFIG_FILE", "config")
-	if err != nil {
-		return profile{}, err
-	}
-	shared, err := readSettings(getenv, "AWS_SHARED_CREDENTIALS_FILE", "credentials")
-	if err != nil {
-		return profile{}, err
-	}
-	name := cmp.Or(getenv("AWS_PROFILE"), "default")
-	section := file.Section("profile " + name)
-	if name == "default" && file.HasSection(name) {
-		section = file.Section(name)
-	}
-	p := profile{
-		name: name, region: section.Key("region").String(),
-		role: cmp.Or(shared.Section(name).Key("role_arn").String(), section.Key("role_arn").String()),
-	}
+// findEndpoint returns the URL of a service, or "" for Amazon's.
+func findEndpoint(service string, getenv func(string) string, settings awsconfig.SharedConfig) string {
+	chosen := cmp.Or(getenv("AWS_ENDPOINT_URL_"+service), getenv("AWS_ENDPOINT_URL"))
 	if strings.EqualFold(getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
-		return p, nil
+		return chosen
 	}
-	services := file.Section("services " + section.Key("services").String())
-	p.endpoint = cmp.Or(nestedValue(services.Key("s3"), "endpoint_url"), section.Key("endpoint_url").String())
-	return p, nil
+	ofService, _, _ := settings.GetServiceBaseEndpoint(context.Background(), service) // no error
+	return cmp.Or(chosen, ofService, settings.BaseEndpoint)
 }
 
-// readSettings reads one of AWS's files, which an environment variable may name.
-func readSettings(getenv func(string) string, variable, name string) (*ini.File, error) {
-	path := getenv(variable)
-	if home := getenv("HOME"); path == "" && home != "" {
-		path = filepath.Join(home, ".aws", name)
-	}
-	if path == "" {
-		return ini.Empty(), nil
-	}
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ini.Empty(), nil
-	} else if err != nil {
-		return nil, fmt.Errorf("read AWS's configuration file: %w", err)
-	}
-	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true}, text)
-	if err != nil {
-		return nil, fmt.Errorf("read AWS's configuration file %s: %w", path, err)
-	}
-	return file, nil
-}
+// credentialVariables are the variables that give credentials.
+var credentialVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_WEB_IDENTITY_TOKEN_FILE", "MINIO_ROOT_USER", "MINIO_ACCESS_KEY"}
 
-// nestedValue returns a setting of a service: an indented line below the name of the service.
-func nestedValue(service *ini.Key, name string) string {
-	for _, line := range service.NestedValues() {
-		key, value, _ := strings.Cut(line, "=")
-		if strings.TrimSpace(key) == name {
-			return strings.TrimSpace(value)
-		}
+// checkRole refuses a role that a daemon cannot assume. For a role without a source, AWS's package
+// would ask the machine's metadata service, which the profile does not say.
+func checkRole(s awsconfig.SharedConfig) error {
+	hasSource := s.Source != nil || s.Credentials.HasKeys() ||
+		cmp.Or(s.CredentialSource, s.WebIdentityTokenFile, s.CredentialProcess, s.SSOAccountID, s.LoginSession) != ""
+	switch {
+	case !hasSource:
+		return fmt.Errorf("AWS profile %q: role_arn %s: want source_profile, credential_source or web_identity_token_file too", s.Profile, s.RoleARN)
+	case s.MFASerial != "":
+		return fmt.Errorf("AWS profile %q: mfa_serial needs a person who types codes: set AWS_PROFILE to another profile, with "+
+			"credential_process = aws configure export-credentials --profile %s", s.Profile, s.Profile)
 	}
-	return ""
+	return nil
 }

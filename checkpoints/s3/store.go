@@ -34,7 +34,7 @@ var (
 )
 
 // Open finds the credentials (ErrDenied if there are none) and returns a store. It does not contact
-// the server: a missing bucket is an error of the first operation.
+// the server, except to assume a role: a missing bucket is an error of the first operation.
 func Open(ctx context.Context, c Config) (*Store, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -48,8 +48,8 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	found, err := options.Creds.GetWithContext(&credentials.CredContext{
 		Context: ctx, Client: &http.Client{Timeout: roleTimeout},
 	})
-	if err != nil {
-		return nil, fmt.Errorf("open s3://%s: %w: find credentials: %w", c.Bucket, checkpoints.ErrDenied, err)
+	if err != nil { // only a role fails, and its errors have a kind
+		return nil, fmt.Errorf("open s3://%s: %w", c.Bucket, err)
 	}
 	if found.AccessKeyID == "" {
 		return nil, fmt.Errorf("open s3://%s: %w: no credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set, the shared credentials file has none, "+
