@@ -81,6 +81,9 @@ func startPython(o *Options) (*process, error) {
 		if box.User() != "" && errors.Is(err, os.ErrPermission) {
 			advice = "programs run as " + box.User() + ": want a Python that this user can run, or another --program-user of the worker"
 		}
+		if errors.Is(err, os.ErrPermission) && box.Hides(cmd.Path) {
+			advice = "the worker hides this path from programs: want a Python elsewhere, or --sandbox-allow of the worker"
+		}
 		return nil, fmt.Errorf("how.python: %w; %s", err, advice)
 	}
 	p.pid, p.wait = cmd.Process.Pid, func() string {

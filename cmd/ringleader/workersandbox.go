@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"os"
@@ -48,10 +49,14 @@ func (w *workerFlags) openSandbox(log *slog.Logger) (*sandbox.Sandbox, error) {
 			log.Warn("a path of --sandbox-hide or --sandbox-allow is missing", "error", err)
 		}
 	}
-	return sandbox.New(sandbox.Config{
-		User: w.programUser(), Allow: s.allow, Spare: w.dir, Environment: os.Environ(),
+	box := sandbox.New(sandbox.Config{
+		User: w.programUser(), Allow: s.allow, Spare: cmp.Or(w.cache, w.dir), Environment: os.Environ(),
 		Hide: append([]string{w.cluster.tokenFile, w.metrics.passwordFile, w.dir, w.cache}, s.hide...),
-	}), nil
+	})
+	if box.Closes(sandbox.SharedMemory) {
+		log.Warn("programs cannot use " + sandbox.SharedMemory + ", which multiprocessing needs, because a hidden path lies in it; move --dir, --cache and --token-file elsewhere")
+	}
+	return box, nil
 }
 
 // hideStores returns a function that hides a folder of stores. Programs have no keys for S3.

@@ -38,6 +38,14 @@ func findAccount(name string) (account, error) {
 	return account{uid, gid, u}, nil
 }
 
+// findOwnHome returns the home of this process's user in the list of users, or "".
+func findOwnHome() string {
+	if self, err := user.Current(); err == nil {
+		return self.HomeDir
+	}
+	return ""
+}
+
 func (a account) hasName() bool {
 	_, err := user.LookupId(strconv.Itoa(a.uid))
 	return err == nil

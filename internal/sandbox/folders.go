@@ -14,6 +14,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
+// SharedMemory is the directory in which Python's multiprocessing and PyTorch create files.
+const SharedMemory = "/dev/shm"
+
 // NewFolder creates an empty folder that only commands with it in their Access can use. The caller
 // fills it, calls Chown, and removes it in the end. If this process dies, a later call removes it.
 func (s *Sandbox) NewFolder() (*scratch.Dir, error) {
@@ -36,13 +39,14 @@ func (s *Sandbox) Chown(dir string) error {
 // listRoots returns the directories for private folders, the best one first. All workers of one
 // user choose the same root, so each of them hides the folders of the others. /var/tmp precedes
 // /tmp because the parent of a hidden path takes no new files, and many programs write to /tmp.
+// For the same reason no root lies in /dev/shm.
 func (s *Sandbox) listRoots() (roots []string) {
 	parents := []string{"/var/tmp", "/tmp", s.config.Spare}
 	if chosen := os.TempDir(); chosen != "/tmp" {
 		parents = append([]string{chosen}, parents...)
 	}
 	for _, parent := range parents {
-		if parent != "" {
+		if parent != "" && !strings.HasPrefix(resolve(parent)+"/", SharedMemory+"/") {
 			roots = append(roots, filepath.Join(resolve(parent), "ringleader-"+strconv.Itoa(os.Getuid())))
 		}
 	}

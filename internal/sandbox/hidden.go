@@ -38,6 +38,8 @@ func newHiddenSet(paths []string) *hiddenSet {
 func (h *hiddenSet) add(path string) {
 	info, err := os.Lstat(path)
 	switch {
+	case strings.HasPrefix(path, "/proc/"):
+		return // as for /dev/fd/63: Landlock protects it anyway, and /proc must take new entries
 	case err != nil: // it may appear later
 	case info.Mode()&fs.ModeCharDevice != 0:
 		return // as in AWS_CONFIG_FILE=/dev/null

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -57,27 +58,27 @@ func RunLauncher() {
 	// Only this thread is confined. Exec ends all others, also those of C libraries.
 	runtime.LockOSThread()
 	fd, _ := strconv.Atoi(os.Args[1]) // the parent has formatted it
-	syscall.CloseOnExec(fd)
-	syscall.CloseOnExec(fd + 1)
 	parent := os.NewFile(uintptr(fd), "parent")
 	var o order
 	if gob.NewDecoder(parent).Decode(&o) == nil {
-		_ = gob.NewEncoder(parent).Encode(o.execute(fd + 1)) // the parent may be dead
+		_ = gob.NewEncoder(parent).Encode(o.execute(fd)) // the parent may be dead
 	}
 	syscall.Exit(127)
 }
 
-// execute confines this thread and executes the command. It returns only if a step fails.
-func (o *order) execute(rules int) failure {
+// execute confines this thread and executes the command. It returns only if a step fails. Exec
+// closes the descriptors from socket on, among them those that the parent has inherited itself.
+func (o *order) execute(socket int) failure {
 	for _, step := range []struct {
 		op, path string
 		do       func() error
 	}{
+		{"close files for", o.Path, func() error { return unix.CloseRange(uint(socket), math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) }},
 		{"change the user for", o.Path, o.switchUser},
 		{"drop capabilities for", o.Path, dropCapabilities},
 		{"tie to its parent", o.Path, func() error { return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(o.Pdeathsig), 0, 0, 0) }},
 		{"confine", o.Path, func() error { return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) }},
-		{"confine", o.Path, func() error { return ll.LandlockRestrictSelf(rules, 0) }},
+		{"confine", o.Path, func() error { return ll.LandlockRestrictSelf(socket+1, 0) }},
 		{"chdir", o.Dir, o.enterDir},
 		{"fork/exec", o.Path, func() error { return syscall.Exec(o.Path, o.Args, o.Env) }},
 	} {

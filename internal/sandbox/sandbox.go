@@ -5,6 +5,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -110,7 +111,7 @@ func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access)
 	home, temporary := own+"/home", own+"/tmp"
 	err := os.Mkdir(temporary, 0o700)
 	if err == nil {
-		err = createHome(home, lookUp(cmd.Env, "HOME"), hidden)
+		err = createHome(home, cmp.Or(lookUp(cmd.Env, "HOME"), findOwnHome()), hidden)
 	}
 	if err == nil {
 		err = who.chownTree(own)
@@ -139,6 +140,16 @@ func (s *Sandbox) Run(cmd *exec.Cmd, access Access) error {
 	}
 	defer release()
 	return cmd.Wait()
+}
+
+// Hides tells whether a path is hidden or lies below a hidden one. Allow and Access do not count.
+func (s *Sandbox) Hides(path string) bool {
+	return s != nil && s.abi > 0 && s.findHidden().covers(resolve(path))
+}
+
+// Closes tells whether a directory takes no new files because it lies above a hidden path.
+func (s *Sandbox) Closes(dir string) bool {
+	return s != nil && s.abi > 0 && s.findHidden().parents[resolve(dir)]
 }
 
 // findHidden returns what a command that starts now must not reach.

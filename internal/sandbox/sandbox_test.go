@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
 )
 
 func TestMain(m *testing.M) {
@@ -125,6 +126,9 @@ func TestHidden(t *testing.T) {
 		noError(t, os.Link(dir+"/etc/token", dir+"/etc/twin"))
 		s := New(Config{User: user, Hide: []string{dir + "/etc/token", dir + "/worker", dir + "/links/key"}, Allow: []string{dir + "/worker/shared", dir + "/missing"}})
 		s.Hide(dir + "/stores")
+		if !s.Hides(dir+"/worker/id") || s.Hides(dir+"/etc") || !s.Closes(dir+"/etc") || s.Closes(dir+"/data") {
+			t.Error("Hides and Closes disagree with the paths")
+		}
 		sh := startShell(t, s, dir, Access{Read: []string{dir + "/worker/env"}, Write: []string{dir + "/worker/uv"}})
 		sh.can("cat etc/tokenizer.json data/a/rows worker/env/python", "ls . etc", "echo >data/new && mv data/new data/a/ && cat data/a/new",
 			"mkdir worker/uv/d && mv worker/uv/x worker/uv/d/", "echo >>worker/shared/x", "f=$(mktemp -p /dev/shm) && cat $f && rm $f", "wc /proc/self/environ")
@@ -151,12 +155,12 @@ func TestKubernetesVolume(t *testing.T) {
 }
 
 func TestCredentialsAndHome(t *testing.T) {
-	dir := makeTree(t, "home/.aws/credentials", "home/.config/ringleader/token", "home/.config/tool/settings", "home/.cache/model",
+	dir := makeTree(t, "home/.aws/credentials", "home/.aws/config -> ../../dotfiles/aws", "dotfiles/aws", "home/.config/ringleader/token", "home/.config/tool/settings", "home/.cache/model",
 		"home/data/rows", "keys/aws", "keys/bundle", "unit/token")
 	s := New(Config{Environment: []string{"HOME=" + dir + "/home", "AWS_SHARED_CREDENTIALS_FILE=" + dir + "/keys/aws",
 		"AWS_CA_BUNDLE=" + dir + "/keys/bundle", "AWS_CONFIG_FILE=/dev/null", "CREDENTIALS_DIRECTORY=" + dir + "/unit"}})
 	sh := startShell(t, s, dir, Access{})
-	sh.cannot("cat home/.aws/credentials", "cat home/.config/ringleader/token", "cat keys/aws", "cat unit/token")
+	sh.cannot("cat home/.aws/credentials", "cat dotfiles/aws", "cat home/.config/ringleader/token", "cat keys/aws", "cat unit/token")
 	sh.can("cat keys/bundle /dev/null ~/.cache/model ~/data/rows ~/.config/tool/settings", "mkdir ~/.config/new ~/.new", "echo >~/.cache/more",
 		"test -e home/.cache/more -a ! -e home/.new -a ! -e ~/.aws", `test -z "$HF_TOKEN" -a "$HF_HOME" = /hub`)
 	sh.end()
@@ -190,6 +194,27 @@ func TestCommandsAreSeparate(t *testing.T) {
 			t.Errorf("the home after the end: %v; want it removed", err)
 		}
 	})
+}
+
+// TestInheritedFile: a shell may have opened the token file for the worker, as in /dev/fd/63.
+func TestInheritedFile(t *testing.T) {
+	dir := makeTree(t, "token")
+	opened, err := os.Open(dir + "/token")
+	noError(t, err)
+	defer opened.Close()
+	fd, err := unix.FcntlInt(opened.Fd(), unix.F_DUPFD, 60) // stays open across exec
+	noError(t, err)
+	defer unix.Close(fd)
+	path := "/dev/fd/" + strconv.Itoa(fd)
+	sh := startShell(t, New(Config{Hide: []string{path}}), dir, Access{})
+	sh.can("test ! -e "+path, "cat /proc/self/status")
+	sh.cannot("cat token")
+}
+
+func TestTemporaryFilesInSharedMemory(t *testing.T) {
+	dir := makeTree(t)
+	t.Setenv("TMPDIR", SharedMemory)
+	startShell(t, New(Config{Spare: dir}), dir, Access{}).can("f=$(mktemp -p /dev/shm) && rm $f")
 }
 
 // TestWithoutLandlock: the command still gets a home and a temporary folder.

@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -33,20 +32,25 @@ func findCredentials(environment []string) []string {
 		"/run/secrets", "/var/run/secrets", // Docker and Kubernetes
 		"/run/user/" + strconv.Itoa(os.Getuid()), // keyrings, and the user's service manager
 	}
-	homes := []string{lookUp(environment, "HOME")}
-	if self, err := user.Current(); err == nil {
-		homes = append(homes, self.HomeDir)
-	}
-	for _, home := range homes {
-		for _, name := range []string{".config/ringleader", ".aws", ".ssh", ".kube"} {
-			if home != "" {
-				places = append(places, filepath.Join(home, name))
+	addFolder := func(parent, name string, files ...string) {
+		if parent == "" {
+			return
+		}
+		folder := resolve(filepath.Join(parent, name))
+		places = append(places, filepath.Join(parent, name))
+		for _, file := range files {
+			if target := resolve(filepath.Join(folder, file)); filepath.Dir(target) != folder {
+				places = append(places, target) // a link leads out of the folder
 			}
 		}
 	}
-	if config := lookUp(environment, "XDG_CONFIG_HOME"); config != "" {
-		places = append(places, filepath.Join(config, "ringleader"))
+	for _, home := range []string{lookUp(environment, "HOME"), findOwnHome()} {
+		addFolder(home, ".config/ringleader", "token")
+		addFolder(home, ".aws", "config", "credentials")
+		addFolder(home, ".kube", "config")
+		addFolder(home, ".ssh")
 	}
+	addFolder(lookUp(environment, "XDG_CONFIG_HOME"), "ringleader", "token")
 	for _, entry := range environment {
 		// Such as AWS_CONFIG_FILE, CREDENTIALS_DIRECTORY and GOOGLE_APPLICATION_CREDENTIALS.
 		name, value, _ := strings.Cut(entry, "=")
