@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -35,12 +36,20 @@ type Opener struct {
 	Sandbox *sandbox.Sandbox
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
+	// Log gets what programs print. nil: standard error does.
+	Log *slog.Logger
+	// Relayed is a store that this machine reaches only through others, such as coordinators. It
+	// stands for the store at its URL, and its Close must do nothing. nil: there is none.
+	Relayed checkpoints.Store
 }
 
 // OpenStore opens the store at a path, at file:///PATH or at s3://BUCKET/PREFIX.
 func (o Opener) OpenStore(ctx context.Context, storeURL string) (checkpoints.Store, error) {
 	if storeURL == "" {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("store URL is empty; allowed: %s", storeURLs))
+	}
+	if o.isRelayed(storeURL) {
+		return o.Relayed, nil
 	}
 	limit, err := o.findAllowed(storeURL)
 	if err != nil {
@@ -58,6 +67,10 @@ func (o Opener) OpenStore(ctx context.Context, storeURL string) (checkpoints.Sto
 		return nil, WithStoreCode(err)
 	}
 	return store, nil
+}
+
+func (o Opener) isRelayed(storeURL string) bool {
+	return o.Relayed != nil && o.Relayed.URL() == storeURL
 }
 
 // findAllowed returns the allowed directory that contains a store, which symbolic links must not

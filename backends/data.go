@@ -79,6 +79,20 @@ func explainDataError(field, dataURL string, err error) error {
 
 // LoadJob reads a job file, overrides its fields with set (as in --set), and calls PinData.
 func (o Opener) LoadJob(ctx context.Context, path string, set []string) (job.Spec, model.Trainable, error) {
+	spec, former, err := ReadJob(path, set)
+	if err != nil {
+		return job.Spec{}, nil, err
+	}
+	m, err := o.PinData(ctx, &spec)
+	if err != nil {
+		return job.Spec{}, nil, fmt.Errorf("job file %s: %w", path, err)
+	}
+	return spec, notedModel{m, former}, nil
+}
+
+// ReadJob reads a job file and the text of its program, and overrides fields with set. It needs
+// neither Python nor the data. The notes are about the file.
+func ReadJob(path string, set []string) (spec job.Spec, notes []string, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("read job file: %w", err))
@@ -87,15 +101,27 @@ func (o Opener) LoadJob(ctx context.Context, path string, set []string) (job.Spe
 	if err != nil {
 		return job.Spec{}, nil, err
 	}
-	spec, former, err := job.ParseWithNotes(text, dir, set...)
+	if spec, notes, err = job.ParseWithNotes(text, dir, set...); err == nil {
+		err = readSource(&spec)
+	}
 	if err != nil {
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", path, err))
 	}
-	m, err := o.PinData(ctx, &spec)
-	if err != nil {
-		return job.Spec{}, nil, fmt.Errorf("job file %s: %w", path, err)
+	return spec, notes, nil
+}
+
+// readSource gives a job the text of its program, unless the job has it.
+func readSource(spec *job.Spec) error {
+	p := &spec.What.Program
+	if !spec.What.HasProgram() || p.Source != "" {
+		return nil
 	}
-	return spec, notedModel{m, former}, nil
+	source, err := os.ReadFile(p.File)
+	if err != nil {
+		return fmt.Errorf("what.program.file: %w", err)
+	}
+	p.Source = string(source)
+	return spec.Validate() // the file may be too long
 }
 
 // notedModel is a model with notes about its job file.

@@ -3,7 +3,8 @@ package backends
 import (
 	"context"
 	"errors"
-	"io"
+	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -11,16 +12,30 @@ import (
 // PinJob checks a job against its data, its store and the run that it resumes, as `ringleader job
 // submit` does, and returns what the job lacks.
 func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.Pin, error) {
+	return o.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: resume})
+}
+
+// OpenJob is PinJob, also for forks and with a log.
+func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
+	spec := r.Spec
+	o.Log = r.Log
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}
-	if _, err := o.PinData(ctx, &spec); err != nil {
+	m, err := o.PinData(ctx, &spec)
+	if err != nil {
 		return job.Pin{}, err
 	}
 	if err := o.CheckOwner(ctx, spec.How.Store, spec.What.Digest()); err != nil {
 		return job.Pin{}, err
 	}
-	from, err := o.FindResume(ctx, spec, resume, false, io.Discard)
+	var notes strings.Builder
+	from, err := o.FindResume(ctx, spec, r.Resume, r.Fork, &notes)
+	if r.Log != nil {
+		for _, note := range slices.Concat(m.Notes(), slices.Collect(strings.Lines(notes.String()))) {
+			r.Log.Info(strings.TrimSpace(note))
+		}
+	}
 	p := &spec.What.Program
 	return job.Pin{
 		DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, Shuffle: p.Shuffle,

@@ -84,7 +84,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 	return program.Options{
 		What: spec.What, Python: spec.How.Python, Data: data,
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
-		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment,
+		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
 	}
 }
 

@@ -32,7 +32,7 @@ func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.S
 		store, err = o.OpenStore(ctx, parent)
 		return store, name, err
 	}
-	if IsLocal(runURL) {
+	if IsLocal(runURL) && !o.isRelayed(runURL) {
 		if runURL, err = storeOfRun(runURL); err != nil {
 			return nil, "", err
 		}

@@ -33,7 +33,7 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := s.c.requireLogVersion(ctx); err != nil {
+	if err := s.c.requireLogVersion(ctx, changesVersion); err != nil {
 		return nil, err
 	}
 	for {
@@ -111,18 +111,22 @@ func keepLiveFields(spec job.Spec, assignments []string) (live []string, err err
 	return live, nil
 }
 
-// logVersion counts the extensions of the log that an earlier version would ignore. 1: JobChanged.
-const logVersion = 1
+// logVersion counts the extensions of the log that an earlier version would ignore.
+const (
+	changesVersion  = 1 // JobChanged, QueueChanged
+	replacesVersion = 2 // JobSubmitted.replaces, Demand.fork
+	logVersion      = replacesVersion
+)
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer
 // kinds of log entries. Its state would then differ from ours for ever. A coordinator that does not
 // answer is being replaced, or reads the entries later.
-func (c *Coordinator) requireLogVersion(ctx context.Context) error {
+func (c *Coordinator) requireLogVersion(ctx context.Context, needed int32) error {
 	for _, n := range c.members() {
 		if string(n.ID) == c.disk.id {
 			continue
 		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < logVersion {
+		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err == nil && r.LogVersion < needed {
 			return status.Errorf(codes.FailedPrecondition,
 				"coordinator %s is of an earlier version, which would ignore the change; replace it first", n.Address)
 		}

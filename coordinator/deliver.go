@@ -77,7 +77,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 func newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
 	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards}
 	if state.WaitsForPin(j) {
-		p.Pin, p.ResumeUrl = true, j.ResumeUrl
+		p.Pin, p.ResumeUrl, p.Fork = true, j.ResumeUrl, j.Demand.Fork
 	}
 	return p
 }

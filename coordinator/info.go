@@ -66,7 +66,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		Id: j.Id, Name: j.Demand.Name, State: shownState(j), JobDigest: j.Demand.JobDigest,
 		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
-		MaxWorkers: j.Demand.MaxWorkers,
+		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
 	reason := p.explainState(j)

@@ -11,6 +11,17 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
+// judgePin returns why a worker's answer does not complete a job, or an empty text.
+func judgePin(j *logpb.Job, m *rpcpb.Prepared) string {
+	switch {
+	case m.Error != "" && j.Demand.Fork && !m.Fork:
+		return "it is of an earlier version, which cannot open a fork: " + m.Error
+	case m.Error == "" && m.DataDigest == "":
+		return "it did not report the digest of the data"
+	}
+	return m.Error
+}
+
 // onPinned completes a job with what a worker has read: the digest of the data, and the checkpoint
 // to resume from.
 func (l *leadership) onPinned(sess *session, m *rpcpb.Prepared) error {

@@ -28,7 +28,7 @@ func (s *service) ChangeQueue(ctx context.Context, req *rpcpb.ChangeQueueRequest
 		return nil, status.Error(codes.InvalidArgument,
 			"the default queue, which has the jobs without how.queue, takes no settings; want another name")
 	}
-	if err := s.c.requireLogVersion(ctx); err != nil {
+	if err := s.c.requireLogVersion(ctx, changesVersion); err != nil {
 		return nil, err
 	}
 	q := &logpb.Queue{Name: req.Queue.Name, Weight: cmp.Or(req.Queue.Weight, 1)}

@@ -79,8 +79,8 @@ func (l *leadership) onDispute(sess *session, job string, generation uint64, d *
 // onPrepared records whether a worker is ready for a job. A worker that prepares for a job has
 // dropped the state of any other job.
 func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
-	if j := l.c.fsm.View().Job(m.JobId); j != nil && state.WaitsForPin(j) && m.DataDigest == "" && m.Error == "" {
-		m.Error = "it did not report the digest of the data"
+	if j := l.c.fsm.View().Job(m.JobId); j != nil && state.WaitsForPin(j) {
+		m.Error = judgePin(j, m)
 	}
 	w := l.workers[sess.id]
 	if w.Asked == m.JobId {

@@ -61,6 +61,8 @@ func grpcError(err error) error {
 	case errors.Is(err, state.ErrState), errors.Is(err, state.ErrStale),
 		errors.Is(err, errWrongNode), errors.Is(err, errNoVote):
 		code = codes.FailedPrecondition
+	case errors.Is(err, errForeign):
+		code = codes.PermissionDenied
 	case errors.Is(err, state.ErrConflict):
 		code = codes.DataLoss
 	case errors.Is(err, state.ErrFull):

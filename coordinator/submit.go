@@ -38,10 +38,15 @@ func (s *service) SubmitJob(ctx context.Context, req *rpcpb.SubmitJobRequest) (*
 			return nil, err
 		}
 	}
-	r, err := s.proposeJob(ctx, req, spec, old)
-	if first := s.c.fsm.View().JobByKey(req.Key); errors.Is(err, state.ErrExists) && old == nil && first != nil {
+	r, err := s.proposeJob(ctx, req, spec, old, "")
+	switch first := s.c.fsm.View().JobByKey(req.Key); {
+	case !errors.Is(err, state.ErrExists) || first == nil:
+	case first.Id != old.GetId():
 		// The same submission came twice at once, and the other one has another id in its store.
-		r, err = s.proposeJob(ctx, req, spec, first)
+		r, err = s.proposeJob(ctx, req, spec, first, "")
+	case mayReopen(ctx, req, first) && s.c.requireLogVersion(ctx, replacesVersion) == nil:
+		old = nil
+		r, err = s.proposeJob(ctx, req, spec, nil, first.Id)
 	}
 	if err != nil {
 		return nil, grpcError(err)
@@ -61,8 +66,9 @@ func assignQueue(ctx context.Context, spec *job.Spec, text []byte) ([]byte, erro
 }
 
 // proposeJob submits a job to the log. old is the job that has the request's key already, or nil.
+// replaces is the id of a job that gives up the key, or empty.
 func (s *service) proposeJob(
-	ctx context.Context, req *rpcpb.SubmitJobRequest, spec job.Spec, old *logpb.Job,
+	ctx context.Context, req *rpcpb.SubmitJobRequest, spec job.Spec, old *logpb.Job, replaces string,
 ) (state.Result, error) {
 	id := "job-" + strings.ToLower(rand.Text()[:10])
 	if old != nil {
@@ -71,6 +77,11 @@ func (s *service) proposeJob(
 	named, err := s.nameStore(spec, req.Key, id, old)
 	if err != nil {
 		return state.Result{}, fmt.Errorf("%w: %w", state.ErrInvalid, err)
+	}
+	if req.Unpinned && old == nil {
+		if err := s.c.checkPlaces(ctx, &named, req.ResumeUrl); err != nil {
+			return state.Result{}, err
+		}
 	}
 	text := req.Spec
 	if named.What.Program.DataSample = repeatSample(named, old); named != spec {
@@ -81,33 +92,19 @@ func (s *service) proposeJob(
 	demand := demandOf(&named)
 	// Also with a digest, a worker has to check the data and find the checkpoint to resume from.
 	demand.StorePlace, demand.Unpinned = req.StorePlace, demand.Unpinned || req.Unpinned
-	return s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{
+	demand.Fork = req.Fork && demand.Unpinned
+	submitted := &logpb.JobSubmitted{
 		JobId: id, Key: req.Key, Spec: text, Demand: demand, ResumeUrl: req.ResumeUrl, ResumeStep: req.ResumeStep,
-		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry,
-		Earlier: earlierCheckpoints(req)}}})
-}
-
-// repeatSample returns the data sample with which a submission is compared with the old job of its
-// key, which may be nil. Samples of the same data differ in their length: a faster machine hashes
-// more examples, and an earlier version none.
-func repeatSample(spec job.Spec, old *logpb.Job) string {
-	own := spec.What.Program.DataSample
-	if old == nil || own == "" {
-		return own
+		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry || mayReopen(ctx, req, old),
+		Earlier: earlierCheckpoints(req), Replaces: replaces,
 	}
-	for sample := own; ; sample = sample[:max(0, strings.LastIndexByte(sample, ' '))] {
-		spec.What.Program.DataSample = sample
-		if text, err := job.Canonical(spec); err == nil && state.HasSpec(old, text) {
-			return sample
-		}
-		if sample == "" {
-			break
-		}
+	if mayReopen(ctx, req, old) && old.Demand.Fork != demand.Fork { // it may have failed for that
+		return state.Result{}, fmt.Errorf("submit under key %q: %w: job %s differs in --fork", req.Key, state.ErrExists, old.Id)
 	}
-	if first, err := job.FromCanonical(old.Spec); err == nil && strings.HasPrefix(first.What.Program.DataSample, own) {
-		return first.What.Program.DataSample
+	if old != nil {
+		alignRepeat(submitted, named, old)
 	}
-	return own
+	return s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: submitted}})
 }
 
 // nameStore returns the spec with the final how.store. A repeated submission without how.store gets

@@ -23,7 +23,7 @@ const maxFile = 1 << 30
 // also reads files of events that other programs have put there. After damage to a file, Read
 // returns what it could read, and an error that wraps checkpoints.ErrCorrupt.
 func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
-	objects, err := store.List(ctx, dir+"/")
+	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list curves: %w", err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// dir is the directory of the curves in a run's store.
-const dir = "metrics"
+// Dir is the directory of the curves in a run's store.
+const Dir = "metrics"
 
 // Rank 0 stores a new file after this time or number of steps, since objects in S3 cannot grow. In
 // a long generation a file has a hundredth of the steps, so that a run of weeks has some hundred
@@ -172,7 +172,7 @@ func (s *Storing) findNewest(ctx context.Context, store checkpoints.Store) error
 	if s.found {
 		return nil
 	}
-	files, err := store.List(ctx, dir+"/")
+	files, err := store.List(ctx, Dir+"/")
 	if errors.Is(err, checkpoints.ErrDenied) {
 		s.stored = s.to.Step // unknown; this generation's steps are certainly not there
 	} else if err != nil {
@@ -207,10 +207,10 @@ func findNewestCheckpoint(ctx context.Context, store checkpoints.Store) (ringlea
 // the order of their names, which begin with a time or, after a clock that was ahead, with a later
 // number.
 func fileName(number int64, g ringleader.Generation, last ringleader.Step) string {
-	return fmt.Sprintf("%s/events.out.tfevents.%010d.generation-%06d.step-%d", dir, number, g, last)
+	return fmt.Sprintf("%s/events.out.tfevents.%010d.generation-%06d.step-%d", Dir, number, g, last)
 }
 
-var namePattern = regexp.MustCompile(`^` + dir + `/events\.out\.tfevents\.(\d{10})\.generation-\d+\.step-(\d+)$`)
+var namePattern = regexp.MustCompile(`^` + Dir + `/events\.out\.tfevents\.(\d{10})\.generation-\d+\.step-(\d+)$`)
 
 // parseName returns the number and the last step in the name of a file.
 func parseName(name string) (number int64, last ringleader.Step, ok bool) {

@@ -222,7 +222,7 @@ func TestTextOfAProgram(t *testing.T) {
 	for _, text := range []string{"a\u0085b", "\x00\x7f\u009f\u00a0\u2028\ufeff\uffff\U0001F40B"} {
 		source, _ := json.Marshal(text)
 		body := submission{Job: fmt.Appendf(nil, `{"what": {"steps": 1, "program": {"file": "a.py", "source": %s}}}`, source)}
-		req, err := body.makeRequest()
+		req, err := body.makeRequest(t.Context(), nil)
 		if err != nil {
 			t.Errorf("%+q: %v", text, err)
 		} else if spec, err := job.FromCanonical(req.Spec); err != nil || spec.What.Program.Source != text {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/runlog"
@@ -34,8 +35,12 @@ type Config struct {
 	// ReadCurves returns the curves that are stored with a job. nil: curves begin where the
 	// leader's memory does.
 	ReadCurves func(context.Context, api.Job) ([]api.Curve, error)
-	// ReadLogs returns the lines of a job's workers after a time, or of one worker. nil: 404.
+	// ReadLogs returns the lines of a job's workers after a time, or of one worker. nil: the
+	// gateway reads them in the job's store.
 	ReadLogs func(ctx context.Context, j api.Job, worker string, after time.Time) ([]runlog.Line, error)
+	// OpenStore opens the store of the job with an id, for any caller. nil: the coordinators read
+	// the store, if the caller's token allows it.
+	OpenStore func(ctx context.Context, id string) (checkpoints.Store, error)
 	// Metrics answers GET /metrics. nil: 404.
 	Metrics http.Handler
 
@@ -106,6 +111,7 @@ func (g *Gateway) newRoutes() http.Handler {
 		"GET /v1/jobs/{id}/events":      streamEvents,
 		"GET /v1/jobs/{id}/series":      inJSON(g.getSeries),
 		"GET /v1/jobs/{id}/logs":        g.getLogs,
+		"GET /v1/jobs/{id}/weights":     g.getWeights,
 		"GET /v1/workers":               inJSON(listWorkers),
 		"POST /v1/workers/{id}/drain":   inJSON(drainWorker),
 		"POST /v1/workers/{id}/undrain": undrainWorker,

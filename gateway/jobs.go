@@ -2,16 +2,15 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
@@ -34,17 +33,18 @@ func getJob(r *http.Request, s *session) (any, error) {
 // submission is the body of POST /v1/jobs.
 type submission struct {
 	Job    json.RawMessage `json:"job"`    // as in a job file
-	Resume string          `json:"resume"` // run or checkpoint to continue from
+	Resume string          `json:"resume"` // run, checkpoint or job to continue from
+	Fork   bool            `json:"fork"`   // Resume may be of a job with another "what"
 }
 
 // submitJob submits a job whose data the caller need not be able to read: the first worker reports
 // the digest of the data.
 func submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	var body submission
-	if err := readBody(r, &body, `{"job": {...}, "resume": URL}`); err != nil {
+	if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
 		return err
 	}
-	req, err := body.makeRequest()
+	req, err := body.makeRequest(r.Context(), s)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	return nil
 }
 
-func (b *submission) makeRequest() (*rpcpb.SubmitJobRequest, error) {
+func (b *submission) makeRequest(ctx context.Context, s *session) (*rpcpb.SubmitJobRequest, error) {
 	doc, err := writePlainJSON(b.Job)
 	if err != nil {
 		return nil, err
@@ -71,21 +71,27 @@ func (b *submission) makeRequest() (*rpcpb.SubmitJobRequest, error) {
 	if err != nil {
 		return nil, describeJobErrors(err)
 	}
-	for field, place := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data, "what.start.from": spec.What.Start.From} {
+	resume, err := b.findResume(ctx, s)
+	if err == nil {
+		spec.What.Start.From, err = findSource(ctx, s, "what.start.from", spec.What.Start.From)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for field, place := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data} {
 		// The coordinators may have a place for stores, and a program may have data of its own.
 		if place == "" && (field != "what.data" || spec.What.HasProgram()) {
 			continue
 		}
-		if !strings.Contains(place, "://") && !filepath.IsAbs(place) {
-			return nil, refuseValue(field, place,
-				"a place that the workers reach: /PATH, file:///PATH, s3://BUCKET/PREFIX")
+		if !isSharedPlace(place) {
+			return nil, refuseValue(field, place, sharedPlaces)
 		}
 	}
 	canonical, err := job.Canonical(spec)
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: b.Resume}, nil
+	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: b.Fork}, nil
 }
 
 // writePlainJSON writes an object with as few escapes as possible. Job files are YAML, which has

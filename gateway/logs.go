@@ -1,67 +1,85 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/runlog"
 )
-
-// logPause is the time between two looks at the logs of a job. Workers store new lines within 10
-// seconds.
-const logPause = 2 * time.Second
 
 // getLogs answers with the log lines of a job's workers. If the query says so, it goes on with new
 // lines until the job ends.
 func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) error {
-	if g.ReadLogs == nil {
-		return refuse(http.StatusNotFound,
-			"this server cannot read the stores of jobs; ringleader dashboard and ringleader job logs can")
-	}
-	q := r.URL.Query()
-	follow := q.Get("follow") == "true"
+	ctx, q := r.Context(), r.URL.Query()
 	if text := q.Get("follow"); text != "" && text != "true" && text != "false" {
 		return refuseValue("follow", text, "true or false")
 	}
+	j, err := s.Get(ctx, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	read, closeLogs, err := g.openLogs(ctx, s, api.DescribeJob(j), q.Get("worker"))
+	if err != nil {
+		return err
+	}
+	defer closeLogs()
+	var hasEnded func() (bool, error)
+	if q.Get("follow") == "true" {
+		hasEnded = func() (bool, error) {
+			now, err := s.Get(ctx, j.Id)
+			return api.HasEnded(api.StateName(now.GetState())), err
+		}
+	}
 	var out *stream
-	var last time.Time
-	for began := false; ; began = true {
-		j, err := s.Get(r.Context(), r.PathValue("id"))
-		if err != nil {
-			return endText(began, err)
-		}
-		d := api.DescribeJob(j) // before the logs are read: they are complete if the job has ended
-		lines, err := g.ReadLogs(r.Context(), d, q.Get("worker"), last)
-		if err != nil {
-			return endText(began, err)
-		}
-		if !began {
+	err = runlog.Follow(ctx, read, hasEnded, func(lines []runlog.Line) error {
+		if out == nil {
 			out = openStream(w, "text/plain; charset=utf-8", "\n")
-			defer out.close()
 		}
 		for _, l := range lines {
-			last = l.Time
 			if _, err := fmt.Fprintln(out, l); err != nil {
-				return nil // the client has gone
+				return err
 			}
 		}
-		if !follow || api.HasEnded(d.State) || out.flush() != nil {
-			return nil
-		}
-		select {
-		case <-time.After(logPause):
-		case <-r.Context().Done():
-			return nil
-		}
+		return out.flush()
+	})
+	if out == nil {
+		return err
 	}
+	out.close()
+	abortAnswer(err)
+	return nil
 }
 
-// endText returns an error, unless the answer has begun. The text then ends without its last chunk,
-// so that the client notices.
-func endText(began bool, err error) error {
-	if began {
+// openLogs returns a function that returns new lines of a job's workers, or of one.
+func (g *Gateway) openLogs(
+	ctx context.Context, s *session, j api.Job, worker string,
+) (readNew func() ([]runlog.Line, error), closeLogs func(), _ error) {
+	if g.ReadLogs != nil {
+		var last time.Time
+		return func() ([]runlog.Line, error) {
+			lines, err := g.ReadLogs(ctx, j, worker, last)
+			if len(lines) > 0 {
+				last = lines[len(lines)-1].Time
+			}
+			return lines, err
+		}, func() {}, nil
+	}
+	store, err := g.openStore(ctx, s, j.ID)
+	if err != nil {
+		return nil, nil, err
+	}
+	reader := runlog.Reader{Only: ringleader.WorkerID(worker)}
+	return func() ([]runlog.Line, error) { return reader.ReadNew(ctx, store) }, store.Close, nil
+}
+
+// abortAnswer ends an answer that has begun without its last bytes, if there is an error. So the
+// client notices.
+func abortAnswer(err error) {
+	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	return err
 }

@@ -179,7 +179,8 @@ func (g *Gateway) showJob(w http.ResponseWriter, r *http.Request, s *session) er
 	}
 	v := newJobView(api.DescribeJob(got.Job), g.readCurves(r.Context(), got, drawnPoints), time.Now())
 	v.frame = g.newFrame(s, v.Job.Name, "jobs")
-	v.CanSteer, v.HasLogs, v.SameBits = maySteer(s, got.Job), g.ReadLogs != nil, findSameBits(&v.Job, newest.Jobs)
+	v.CanSteer, v.SameBits = maySteer(s, got.Job), findSameBits(&v.Job, newest.Jobs)
+	v.Files = g.viewFiles(r.Context(), s, v.Job)
 	if !v.Ended {
 		v.Live = "/jobs/" + url.PathEscape(v.Job.ID) + "/live"
 	}

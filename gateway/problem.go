@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/job"
@@ -103,6 +104,8 @@ func describeProblem(err error) *problem {
 		p.Status, p.Detail = http.StatusRequestEntityTooLarge, fmt.Sprintf("the request has more than %d bytes",
 			tooLarge.Limit)
 	case errors.Is(err, client.ErrNoLeader), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		p.Status = http.StatusServiceUnavailable
+	case errors.Is(err, checkpoints.ErrUnavailable):
 		p.Status = http.StatusServiceUnavailable
 	default:
 		if s, found := statusOf[status.Code(err)]; found {

@@ -32,7 +32,7 @@ type jobView struct {
 	specText
 	Ended    bool
 	CanSteer bool
-	HasLogs  bool
+	Files    filesView
 	Left     string // time until the end, or the time that the job took
 	Speed    float64
 	jobKind
@@ -174,6 +174,9 @@ func findSameBits(j *api.Job, jobs []*rpcpb.JobInfo) (same []api.Job) {
 }
 
 // maySteer reports whether the coordinators would let the caller control the job.
-func maySteer(s *session, j *rpcpb.JobInfo) bool {
-	return s.role == identity.Admin || s.role == identity.Submitter && s.name == j.Owner
+func maySteer(s *session, j *rpcpb.JobInfo) bool { return isOwner(s, j.Owner) }
+
+// isOwner reports whether the caller has the rights of a job's owner.
+func isOwner(s *session, owner string) bool {
+	return s.role == identity.Admin || s.role == identity.Submitter && s.name == owner
 }

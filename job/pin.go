@@ -1,6 +1,18 @@
 package job
 
-import "github.com/ringleader-dev/ringleader"
+import (
+	"log/slog"
+
+	"github.com/ringleader-dev/ringleader"
+)
+
+// PinRequest asks a worker to open a job for its submitter.
+type PinRequest struct {
+	Spec   Spec
+	Resume string       // run or checkpoint to continue from, or empty
+	Fork   bool         // Resume may be of a job with another "what"
+	Log    *slog.Logger // of the job, for notes and what a program prints; may be nil
+}
 
 // Pin is what a job lacks if its submitter cannot read the data. The first worker finds it out.
 type Pin struct {

@@ -31,15 +31,44 @@ type Line struct {
 
 // Read returns the lines of all workers, or of one, by time. Lines before a time are left out.
 func Read(ctx context.Context, store checkpoints.Store, only ringleader.WorkerID, after time.Time) ([]Line, error) {
+	return (&Reader{Only: only, after: after}).ReadNew(ctx, store)
+}
+
+// Reader follows the logs of a job. Workers store their lines at different times, so it remembers
+// for each worker how far it has read. The zero value reads the lines of all workers.
+type Reader struct {
+	Only ringleader.WorkerID // empty: all workers
+
+	after time.Time
+	read  map[ringleader.WorkerID]position
+}
+
+// position is what a Reader has returned of a worker's log.
+type position struct {
+	object checkpoints.Info
+	last   time.Time
+}
+
+// ReadNew returns the lines that no earlier call has returned, by time. It reads only the logs that
+// have changed. After an error, the next call returns the same lines.
+func (r *Reader) ReadNew(ctx context.Context, store checkpoints.Store) ([]Line, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list logs: %w", err)
 	}
 	var all []Line
+	read := map[ringleader.WorkerID]position{}
+	maps.Copy(read, r.read)
 	for _, o := range objects {
-		id, err := url.PathUnescape(strings.TrimSuffix(path.Base(o.Name), ".jsonl"))
+		name, err := url.PathUnescape(strings.TrimSuffix(path.Base(o.Name), ".jsonl"))
+		id := ringleader.WorkerID(name)
+		before, known := read[id]
+		if !known {
+			before.last = r.after
+		}
 		// The clock of the store may differ from the workers'.
-		if err != nil || only != "" && ringleader.WorkerID(id) != only || o.Modified.Before(after.Add(-time.Hour)) {
+		if err != nil || r.Only != "" && id != r.Only || o.Modified.Before(r.after.Add(-time.Hour)) ||
+			known && o.Size == before.object.Size && o.Modified.Equal(before.object.Modified) {
 			continue
 		}
 		text, err := checkpoints.ReadObject(ctx, store, o.Name, 2*maxBytes)
@@ -48,13 +77,18 @@ func Read(ctx context.Context, store checkpoints.Store, only ringleader.WorkerID
 		} else if err != nil {
 			return nil, fmt.Errorf("read log: %w", err)
 		}
+		now := position{o, before.last}
 		for line := range bytes.Lines(text) {
-			if l, ok := parseLine(line); ok && l.Time.After(after) {
-				l.Worker = ringleader.WorkerID(id)
-				all = append(all, l)
+			if l, ok := parseLine(line); ok && l.Time.After(before.last) {
+				l.Worker = id
+				if all = append(all, l); l.Time.After(now.last) {
+					now.last = l.Time
+				}
 			}
 		}
+		read[id] = now
 	}
+	r.read = read
 	slices.SortStableFunc(all, func(a, b Line) int { return a.Time.Compare(b.Time) })
 	return all, nil
 }

@@ -36,7 +36,8 @@ type Target struct {
 // store never delays a line. Log implements io.Writer for whole lines.
 type Log struct {
 	to    Target
-	grown chan struct{} // capacity 1
+	grown chan struct{}      // capacity 1
+	flush chan chan struct{} // closed when the attempt has ended
 	end   chan struct{}
 	done  chan struct{}
 
@@ -47,7 +48,10 @@ type Log struct {
 
 // New starts a log, which the caller must close.
 func New(to Target) *Log {
-	l := &Log{to: to, grown: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{})}
+	l := &Log{
+		to: to, grown: make(chan struct{}, 1), flush: make(chan chan struct{}),
+		end: make(chan struct{}), done: make(chan struct{}),
+	}
 	go l.run()
 	return l
 }
@@ -87,23 +91,45 @@ func (l *Log) Close() {
 	<-l.done
 }
 
+// Flush stores the lines so far. It returns when they are stored, the attempt has failed, or ctx
+// has ended.
+func (l *Log) Flush(ctx context.Context) {
+	tried := make(chan struct{})
+	select {
+	case l.flush <- tried:
+		select {
+		case <-tried:
+		case <-ctx.Done():
+		}
+	case <-l.done:
+	case <-ctx.Done():
+	}
+}
+
 func (l *Log) run() {
 	defer close(l.done)
 	found := false // the lines of an earlier process are known
+	var due <-chan time.Time
 	for ended := false; !ended; {
+		var tried chan struct{}
 		select {
 		case <-l.grown:
-			select {
-			case <-time.After(storeGap):
-			case <-l.end:
-				ended = true
+			if due == nil {
+				due = time.After(storeGap)
 			}
+			continue
+		case <-due:
+		case tried = <-l.flush:
 		case <-l.end:
 			ended = true
 		}
+		due = nil
 		if err := l.store(&found); err != nil {
 			l.to.Log.Warn("store log", "error", err)
 			l.wake()
+		}
+		if tried != nil {
+			close(tried)
 		}
 	}
 }

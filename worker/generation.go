@@ -174,6 +174,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 		}
 	}
 	if err != nil {
+		g.agent.lines.flush(ctx, g.assign.JobId) // so that a failed job has its reason in the log
 		return g.blameSelf(err)
 	}
 	g.storeTime.Store(int64(g.saver.SlowTime(g.replica.Size())))

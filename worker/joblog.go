@@ -16,21 +16,31 @@ import (
 )
 
 // jobLog adds the job, the generation and the step to each line that the worker logs while it has a
-// job, and keeps these lines for the job's store. The control loop of the worker calls begin and
-// end.
+// job, and keeps these lines for the job's store. The control loop of the worker calls begin,
+// prepare and end.
 type jobLog struct {
 	cfg     *Config
 	own     *slog.Logger          // without the job's log
 	place   atomic.Pointer[place] // nil: the worker has no job
 	step    atomic.Int64
 	storing sync.WaitGroup
+
+	mu      sync.Mutex // of changes of place, and of closing
+	closing closing
 }
 
-// place is a generation in which the worker is or was last.
+// closing is the log that has ended last.
+type closing struct {
+	job  string
+	done chan struct{} // closed when its lines are stored
+}
+
+// place is a generation in which the worker is or was last, or the preparation of a job.
 type place struct {
 	job        string
 	generation uint64
 	lines      *runlog.Log
+	preparing  bool
 }
 
 // openJobLog makes cfg.Log write to the log of the job too.
@@ -43,29 +53,90 @@ func openJobLog(cfg *Config) *jobLog {
 
 // begin says that the worker has a new generation.
 func (l *jobLog) begin(id string, generation uint64, how job.How) {
-	p := &place{job: id, generation: generation}
-	if old := l.place.Load(); old != nil && old.job == id {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.enterLocked(&place{job: id, generation: generation}, how)
+}
+
+// prepare says that the worker opens a job outside of a generation. The caller calls done when the
+// job is open, or has failed to open.
+func (l *jobLog) prepare(id string, how job.How) (done func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if old := l.place.Load(); old != nil && old.job == id && !old.preparing {
+		return func() {} // the worker has left a generation of the job
+	}
+	p := &place{job: id, preparing: true}
+	l.step.Store(0)
+	l.enterLocked(p, how)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.place.Load() == p {
+			l.endLocked()
+		}
+	}
+}
+
+// enterLocked makes p the worker's place. A place of the same job passes on its log.
+func (l *jobLog) enterLocked(p *place, how job.How) {
+	if old := l.place.Load(); old != nil && old.job == p.job {
 		p.lines = old.lines
 	} else {
-		l.end()
+		l.endLocked()
+		before := l.closing
+		open := func(ctx context.Context) (checkpoints.Store, error) {
+			if before.job == p.job { // both logs write the same object
+				select {
+				case <-before.done:
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}
+			return l.cfg.OpenStore(ctx, how.Store)
+		}
 		p.lines = runlog.New(runlog.Target{
-			Open:  func(ctx context.Context) (checkpoints.Store, error) { return l.cfg.OpenStore(ctx, how.Store) },
-			Limit: time.Duration(how.Deadlines.Store), Worker: ringleader.WorkerID(l.cfg.ID), Log: l.own,
+			Open: open, Limit: time.Duration(how.Deadlines.Store), Worker: ringleader.WorkerID(l.cfg.ID), Log: l.own,
 		})
 	}
 	l.place.Store(p)
 }
 
-// end says that the worker has no job. The last lines are stored in the background.
+// flush stores the lines so far, if they are of this job. It waits at most flushLimit.
+func (l *jobLog) flush(ctx context.Context, id string) {
+	if p := l.place.Load(); p != nil && p.job == id {
+		ctx, cancel := context.WithTimeout(ctx, flushLimit)
+		defer cancel()
+		p.lines.Flush(ctx)
+	}
+}
+
+// flushLimit is how long a worker's report about a job waits for the job's log.
+const flushLimit = 2 * time.Second
+
+// end says that the worker is in no generation any more. The last lines are stored in the
+// background. A preparation keeps its log.
 func (l *jobLog) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.place.Load(); p != nil && !p.preparing {
+		l.endLocked()
+	}
+}
+
+func (l *jobLog) endLocked() {
 	if p := l.place.Swap(nil); p != nil {
-		l.storing.Go(p.lines.Close)
+		done := make(chan struct{})
+		l.closing = closing{p.job, done}
+		l.storing.Go(func() { p.lines.Close(); close(done) })
 	}
 }
 
 // close stores the last lines, and waits.
 func (l *jobLog) close() {
-	l.end()
+	l.mu.Lock()
+	l.endLocked()
+	l.mu.Unlock()
 	l.storing.Wait()
 }
 

@@ -29,18 +29,23 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &preparation{job: m.JobId, cancel: cancel, done: make(chan struct{})}
 	a.preparation.Store(p)
+	spec, err := job.FromCanonical(m.Spec)
+	endLog := func() {}
+	if err == nil {
+		endLog = a.lines.prepare(m.JobId, spec.How)
+	}
 	go func() {
 		defer close(p.done)
 		defer cancel()
+		defer endLog()
 		if before != nil {
 			before.stop()
 		}
 		answer := &rpcpb.Prepared{JobId: m.JobId}
-		spec, err := job.FromCanonical(m.Spec)
 		switch {
 		case err != nil:
 		case m.Pin:
-			err = a.pinJob(ctx, spec, m.ResumeUrl, answer)
+			err = a.pinJob(ctx, spec, m, answer)
 		default:
 			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, convertShards(m.Shards))
 		}
@@ -53,6 +58,9 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 		} else {
 			a.cfg.Log.Info("prepared to join", "job", m.JobId)
 		}
+		if err != nil {
+			a.lines.flush(ctx, m.JobId) // so that a failed job has its reason in the log
+		}
 		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Prepared{Prepared: answer}})
 		if r := a.replicaOf(m.JobId); err != nil && r != nil {
 			a.endIfBroken(r)
@@ -61,11 +69,17 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 }
 
 // pinJob reads what the submitter of a job could not.
-func (a *agent) pinJob(ctx context.Context, spec job.Spec, resume string, answer *rpcpb.Prepared) error {
-	if a.cfg.PinJob == nil {
+func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, answer *rpcpb.Prepared) (err error) {
+	var pin job.Pin
+	switch answer.Fork = m.Fork; {
+	case a.cfg.OpenJob != nil:
+		log := a.cfg.Log.With("job", m.JobId)
+		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log})
+	case a.cfg.PinJob != nil && !m.Fork:
+		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)
+	default:
 		return errors.New("this worker cannot check a job whose data digest was not submitted")
 	}
-	pin, err := a.cfg.PinJob(ctx, spec, resume)
 	answer.Examples, answer.Numerics, answer.Shuffle = int64(pin.Examples), pin.Numerics, pin.Shuffle
 	answer.StartFrom, answer.StartState = pin.Start.From, pin.Start.State
 	answer.DataSample = pin.DataSample

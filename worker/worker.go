@@ -57,6 +57,8 @@ type Config struct {
 	// PinJob reads the digest of a job's data, and finds the checkpoint to resume from. nil: jobs
 	// that lack the digest go to other workers.
 	PinJob func(ctx context.Context, spec job.Spec, resume string) (job.Pin, error)
+	// OpenJob takes the place of PinJob, unless it is nil. It also opens forks.
+	OpenJob func(ctx context.Context, r job.PinRequest) (job.Pin, error)
 	// NoPrograms tells the leader that OpenSource refuses jobs with a what.program; optional.
 	NoPrograms bool
 	// versions of the libraries that decide bits, for manifests; optional

@@ -18,7 +18,9 @@ import (
 func newCheckpoint() *cobra.Command {
 	return newGroup("checkpoint", "List, check, export and import checkpoints", `
 URL names a run or one of its checkpoints. A run is the directory of "ringleader
-local", or the store of a job: a path, file:///PATH, or s3://BUCKET/PREFIX.
+local", or the store of a job: a path, file:///PATH, or s3://BUCKET/PREFIX. The id or
+key of a job stands for its store, also in ID/step-00000300-1234abcd. If this machine
+cannot read the store of your job, the coordinators read it for you.
 
 For a run, the commands use the newest good checkpoint.`,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
@@ -31,42 +33,53 @@ func checkpointList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list URL", Short: "List the checkpoints of a run",
 		Example: "  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint list s3://bucket/run --json",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := runs.ListCheckpoints(cmd.Context(), opener, args[0])
-			if err != nil {
-				return err
-			}
-			const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tDIRECTORY"
-			return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
-				if c.Error != "" {
-					return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s (%s)", c.Step, c.Directory, c.Error)
-				}
-				return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
-					float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
-			})
-		},
 	}
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
+		list, err := runs.ListCheckpoints(cmd.Context(), run.opener, run.url)
+		if err != nil {
+			return err
+		}
+		const header = "STEP\tSTATE DIGEST\tJOB DIGEST\tSIZE\tFILES\tWRITTEN\tDIRECTORY"
+		return printList(cmd.OutOrStdout(), asJSON, list, header, func(c runs.ListedCheckpoint) string {
+			if c.Error != "" {
+				return fmt.Sprintf("%d\t-\t-\t-\t-\t-\t%s (%s)", c.Step, c.Directory, c.Error)
+			}
+			return fmt.Sprintf("%d\t%s\t%s\t%.1f MiB\t%d\t%s\t%s", c.Step, c.StateDigest, c.JobDigest,
+				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
+		})
+	})
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// withCheckpoint returns a command's RunE, which loads the checkpoint that the argument names.
-func withCheckpoint(do func(io.Writer, *backends.Checkpoint) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		c, err := opener.LoadCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
+// addRunE gives a command its RunE, which calls do with the run that the argument names, and the
+// flags with which it finds jobs.
+func addRunE(cmd *cobra.Command, do func(*cobra.Command, foundRun) error) *cobra.Command {
+	var cluster clusterFlags
+	cluster.registerFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		coordinators := cluster.connect()
+		defer coordinators.close()
+		run, err := coordinators.findRun(cmd.Context(), args[0])
 		if err != nil {
 			return err
 		}
-		return do(cmd.OutOrStdout(), c)
+		return do(cmd, run)
 	}
+	return cmd
 }
 
 func checkpointShow() *cobra.Command {
-	return &cobra.Command{
+	return addRunE(&cobra.Command{
 		Use: "show URL", Short: "Show the state, the files and the tensors of a checkpoint",
 		Example: "  ringleader checkpoint show demo-run/faulted",
-		RunE:    withCheckpoint(printCheckpoint),
-	}
+	}, func(cmd *cobra.Command, run foundRun) error {
+		c, err := run.opener.LoadCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
+		if err != nil {
+			return err
+		}
+		return printCheckpoint(cmd.OutOrStdout(), c)
+	})
 }
 
 func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
@@ -101,27 +114,26 @@ func checkpointVerify() *cobra.Command {
 		Long: "If a checkpoint is damaged, the exit code is 3.",
 		Example: "  ringleader checkpoint verify s3://bucket/run/step-00000300-1234abcd\n" +
 			"  ringleader checkpoint verify s3://bucket/run --all",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return runs.VerifyCheckpoints(cmd.Context(), opener, args[0], all, cmd.OutOrStdout())
-		},
 	}
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
+		return runs.VerifyCheckpoints(cmd.Context(), run.opener, run.url, all, cmd.OutOrStdout())
+	})
 	cmd.Flags().BoolVar(&all, "all", false, "verify all checkpoints of a run, not only the newest")
 	return cmd
 }
 
 func checkpointDigest() *cobra.Command {
-	return &cobra.Command{
+	return addRunE(&cobra.Command{
 		Use: "digest URL", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := opener.VerifyCheckpoint(cmd.Context(), args[0], cmd.ErrOrStderr())
-			if err == nil {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), c.Manifest.State)
-			}
-			return err
-		},
-	}
+	}, func(cmd *cobra.Command, run foundRun) error {
+		c, err := run.opener.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
+		if err == nil {
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), c.Manifest.State)
+		}
+		return err
+	})
 }
 
 func checkpointExport() *cobra.Command {
@@ -134,29 +146,31 @@ The file has all tensors of the model under their names, the frozen ones too.
 With --dir, the function export(model, directory) of the job's program writes
 the model in its own way, for example as an adapter of LoRA.`,
 		Example: "  ringleader checkpoint export demo-run/faulted --out model.safetensors\n" +
+			"  ringleader checkpoint export job-abcdefghij --out model.safetensors\n" +
 			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if (out == "") == (dir == "") {
-				return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
-			}
-			load, written := opener.LoadCheckpoint, dir+": the model"
-			if dir != "" {
-				load = opener.LoadCheckpointWithJob
-			}
-			c, err := load(cmd.Context(), args[0], cmd.ErrOrStderr())
-			if err == nil && dir != "" {
-				err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
-			} else if err == nil {
-				var n int
-				n, err = runs.ExportModel(cmd.Context(), opener, c, out)
-				written = fmt.Sprintf("%s: %d tensors", out, n)
-			}
-			if err == nil {
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
-			}
-			return err
-		},
 	}
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
+		if (out == "") == (dir == "") {
+			return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
+		}
+		opener := run.opener
+		load, written := opener.LoadCheckpoint, dir+": the model"
+		if dir != "" {
+			load = opener.LoadCheckpointWithJob
+		}
+		c, err := load(cmd.Context(), run.url, cmd.ErrOrStderr())
+		if err == nil && dir != "" {
+			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
+		} else if err == nil {
+			var n int
+			n, err = runs.ExportModel(cmd.Context(), opener, c, out)
+			written = fmt.Sprintf("%s: %d tensors", out, n)
+		}
+		if err == nil {
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
+		}
+		return err
+	})
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export")

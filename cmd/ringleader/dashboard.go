@@ -47,7 +47,12 @@ The server ends with the command. For a whole team, see coordinator --http.`,
 			if err != nil {
 				return err
 			}
-			c := gateway.Config{Coordinators: cluster.coordinators, Person: who, Key: rand.Text(), ReadCurves: readStoredCurves, ReadLogs: readStoredLogs}
+			stores := cluster.connect()
+			defer stores.close()
+			c := gateway.Config{
+				Coordinators: cluster.coordinators, Person: who, Key: rand.Text(),
+				ReadCurves: stores.readCurves, OpenStore: stores.openStore,
+			}
 			link := url + "login?key=" + c.Key
 			fmt.Fprintf(cmd.OutOrStdout(), "Open %s in a browser. Ctrl-C ends the server.\n", link)
 			openBrowser(cmd.Context(), link)

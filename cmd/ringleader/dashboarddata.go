@@ -4,17 +4,16 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/runlog"
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
-// readStoredCurves returns the curves in the store of a job, which the person of the dashboard can
-// read.
-func readStoredCurves(ctx context.Context, j api.Job) ([]api.Curve, error) {
-	stored, err := runs.ReadCurves(ctx, opener, j.Store())
+// readStoredCurves returns the curves in the store of a job.
+func readStoredCurves(ctx context.Context, opener backends.Opener, storeURL string) ([]api.Curve, error) {
+	stored, err := runs.ReadCurves(ctx, opener, storeURL)
 	var list []api.Curve
 	for _, s := range stored {
 		c := api.Curve{Name: s.Name, Values: s.Values}
@@ -26,9 +25,22 @@ func readStoredCurves(ctx context.Context, j api.Job) ([]api.Curve, error) {
 	return list, err
 }
 
-// readStoredLogs returns log lines in the store of a job.
-func readStoredLogs(ctx context.Context, j api.Job, worker string, after time.Time) ([]runlog.Line, error) {
-	return readLogs(ctx, j.Store(), worker, after)
+// readCurves returns the curves of a job for the person of a dashboard.
+func (c *connection) readCurves(ctx context.Context, j api.Job) ([]api.Curve, error) {
+	run, err := c.findJobRun(ctx, j.ID)
+	if err != nil {
+		return nil, err
+	}
+	return readStoredCurves(ctx, run.opener, run.url)
+}
+
+// openStore opens the store of a job for the person of a dashboard.
+func (c *connection) openStore(ctx context.Context, id string) (checkpoints.Store, error) {
+	run, err := c.findJobRun(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return run.opener.OpenStore(ctx, run.url)
 }
 
 // isBelow reports whether a store lies in the place that the administrator of a cluster has chosen
@@ -45,6 +57,6 @@ func readCurvesBelow(place string) func(context.Context, api.Job) ([]api.Curve, 
 		if !isBelow(place, j.Store()) {
 			return nil, nil
 		}
-		return readStoredCurves(ctx, j)
+		return readStoredCurves(ctx, opener, j.Store())
 	}
 }

@@ -41,7 +41,9 @@ $MLFLOW_TRACKING_PASSWORD, are sent to the server.`,
 			if user := os.Getenv("MLFLOW_TRACKING_USERNAME"); user != "" {
 				at.User = url.UserPassword(user, os.Getenv("MLFLOW_TRACKING_PASSWORD"))
 			}
-			s, err := summarizeRun(cmd, &cluster, args[0])
+			coordinators := cluster.connect()
+			defer coordinators.close()
+			s, err := summarizeRun(cmd, coordinators, args[0])
 			if err != nil {
 				return err
 			}

@@ -3,19 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
-
-// followInterval is the time between two looks for new lines. Workers store them every 10 s.
-const followInterval = 2 * time.Second
 
 func jobLogs() *cobra.Command {
 	var cluster clusterFlags
@@ -29,32 +25,38 @@ Each worker keeps its newest MiB in the store of the job, and adds new lines wit
 10 seconds.`,
 		Example: "  ringleader job logs job-abcdefghij --follow\n  ringleader job logs s3://bucket/run --worker w-1",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			runURL, err := findRunURL(cmd.Context(), &cluster, args[0])
+			coordinators := cluster.connect()
+			defer coordinators.close()
+			run, err := coordinators.findRun(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			var last time.Time
-			for {
-				ended := !follow || runURL != args[0] && jobHasEnded(cmd.Context(), &cluster, args[0])
-				lines, err := readLogs(cmd.Context(), runURL, only, last)
-				if err != nil {
-					return err
-				}
+			store, _, err := run.opener.OpenRun(cmd.Context(), run.url)
+			if err != nil {
+				return err
+			}
+			defer store.Close()
+			var hasEnded func() (bool, error)
+			if follow {
+				hasEnded = func() (bool, error) { return run.job != "" && coordinators.hasEnded(cmd.Context(), run.job), nil }
+			}
+			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
+			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
+			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
 				for _, l := range lines {
-					last = l.Time
 					if _, err := fmt.Fprintln(cmd.OutOrStdout(), l); err != nil {
 						return err
 					}
 				}
-				if ended {
-					return nil
-				}
-				select {
-				case <-time.After(followInterval):
-				case <-cmd.Context().Done():
-					return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s is not affected", args[0]))
-				}
+				return nil
+			})
+			switch {
+			case err != nil && cmd.Context().Err() != nil:
+				return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s is not affected", args[0]))
+			case checkpoints.HasKind(err):
+				return backends.WithStoreCode(err)
 			}
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&only, "worker", "", "NAME: lines of this worker only")
@@ -64,22 +66,8 @@ Each worker keeps its newest MiB in the store of the job, and adds new lines wit
 	return cmd
 }
 
-func readLogs(ctx context.Context, runURL, only string, after time.Time) ([]runlog.Line, error) {
-	store, _, err := opener.OpenRun(ctx, runURL)
-	if err != nil {
-		return nil, err
-	}
-	defer store.Close()
-	lines, err := runlog.Read(ctx, store, ringleader.WorkerID(only), after)
-	return lines, backends.WithStoreCode(err)
-}
-
-// jobHasEnded reports whether the coordinators say that the job has ended.
-func jobHasEnded(ctx context.Context, cluster *clusterFlags, id string) (ended bool) {
-	err := cluster.withClient(func(cl *client.Client) error {
-		j, err := cl.Get(ctx, id)
-		ended = j.GetEndedMs() != 0
-		return err
-	})
-	return err == nil && ended // without coordinators, the next look tries again
+// hasEnded reports whether the coordinators say that the job has ended.
+func (c *connection) hasEnded(ctx context.Context, id string) bool {
+	j, err := c.getJob(ctx, id)
+	return err == nil && j.EndedMs != 0 // without coordinators, the next look tries again
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -17,12 +19,13 @@ import (
 
 // submitFlags are the flags of job submit.
 type submitFlags struct {
-	cluster     clusterFlags
-	set, start  []string
-	key, resume string
-	fork, retry bool
-	wait        bool
-	waiting     waitFlags
+	cluster            clusterFlags
+	set                []string
+	key, resume, start string
+	fork, retry        bool
+	onWorker           bool
+	wait               bool
+	waiting            waitFlags
 }
 
 func jobSubmit() *cobra.Command {
@@ -30,31 +33,32 @@ func jobSubmit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "submit FILE", Short: "Submit a job, and print its id",
 		Long: `
+The command opens the job to check it. If this machine lacks Python, a module, the
+data or the run to resume, a worker opens the job, and the command shows its answer.
+--resume and --start-from also take the id or key of a job.
+
 With --key, the command can be repeated: a second job with the same key is not
 created, and the id of the first one is printed. If that job has failed or was
 cancelled, --retry continues it from its newest checkpoint.`,
-		Example: "  ringleader job submit job.yaml --key nightly-2022-09-18 --retry --wait",
+		Example: "  ringleader job submit job.yaml --key nightly-2022-09-18 --retry --wait\n" +
+			"  ringleader job submit job.yaml --resume job-abcdefghij --fork --set what.optimizer.lr=0.003",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := s.checkFlags(); err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
-			request, err := s.prepareRequest(cmd.Context(), args[0], cmd.ErrOrStderr())
+			to, err := s.newSubmitter(cmd.Context(), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
-			return s.cluster.withClient(func(cl *client.Client) error {
-				j, err := cl.Submit(cmd.Context(), request)
-				if err != nil {
-					return exitcode.WithStatus(err)
-				}
-				if !s.waiting.asJSON {
-					fmt.Fprintln(cmd.OutOrStdout(), j.Id)
-				}
-				if !s.wait {
-					return nil
-				}
-				return s.waiting.waitForJob(cmd, cl, j.Id)
-			})
+			defer to.close()
+			j, err := to.submitJob(cmd.Context(), args[0], s.set, s.key)
+			if j != nil && !s.waiting.asJSON {
+				fmt.Fprintln(cmd.OutOrStdout(), j.Id)
+			}
+			if err != nil || !s.wait {
+				return err
+			}
+			return to.waitForEnd(cmd, j)
 		},
 	}
 	f := cmd.Flags()
@@ -62,8 +66,9 @@ cancelled, --retry continues it from its newest checkpoint.`,
 	s.waiting.registerFlags(f)
 	f.StringVar(&s.key, "key", "", "NAME: unique name of the job, which makes a repeated submission harmless")
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
+	f.BoolVar(&s.onWorker, "open-on-worker", false, "let a worker open the job even if this machine could, for example with other versions of Python's packages")
 	addSetFlag(cmd, &s.set)
-	addStartFlag(cmd, &s.start)
+	f.StringVar(&s.start, "start-from", "", startUsage)
 	addResumeFlags(cmd, &s.resume, &s.fork)
 	s.cluster.registerFlags(cmd)
 	return cmd
@@ -79,45 +84,148 @@ func (s *submitFlags) checkFlags() error {
 	return s.waiting.check()
 }
 
-// prepareRequest checks the job, its data, its store and the checkpoint to resume from.
-func (s *submitFlags) prepareRequest(ctx context.Context, file string, warn io.Writer) (*rpcpb.SubmitJobRequest, error) {
-	spec, m, err := opener.LoadJob(ctx, file, append(s.set, s.start...))
+// submitter submits jobs with the flags of one command.
+type submitter struct {
+	*submitFlags
+	*connection
+	warn io.Writer
+
+	resumeURL string   // of --resume, or empty
+	startSet  []string // the assignment of --start-from, or none
+	// Only the coordinators and the workers can read the job that --resume or --start-from names.
+	relayed bool
+}
+
+// newSubmitter finds the runs that the flags name. The caller closes the submitter.
+func (s *submitFlags) newSubmitter(ctx context.Context, warn io.Writer) (*submitter, error) {
+	to := &submitter{submitFlags: s, connection: s.cluster.connect(), warn: warn}
+	resumed, err := to.findRun(ctx, s.resume)
+	if err != nil {
+		to.close()
+		return nil, fmt.Errorf("--resume %s: %w", s.resume, err)
+	}
+	first, err := to.findRun(ctx, s.start)
+	if err == nil && s.start != "" {
+		err = appendStart(&to.startSet, first.url)
+	}
+	if err != nil {
+		to.close()
+		return nil, fmt.Errorf("--start-from %s: %w", s.start, err)
+	}
+	to.resumeURL, to.relayed = resumed.url, resumed.isRelayed() || first.isRelayed()
+	return to, nil
+}
+
+// submittedJob is a job that the coordinators have.
+type submittedJob struct {
+	*rpcpb.JobInfo
+	unchecked bool // a worker opens it, and this machine has not
+}
+
+// submitJob makes a job of a file and assignments as in --set, and submits it under a key, which
+// may be empty. If a worker opens the job, submitJob awaits its answer, unless the command waits
+// for the job anyway. If the job exists, it is returned also with an error.
+func (s *submitter) submitJob(ctx context.Context, file string, set []string, key string) (*submittedJob, error) {
+	j, err := s.sendJob(ctx, file, set, key)
+	if err != nil || s.wait {
+		return j, err
+	}
+	return j, s.awaitOpening(ctx, j)
+}
+
+// sendJob is submitJob without the wait for a worker.
+func (s *submitter) sendJob(ctx context.Context, file string, set []string, key string) (*submittedJob, error) {
+	spec, notes, err := backends.ReadJob(file, slices.Concat(set, s.startSet))
 	if err != nil {
 		return nil, err
 	}
-	printNotes(warn, m.Notes())
-	if err := spec.NameStore(s.key, job.StoreID); err != nil {
+	printNotes(s.warn, notes)
+	if err := spec.NameStore(key, job.StoreID); err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
 	}
-	if spec.What.DataDigest == "" {
-		return s.prepareUnpinned(spec)
+	onWorker := s.onWorker || s.relayed
+	var request *rpcpb.SubmitJobRequest
+	if !onWorker {
+		request, err = s.openHere(ctx, file, spec)
+		if onWorker = errors.As(err, new(outOfReach)) && ctx.Err() == nil; onWorker {
+			fmt.Fprintf(s.warn, "note: a worker opens the job, since this machine cannot: %v\n", err)
+		}
 	}
-	resumed, err := opener.FindResume(ctx, spec, s.resume, s.fork, warn)
+	if onWorker {
+		request, err = s.leaveToWorker(spec)
+	}
 	if err != nil {
+		return nil, err
+	}
+	request.Key, request.Retry, request.Reopen = key, s.retry, true
+	cl, err := s.client()
+	if err != nil {
+		return nil, err
+	}
+	if request.Fork {
+		if err := cl.CheckForks(ctx); err != nil {
+			return nil, exitcode.WithStatus(err)
+		}
+	}
+	j, err := cl.Submit(ctx, request)
+	if err != nil {
+		return nil, exitcode.WithStatus(err)
+	}
+	// A job that no worker could open before is opened again, also if this machine has opened it.
+	return &submittedJob{j, isUnopened(j) && (onWorker || !request.Unpinned)}, nil
+}
+
+// outOfReach is an error that a worker may not have.
+type outOfReach struct{ error }
+
+func (e outOfReach) Unwrap() error { return e.error }
+
+func markOutOfReach(err error) error {
+	if backends.IsOutOfReach(err) {
+		return outOfReach{err}
+	}
+	return err
+}
+
+// openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
+func (s *submitter) openHere(ctx context.Context, file string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+	m, err := opener.PinData(ctx, &spec)
+	if err != nil {
+		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))
+	}
+	printNotes(s.warn, m.Notes())
+	if spec.What.DataDigest == "" {
+		return s.leaveToWorker(spec) // only a machine with a GPU opens the program as it is trained
+	}
+	resumed, err := opener.FindResume(ctx, spec, s.resumeURL, s.fork, s.warn)
+	if err != nil && backends.IsSharedPlace(s.resumeURL) {
+		return nil, markOutOfReach(err)
+	} else if err != nil {
 		return nil, err
 	}
 	if cluster.IsNamed(spec.How.Store) {
-		if err := opener.CheckRemoteStore(ctx, spec, warn); err != nil {
+		if err := opener.CheckRemoteStore(ctx, spec, s.warn); err != nil {
 			return nil, err
 		}
 	}
-	r, err := cluster.NewSubmission(ctx, opener, spec, resumed)
-	if err != nil {
-		return nil, err
-	}
-	r.Key, r.Retry = s.key, s.retry
-	return r, nil
+	return cluster.NewSubmission(ctx, opener, spec, resumed)
 }
 
-// prepareUnpinned prepares a job that a worker has to complete, because only machines with a GPU
-// can open its program as it will be trained.
-func (s *submitFlags) prepareUnpinned(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
-	if s.fork {
-		return nil, exitcode.With(exitcode.Usage, errors.New("--fork: this machine has no GPU to open the job's program; submit the job from one that has"))
+// leaveToWorker returns the request for a job that a worker has to complete.
+func (s *submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+	resume := s.resumeURL
+	if resume != "" && !backends.IsSharedPlace(resume) { // the worker has another working directory
+		if _, err := os.Stat(resume); err != nil {
+			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job has this id or key, and %w", resume, err))
+		}
+		var err error
+		if resume, err = backends.LocalPath(resume); err != nil {
+			return nil, err
+		}
 	}
 	canonical, err := job.Canonical(spec)
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: s.resume, Key: s.key, Retry: s.retry}, nil
+	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: s.fork && resume != ""}, nil
 }

@@ -1,28 +1,21 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
 // aboutRuns explains the argument RUN.
 const aboutRuns = `
 RUN is the directory of "ringleader local", the store of a job (a path, file:///PATH
-or s3://BUCKET/PREFIX), or the id or key of a job.`
+or s3://BUCKET/PREFIX), or the id or key of a job. If this machine cannot read the
+store of your job, the coordinators read it for you.`
 
 func newRuns() *cobra.Command {
 	return newGroup("runs", "Compare runs", aboutRuns, "  ringleader runs compare run-a run-b", runsCompare())
@@ -43,9 +36,11 @@ over a hundredth of the run.`,
 			if err := checkPoints(points); err != nil {
 				return err
 			}
+			coordinators := cluster.connect()
+			defer coordinators.close()
 			var list []*runs.Summary
 			for _, arg := range args {
-				s, err := summarizeRun(cmd, &cluster, arg)
+				s, err := summarizeRun(cmd, coordinators, arg)
 				if err != nil {
 					return err
 				}
@@ -73,12 +68,12 @@ func checkPoints(points int) error {
 }
 
 // summarizeRun reads the run that an argument names.
-func summarizeRun(cmd *cobra.Command, cluster *clusterFlags, run string) (*runs.Summary, error) {
-	runURL, err := findRunURL(cmd.Context(), cluster, run)
+func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*runs.Summary, error) {
+	found, err := coordinators.findRun(cmd.Context(), run)
 	if err != nil {
 		return nil, err
 	}
-	s, err := runs.Summarize(cmd.Context(), opener, runURL)
+	s, err := runs.Summarize(cmd.Context(), found.opener, found.url)
 	if s != nil && errors.Is(err, checkpoints.ErrCorrupt) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: a part of the curves is missing: %v\n", err)
 		err = nil
@@ -88,37 +83,4 @@ func summarizeRun(cmd *cobra.Command, cluster *clusterFlags, run string) (*runs.
 	}
 	s.Run = run
 	return s, nil
-}
-
-var jobID = regexp.MustCompile(`^job-[a-z0-9]+$`)
-
-// keyLimit bounds the search for a job whose key could also be a directory that does not exist.
-const keyLimit = 3 * time.Second
-
-// findRunURL returns the store of a job if run is its id or key. A directory of that name comes
-// first.
-func findRunURL(ctx context.Context, cluster *clusterFlags, run string) (runURL string, err error) {
-	if _, missing := os.Stat(run); missing == nil || strings.Contains(run, "://") || filepath.IsAbs(run) {
-		return run, nil
-	}
-	if !jobID.MatchString(run) {
-		limited, cancel := context.WithTimeout(ctx, keyLimit)
-		defer cancel()
-		ctx = limited
-		defer func() {
-			if err != nil {
-				runURL, err = run, nil // the caller reports that there is no such directory
-			}
-		}()
-	}
-	err = cluster.withClient(func(cl *client.Client) error {
-		j, err := cl.Get(ctx, run)
-		if err != nil {
-			return exitcode.WithStatus(err)
-		}
-		spec, err := job.FromCanonical(j.Spec)
-		runURL = spec.How.Store
-		return err
-	})
-	return runURL, err
 }

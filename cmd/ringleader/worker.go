@@ -137,7 +137,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	if confined.Sandbox, err = w.openSandbox(log); err != nil {
 		return cfg, err
 	}
-	cfg = worker.Config{OpenStore: confined.OpenStore, PinJob: confined.PinJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
+	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	cfg.LearnStores = hideStores(confined.Sandbox)
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err

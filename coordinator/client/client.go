@@ -286,7 +286,7 @@ func (c *Client) connectionTo(addr string) (*grpc.ClientConn, error) {
 			},
 			MinConnectTimeout: time.Second,
 		}))
-	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
+	conn, err := grpc.NewClient(targetScheme+addr, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("dial coordinator %s: %w", addr, err)
 	}
@@ -294,7 +294,10 @@ func (c *Client) connectionTo(addr string) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
-const maxMessage = 64 << 20
+const (
+	maxMessage   = 64 << 20
+	targetScheme = "passthrough:///" // gRPC does not resolve the address
+)
 
 // closeStaleConnections closes connections to former leaders that are not among the configured
 // addresses.

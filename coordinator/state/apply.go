@@ -134,7 +134,8 @@ func (s *State) editJob(id string, change func(*logpb.Job, *Result) error) (Resu
 }
 
 func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result, error) {
-	if old := s.view.JobByKey(c.Key); old != nil {
+	old := s.view.JobByKey(c.Key)
+	if old != nil && (old.Id != c.Replaces || !FailedUnopened(old)) {
 		if !repeatsRequest(old, c) && (!HasSpec(old, c.Spec) || !resumesAs(old, c)) {
 			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",
 				c.Key, ErrExists, old.Id)
@@ -154,6 +155,9 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 		Owner: BoundText(c.Owner), Earlier: lastN(c.Earlier, MaxCheckpoints),
 	}
 	addEvent(j, at, history.Submitted(c.Owner))
+	if old != nil {
+		s.releaseKey(old)
+	}
 	s.archiveOldJobs()
 	s.forgetOldJobs()
 	s.view.putJob(nil, j)

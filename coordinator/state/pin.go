@@ -17,6 +17,19 @@ import (
 // WaitsForPin reports whether the job needs a DataPinned before its first generation.
 func WaitsForPin(j *logpb.Job) bool { return j.Demand.GetUnpinned() && !Ended(j) }
 
+// FailedUnopened reports whether the job has failed before any worker could complete it.
+func FailedUnopened(j *logpb.Job) bool {
+	return j.GetDemand().GetUnpinned() && j.State == logpb.JobState_JOB_STATE_FAILED
+}
+
+// releaseKey takes the key from a job, which then has only its id.
+func (s *State) releaseKey(old *logpb.Job) {
+	j := proto.CloneOf(old)
+	j.Key = ""
+	s.view.removeJob(old)
+	s.view.putJob(nil, j)
+}
+
 // pinData completes a job. The report of a second worker changes nothing.
 func (s *State) pinData(j *logpb.Job, r *Result, at stamp, c *logpb.DataPinned) error {
 	if !WaitsForPin(j) {

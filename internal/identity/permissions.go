@@ -18,6 +18,9 @@ var permissions = map[string][]Role{
 	rpcpb.CoordinatorService_ControlJob_FullMethodName: {Submitter, Admin},
 	rpcpb.CoordinatorService_RetryJob_FullMethodName:   {Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeJob_FullMethodName:  {Submitter, Admin},
+	rpcpb.StoreService_FindStore_FullMethodName:        {Submitter, Admin},
+	rpcpb.StoreService_ListFiles_FullMethodName:        {Submitter, Admin},
+	rpcpb.StoreService_ReadFile_FullMethodName:         {Submitter, Admin},
 
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},

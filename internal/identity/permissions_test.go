@@ -18,8 +18,10 @@ var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
 	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues"},
-	Submitter:   {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob"},
+	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
+		"FindStore", "ListFiles", "ReadFile"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
+		"FindStore", "ListFiles", "ReadFile",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
 	"": nil, // a caller that has proved nothing
 }

@@ -534,7 +534,10 @@ type JobSubmitted struct {
 	// field.
 	SoleStore bool `protobuf:"varint,10,opt,name=sole_store,json=soleStore,proto3" json:"sole_store,omitempty"`
 	// If the key belongs to an equal job that has failed or was cancelled, that job is queued again.
-	Retry         bool `protobuf:"varint,11,opt,name=retry,proto3" json:"retry,omitempty"`
+	Retry bool `protobuf:"varint,11,opt,name=retry,proto3" json:"retry,omitempty"`
+	// Id of a job that gives up the key, if no worker could open it. Coordinators set the field only
+	// when all of them know it.
+	Replaces      string `protobuf:"bytes,12,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -646,6 +649,13 @@ func (x *JobSubmitted) GetRetry() bool {
 	return false
 }
 
+func (x *JobSubmitted) GetReplaces() string {
+	if x != nil {
+		return x.Replaces
+	}
+	return ""
+}
+
 // Demand has the fields of the spec that decide when a job is placed and when it ends. The leader
 // that admits the job extracts them. So a later version that reads specs differently replays the
 // log to the same state.
@@ -679,6 +689,7 @@ type Demand struct {
 	Queue         string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
 	Where         map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
 	Program       bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
+	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // with unpinned: the job may resume from a job with another "what"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -870,6 +881,13 @@ func (x *Demand) GetWhere() map[string]string {
 func (x *Demand) GetProgram() bool {
 	if x != nil {
 		return x.Program
+	}
+	return false
+}
+
+func (x *Demand) GetFork() bool {
+	if x != nil {
+		return x.Fork
 	}
 	return false
 }
@@ -3478,7 +3496,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vjob_changed\x18\x1b \x01(\v2\x1d.ringleader.log.v1.JobChangedH\x00R\n" +
 	"jobChanged\x12F\n" +
 	"\rqueue_changed\x18\x1c \x01(\v2\x1f.ringleader.log.v1.QueueChangedH\x00R\fqueueChangedB\t\n" +
-	"\acommand\"\xdf\x02\n" +
+	"\acommand\"\xfb\x02\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3494,7 +3512,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"sole_store\x18\n" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
-	"\x05retry\x18\v \x01(\bR\x05retry\"\xee\x05\n" +
+	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
+	"\breplaces\x18\f \x01(\tR\breplaces\"\x82\x06\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3524,7 +3543,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rtime_limit_ms\x18\x14 \x01(\x03R\vtimeLimitMs\x12\x14\n" +
 	"\x05queue\x18\x15 \x01(\tR\x05queue\x12:\n" +
 	"\x05where\x18\x16 \x03(\v2$.ringleader.log.v1.Demand.WhereEntryR\x05where\x12\x18\n" +
-	"\aprogram\x18\x17 \x01(\bR\aprogram\x1a8\n" +
+	"\aprogram\x18\x17 \x01(\bR\aprogram\x12\x12\n" +
+	"\x04fork\x18\x1e \x01(\bR\x04fork\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -161,6 +161,7 @@ type JobInfo struct {
 	Losses        []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"`                        // recent course of the loss, for lists with a limit
 	ReasonDetail  *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"` // earlier versions send none
 	Queue         string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: the default queue; earlier versions send none
+	Unpinned      bool                   `protobuf:"varint,30,opt,name=unpinned,proto3" json:"unpinned,omitempty"`                            // a worker still has to open the job: see SubmitJobRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +327,13 @@ func (x *JobInfo) GetQueue() string {
 		return x.Queue
 	}
 	return ""
+}
+
+func (x *JobInfo) GetUnpinned() bool {
+	if x != nil {
+		return x.Unpinned
+	}
+	return false
 }
 
 // GenerationInfo is one membership of the gang.
@@ -680,8 +688,12 @@ type SubmitJobRequest struct {
 	// run. The first worker that prepares the job reports both before the job starts.
 	Unpinned bool `protobuf:"varint,6,opt,name=unpinned,proto3" json:"unpinned,omitempty"`
 	// If the key belongs to an equal job that has failed or was cancelled, queue that job again.
-	Retry         bool   `protobuf:"varint,8,opt,name=retry,proto3" json:"retry,omitempty"`
-	StorePlace    string `protobuf:"bytes,9,opt,name=store_place,json=storePlace,proto3" json:"store_place,omitempty"` // the store's path without symbolic links, as the caller's machine sees it
+	Retry      bool   `protobuf:"varint,8,opt,name=retry,proto3" json:"retry,omitempty"`
+	StorePlace string `protobuf:"bytes,9,opt,name=store_place,json=storePlace,proto3" json:"store_place,omitempty"` // the store's path without symbolic links, as the caller's machine sees it
+	Fork       bool   `protobuf:"varint,10,opt,name=fork,proto3" json:"fork,omitempty"`                             // with unpinned: resume_url may be of a job with another "what"
+	// If the key belongs to a job of the caller that has failed before any worker could open it, an
+	// equal job is queued again, and another job takes over the key.
+	Reopen        bool `protobuf:"varint,11,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +782,20 @@ func (x *SubmitJobRequest) GetStorePlace() string {
 		return x.StorePlace
 	}
 	return ""
+}
+
+func (x *SubmitJobRequest) GetFork() bool {
+	if x != nil {
+		return x.Fork
+	}
+	return false
+}
+
+func (x *SubmitJobRequest) GetReopen() bool {
+	if x != nil {
+		return x.Reopen
+	}
+	return false
 }
 
 type SubmitJobResponse struct {
@@ -2093,7 +2119,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xab\x05\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xc7\x05\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2116,7 +2142,8 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"maxWorkers\x12\x16\n" +
 	"\x06losses\x18\x11 \x03(\x01R\x06losses\x12>\n" +
 	"\rreason_detail\x18\x12 \x01(\v2\x19.ringleader.rpc.v1.DetailR\freasonDetail\x12\x14\n" +
-	"\x05queue\x18\x13 \x01(\tR\x05queue\"\xcb\x01\n" +
+	"\x05queue\x18\x13 \x01(\tR\x05queue\x12\x1a\n" +
+	"\bunpinned\x18\x1e \x01(\bR\bunpinned\"\xcb\x01\n" +
 	"\x0eGenerationInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x1d\n" +
@@ -2151,7 +2178,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\x88\x02\n" +
+	"\x06result\x18\a \x01(\tR\x06result\"\xb4\x02\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +
@@ -2163,7 +2190,10 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\bunpinned\x18\x06 \x01(\bR\bunpinned\x12\x14\n" +
 	"\x05retry\x18\b \x01(\bR\x05retry\x12\x1f\n" +
 	"\vstore_place\x18\t \x01(\tR\n" +
-	"storePlace\"[\n" +
+	"storePlace\x12\x12\n" +
+	"\x04fork\x18\n" +
+	" \x01(\bR\x04fork\x12\x16\n" +
+	"\x06reopen\x18\v \x01(\bR\x06reopen\"[\n" +
 	"\x11SubmitJobResponse\x12,\n" +
 	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xbe\x01\n" +

@@ -2188,6 +2188,7 @@ type Prepared struct {
 	DataSample    string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`  // what.program.data_sample
 	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
 	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
+	Fork          bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                              // as in Prepare; earlier versions ignore it there, and do not set it here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2297,6 +2298,13 @@ func (x *Prepared) GetStartState() string {
 		return x.StartState
 	}
 	return ""
+}
+
+func (x *Prepared) GetFork() bool {
+	if x != nil {
+		return x.Fork
+	}
+	return false
 }
 
 // AttachResponse is a message from the leader to a worker. The leader sends an assignment after the
@@ -2561,6 +2569,7 @@ type Prepare struct {
 	// resume from.
 	Pin           bool   `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
 	ResumeUrl     string `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
+	Fork          bool   `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2628,6 +2637,13 @@ func (x *Prepare) GetResumeUrl() string {
 		return x.ResumeUrl
 	}
 	return ""
+}
+
+func (x *Prepare) GetFork() bool {
+	if x != nil {
+		return x.Fork
+	}
+	return false
 }
 
 type Registered struct {
@@ -3693,7 +3709,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xcb\x02\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xdf\x02\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3711,7 +3727,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +
-	"startState\"\x8c\x05\n" +
+	"startState\x12\x12\n" +
+	"\x04fork\x18( \x01(\bR\x04fork\"\x8c\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -3727,14 +3744,15 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drainB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"}\n" +
+	"\x05Drain\"\x91\x01\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
 	"\x06shards\x18\x03 \x03(\x05R\x06shards\x12\x10\n" +
 	"\x03pin\x18\x04 \x01(\bR\x03pin\x12\x1d\n" +
 	"\n" +
-	"resume_url\x18\x05 \x01(\tR\tresumeUrl\"[\n" +
+	"resume_url\x18\x05 \x01(\tR\tresumeUrl\x12\x12\n" +
+	"\x04fork\x18\x06 \x01(\bR\x04fork\"[\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +

@@ -1,0 +1,36 @@
+package backends
+
+import (
+	"errors"
+	"io/fs"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// IsOutOfReach reports whether an error of PinData or FindResume says that this machine lacks
+// something that a worker may have: Python, a module, a file, memory, or the way to a store. Other
+// errors are those of the job, on any machine.
+func IsOutOfReach(err error) bool {
+	if e, ok := errors.AsType[*program.Error](err); ok {
+		return e.Local
+	}
+	if errors.Is(err, checkpoints.ErrCorrupt) {
+		return false
+	}
+	for _, lack := range []error{
+		checkpoints.ErrNotExist, checkpoints.ErrDenied, checkpoints.ErrUnavailable,
+		exec.ErrNotFound, fs.ErrNotExist, fs.ErrPermission,
+	} {
+		if errors.Is(err, lack) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsSharedPlace reports whether a path or URL means the same in any working directory.
+func IsSharedPlace(place string) bool { return strings.Contains(place, "://") || filepath.IsAbs(place) }

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/runlog"
+)
+
+// connection reaches the coordinators for a command that may need neither them nor a token.
+type connection struct {
+	// client reads the token when it is called first. Several goroutines may call it.
+	client func() (*client.Client, error)
+	dialed *client.Client
+
+	slow atomic.Bool // a store has not answered this machine in time
+}
+
+// connect returns a connection, which the caller closes.
+func (f *clusterFlags) connect() *connection {
+	c := &connection{}
+	c.client = sync.OnceValues(func() (*client.Client, error) {
+		who, err := f.openPerson()
+		if err != nil {
+			return nil, err
+		}
+		if c.dialed, err = client.Dial(f.coordinators, who, client.Options{}); err != nil {
+			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("--coordinators: %w", err))
+		}
+		return c.dialed, nil
+	})
+	return c
+}
+
+func (c *connection) close() {
+	if c.dialed != nil {
+		_ = c.dialed.Close() // the command has its answers
+	}
+}
+
+func (c *connection) getJob(ctx context.Context, id string) (*rpcpb.JobInfo, error) {
+	cl, err := c.client()
+	if err != nil {
+		return nil, err
+	}
+	j, err := cl.Get(ctx, id)
+	return j, exitcode.WithStatus(err)
+}
+
+// foundRun is the run or the checkpoint that an argument names.
+type foundRun struct {
+	url    string
+	opener backends.Opener // reads it, if need be through the coordinators
+	job    string          // id, if the argument names a job
+}
+
+// isRelayed reports whether this machine reads the run through the coordinators.
+func (r foundRun) isRelayed() bool { return r.opener.Relayed != nil }
+
+var jobID = regexp.MustCompile(`^job-[a-z0-9]+$`)
+
+// keyLimit bounds the search for a job whose key could also be a directory that does not exist.
+const keyLimit = 3 * time.Second
+
+// findRun finds the store of a job if name is its id or key, which the directory of a checkpoint
+// may follow. A directory of that name comes first.
+func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
+	run := foundRun{url: name, opener: opener}
+	if _, missing := os.Stat(name); missing == nil || name == "" || strings.Contains(name, "://") || filepath.IsAbs(name) {
+		return run, nil
+	}
+	dir := ""
+	if parent := path.Dir(name); checkpoints.IsDir(name) && parent != "." {
+		if _, missing := os.Stat(parent); missing == nil {
+			return run, nil
+		}
+		name, dir = parent, "/"+path.Base(name)
+	}
+	search := ctx
+	if !jobID.MatchString(name) {
+		limited, cancel := context.WithTimeout(ctx, keyLimit)
+		defer cancel()
+		search = limited
+	}
+	j, err := c.getJob(search, name)
+	if err != nil && !jobID.MatchString(name) {
+		return run, nil // the caller reports that there is no such directory
+	} else if err != nil {
+		return run, err
+	}
+	run, err = c.reachStore(ctx, j)
+	run.url += dir
+	return run, err
+}
+
+// findJobRun is findRun for the id of a job, whatever directories there are.
+func (c *connection) findJobRun(ctx context.Context, id string) (foundRun, error) {
+	j, err := c.getJob(ctx, id)
+	if err != nil {
+		return foundRun{}, err
+	}
+	return c.reachStore(ctx, j)
+}
+
+// How long a command waits to learn whether it can read a store itself: if the coordinators would
+// read it, and if they have refused. A machine without keys for S3 looks for them for seconds.
+const (
+	directLimit  = time.Second
+	refusedLimit = 10 * time.Second
+)
+
+// reachStore returns the run of a job. If this machine does not find the job's files in its store,
+// the coordinators read them.
+func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun, error) {
+	run := foundRun{opener: opener, job: j.Id}
+	relayed, refusal := c.dialed.OpenStore(ctx, j.Id)
+	if refusal == nil {
+		if run.url = relayed.URL(); c.findsFiles(ctx, run.url) {
+			return run, nil
+		}
+		if _, refusal = relayed.List(ctx, runlog.Dir+"/"); refusal == nil {
+			run.opener.Relayed = relayed
+			return run, nil
+		}
+		refusal = fmt.Errorf("the coordinators cannot read the store of job %s: %w", j.Id, refusal)
+	}
+	spec, err := job.FromCanonical(j.Spec)
+	if err != nil { // an archived job has no spec
+		return run, exitcode.WithStatus(refusal)
+	}
+	ctx, cancel := context.WithTimeout(ctx, refusedLimit)
+	defer cancel()
+	if _, err := countFiles(ctx, spec.How.Store); err != nil {
+		return run, exitcode.WithStatus(fmt.Errorf("%w; this machine cannot read the store itself: %w", refusal, err))
+	}
+	run.url = strings.TrimRight(spec.How.Store, "/")
+	return run, nil
+}
+
+// findsFiles reports whether this machine soon finds files in a store.
+func (c *connection) findsFiles(ctx context.Context, storeURL string) bool {
+	if c.slow.Load() {
+		return false
+	}
+	limited, cancel := context.WithTimeout(ctx, directLimit)
+	defer cancel()
+	files, _ := countFiles(limited, storeURL) // 0 after an error
+	c.slow.Store(limited.Err() != nil && ctx.Err() == nil)
+	return files > 0
+}
+
+// countFiles returns the number of files that this machine finds in the store of a run.
+func countFiles(ctx context.Context, storeURL string) (int, error) {
+	store, _, err := opener.OpenRun(ctx, storeURL)
+	if err != nil {
+		return 0, err
+	}
+	defer store.Close()
+	files, err := store.List(ctx, "")
+	return len(files), err
+}

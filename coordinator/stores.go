@@ -1,0 +1,164 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	storedcurves "github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/runlog"
+)
+
+// storeService reads the files of jobs for people who cannot reach the stores.
+type storeService struct {
+	rpcpb.UnimplementedStoreServiceServer
+	jobs *service
+}
+
+// Sizes of the messages of a stream.
+const (
+	filesInMessage = 1000
+	bytesInMessage = 256 << 10
+)
+
+// FindStore implements the service.
+func (s *storeService) FindStore(ctx context.Context, req *rpcpb.FindStoreRequest) (*rpcpb.FindStoreResponse, error) {
+	if _, err := s.jobs.confirmLeader(ctx); err != nil {
+		return nil, err
+	}
+	j, err := s.findReadableJob(ctx, req.Id)
+	return &rpcpb.FindStoreResponse{Id: j.GetId(), Url: j.GetDemand().GetStore()}, err
+}
+
+// findReadableJob returns the job with this id or key if the caller may read its files.
+func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb.Job, error) {
+	j, err := s.jobs.findOwnJob(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	c, storeURL := s.jobs.c, j.Demand.Store
+	if c.cfg.Stores == "" || c.cfg.OpenStore == nil {
+		return nil, status.Errorf(codes.FailedPrecondition,
+			"coordinators read only stores below --stores, and %s was started without it; the store is %s", c.addr, storeURL)
+	}
+	m := c.mapStores()
+	place := m.locate(storeURL)
+	if !isWithin(cleanPlace(storeURL), m.named) || !m.isBelow(place) || isWithin(place, m.reservedPath) || followLinks(place) != place {
+		return nil, status.Errorf(codes.FailedPrecondition,
+			"coordinators read only stores below %s (--stores), without links and outside of its folder %s; the store is %s",
+			c.cfg.Stores, reservedFolder, storeURL)
+	}
+	if caller := identity.CallerOf(ctx); caller.Role == identity.Submitter {
+		if other := m.findForeign(caller.Name, m.listUses(place, false)); other != nil {
+			return nil, status.Errorf(codes.PermissionDenied,
+				"store %s has files or weights of job %s, which belongs to %q; the token is of %s", storeURL, other.Id, other.Owner, caller)
+		}
+	}
+	return j, nil
+}
+
+// isJobFile reports whether workers write a file of this name into a job's store. All these files
+// are exactly one folder deep, so a store shows none of a store above or below it.
+func isJobFile(name string) bool {
+	folder, file, found := strings.Cut(name, "/")
+	return found && !strings.Contains(file, "/") &&
+		(checkpoints.IsDir(folder) || folder == checkpoints.SharedFolder || folder == storedcurves.Dir || folder == runlog.Dir)
+}
+
+// ListFiles implements the service.
+func (s *storeService) ListFiles(req *rpcpb.ListFilesRequest, stream rpcpb.StoreService_ListFilesServer) error {
+	j, err := s.findReadableJob(stream.Context(), req.Id)
+	if err != nil {
+		return err
+	}
+	var found []checkpoints.Info
+	store, err := s.jobs.c.cfg.OpenStore(stream.Context(), j.Demand.Store)
+	if err == nil {
+		defer store.Close()
+		found, err = store.List(stream.Context(), req.Prefix)
+	}
+	if err != nil {
+		return stream.Send(&rpcpb.ListFilesResponse{Failure: describeFailure(err)})
+	}
+	found = slices.DeleteFunc(found, func(f checkpoints.Info) bool { return !isJobFile(f.Name) })
+	for part := range slices.Chunk(found, filesInMessage) {
+		m := &rpcpb.ListFilesResponse{}
+		for _, f := range part {
+			m.Files = append(m.Files, describeFile(f))
+		}
+		if err := stream.Send(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ReadFile implements the service.
+func (s *storeService) ReadFile(req *rpcpb.ReadFileRequest, stream rpcpb.StoreService_ReadFileServer) error {
+	j, err := s.findReadableJob(stream.Context(), req.Id)
+	if err != nil {
+		return err
+	}
+	if err := s.sendFile(j.Demand.Store, req, stream); err != nil {
+		return stream.Send(&rpcpb.ReadFileResponse{Failure: describeFailure(err)})
+	}
+	return nil
+}
+
+func (s *storeService) sendFile(storeURL string, req *rpcpb.ReadFileRequest, stream rpcpb.StoreService_ReadFileServer) error {
+	if err := checkpoints.CheckName(req.Name); err != nil {
+		return err
+	}
+	if !isJobFile(req.Name) {
+		return fmt.Errorf("open %s: %w among the checkpoints, curves and logs", req.Name, checkpoints.ErrNotExist)
+	}
+	ctx := stream.Context()
+	store, err := s.jobs.c.cfg.OpenStore(ctx, storeURL)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	if req.DescribeOnly {
+		info, err := store.Stat(ctx, req.Name)
+		if err != nil {
+			return err
+		}
+		return stream.Send(&rpcpb.ReadFileResponse{File: describeFile(info)})
+	}
+	body, err := store.Open(ctx, req.Name)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for {
+		// gRPC may use a message after Send has returned.
+		part, err := io.ReadAll(io.LimitReader(body, bytesInMessage))
+		if err == nil {
+			err = stream.Send(&rpcpb.ReadFileResponse{Data: part})
+		}
+		if err != nil || len(part) < bytesInMessage {
+			return err
+		}
+	}
+}
+
+func describeFile(f checkpoints.Info) *rpcpb.StoredFile {
+	return &rpcpb.StoredFile{Name: f.Name, Size: f.Size, ModifiedNs: f.Modified.UnixNano()}
+}
+
+func describeFailure(err error) *rpcpb.StoreFailure {
+	return &rpcpb.StoreFailure{
+		Text:    strings.ToValidUTF8(err.Error(), "?"),
+		Missing: errors.Is(err, checkpoints.ErrNotExist), Denied: errors.Is(err, checkpoints.ErrDenied),
+	}
+}

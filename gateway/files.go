@@ -1,0 +1,183 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"mime"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/runlog"
+)
+
+// openStore opens the store of the job with an id, for a caller.
+func (g *Gateway) openStore(ctx context.Context, s *session, id string) (checkpoints.Store, error) {
+	open := g.OpenStore
+	if open == nil {
+		open = s.OpenStore
+	}
+	store, err := open(ctx, id)
+	if status.Code(err) == codes.FailedPrecondition { // this server has no such files
+		return nil, refuse(http.StatusNotFound, "%v", err)
+	}
+	return store, err
+}
+
+// getWeights answers with the model of a job's newest checkpoint, or of the one at a step, as one
+// safetensors file.
+func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session) error {
+	ctx, q := r.Context(), r.URL.Query()
+	if ignored := findIgnored(r.Pattern, r.URL.RawQuery); len(ignored) > 0 {
+		return ignored[0] // who downloads a file sees no warning, and would get another step
+	}
+	step, err := readNumber(q, "step", -1, 0, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	j, err := s.Get(ctx, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	store, err := g.openStore(ctx, s, j.Id)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	dir, err := chooseCheckpoint(api.DescribeJob(j), int64(step))
+	if err != nil {
+		return err
+	}
+	model, err := checkpoints.OpenModelFile(ctx, store, dir)
+	if errors.Is(err, checkpoints.ErrNotExist) && checkpoints.IsDamage(err) {
+		return refuse(http.StatusNotFound, "%v", err)
+	} else if err != nil {
+		return err
+	}
+	h := w.Header()
+	name := fmt.Sprintf("%s-step-%d.safetensors", j.Id, model.Manifest.Step)
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	h.Set("Content-Length", strconv.FormatInt(model.Size(), 10))
+	h.Set("Cache-Control", "no-store")
+	h.Set("Ringleader-Step", fmt.Sprint(model.Manifest.Step))
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	if err = model.Copy(ctx, patientWriter{w}); err != nil && ctx.Err() == nil {
+		g.Log.Warn("a download of weights was cut off", "job", j.Id, "error", err)
+	}
+	abortAnswer(err)
+	return nil
+}
+
+// chooseCheckpoint returns the directory of a job's checkpoint at a step, or of its newest one if
+// the step is negative.
+func chooseCheckpoint(j api.Job, step int64) (string, error) {
+	var steps []string
+	for _, c := range slices.Backward(j.Checkpoints) {
+		if step < 0 || c.Step == step {
+			return c.Directory, nil
+		}
+		steps = append(steps, fmt.Sprint(c.Step))
+	}
+	if len(steps) == 0 {
+		return "", refuse(http.StatusNotFound, "job %s is %s, and has no checkpoint on record", j.ID, j.State)
+	}
+	allowed := strings.Join(steps[:min(len(steps), 20)], ", ")
+	return "", &problem{
+		Status: http.StatusNotFound, Field: "step", Value: fmt.Sprint(step), Allowed: allowed,
+		Detail: fmt.Sprintf("job %s has no checkpoint at step %d; its newest are at %s", j.ID, step, allowed),
+	}
+}
+
+// patientWriter writes a long answer. A reader that takes nothing for long loses it.
+type patientWriter struct{ w http.ResponseWriter }
+
+func (p patientWriter) Write(part []byte) (int, error) {
+	err := http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(idleLimit))
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return 0, err
+	}
+	return p.w.Write(part)
+}
+
+// sharedPlaces lists the places that isSharedPlace accepts, for errors.
+const sharedPlaces = "a place that the workers reach: /PATH, file:///PATH, s3://BUCKET/PREFIX"
+
+func isSharedPlace(place string) bool { return strings.Contains(place, "://") || path.IsAbs(place) }
+
+// findResume returns the URL of the run or checkpoint from which a submission continues.
+func (b *submission) findResume(ctx context.Context, s *session) (string, error) {
+	if b.Fork {
+		if b.Resume == "" {
+			return "", refuseValue("resume", "", "the job, run or checkpoint to fork")
+		}
+		if err := s.CheckForks(ctx); err != nil {
+			return "", err
+		}
+	}
+	return findSource(ctx, s, "resume", b.Resume)
+}
+
+// findSource returns the URL of the run or checkpoint that a field names. The id or key of a job
+// stands for its store, and the directory of a checkpoint may follow.
+func findSource(ctx context.Context, s *session, field, name string) (string, error) {
+	if name == "" || isSharedPlace(name) {
+		return name, nil
+	}
+	id, dir := name, ""
+	if checkpoints.IsDir(name) && path.Dir(name) != "." {
+		id, dir = path.Dir(name), "/"+path.Base(name)
+	}
+	store, err := s.OpenStore(ctx, id)
+	if status.Code(err) == codes.NotFound {
+		return "", refuseValue(field, name, "the id or key of a job, or "+sharedPlaces)
+	} else if err != nil {
+		return "", fmt.Errorf("%s: %w", field, err)
+	}
+	defer store.Close()
+	return store.URL() + dir, nil
+}
+
+// filesView is what the page of a job shows of its store.
+type filesView struct {
+	HasLogs, HasWeights bool          // the caller may get them
+	Lines               []runlog.Line // the newest
+	Problem             string        // why there are no lines
+}
+
+// A page has at most shownLines lines of the logs, and waits filesLimit for them.
+const (
+	shownLines = 200
+	filesLimit = 3 * time.Second
+)
+
+func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v filesView) {
+	if g.ReadLogs == nil && g.OpenStore == nil && !isOwner(s, j.Owner) {
+		return filesView{Problem: "Logs and weights are for the job's owner and for administrators."}
+	}
+	ctx, cancel := context.WithTimeout(ctx, filesLimit)
+	defer cancel()
+	read, closeLogs, err := g.openLogs(ctx, s, j, "")
+	if err == nil {
+		defer closeLogs()
+		v.HasLogs, v.HasWeights = true, g.ReadLogs == nil
+		v.Lines, err = read()
+	}
+	if err != nil {
+		v.Problem = describeProblem(err).Detail
+	}
+	v.Lines = v.Lines[max(0, len(v.Lines)-shownLines):]
+	return v
+}
