@@ -107,33 +107,42 @@ func listColumns(jobs []api.Job) []column {
 			columns[i].cells = append(columns[i].cells, c)
 		}
 	}
+	var filled []column
 	for name, values := range findDifferences(jobs) {
-		if isIncidental(name, values) {
-			continue
+		switch {
+		case slices.Contains(incidentalFields, name):
+		case !slices.Contains(filledFields, name):
+			columns = append(columns, newFieldColumn(name, values, maxShown))
+		case differ(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" || v == "0" })):
+			filled = append(filled, newFieldColumn(name, values, 10))
 		}
-		dot := strings.LastIndexByte(name, '.')
-		c := column{Name: name, Group: name[:max(dot, 0)], Title: name[dot+1:], Numeric: true}
-		for _, v := range values {
-			cell := textCell(v)
-			c.Numeric = c.Numeric && (cell.missing || !math.IsNaN(cell.number))
-			c.cells = append(c.cells, cell)
-		}
-		columns = append(columns, c)
 	}
-	return columns
+	return append(columns, filled...)
 }
 
-// isIncidental reports whether a field differs without anybody's choice. Each job has its own store
-// and its own check sums. Other fields are empty until a worker has opened the job.
-func isIncidental(field string, values []string) bool {
-	switch field {
-	case "how.store", "what.program.numerics", "what.program.data_sample":
-		return true
-	case "what.data_digest", "what.start.state", "what.program.examples", "what.program.shuffle",
-		"what.program.files", "what.program.packages":
-		return !differ(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" || v == "0" }))
+var (
+	// incidentalFields differ between all jobs, and get no column.
+	incidentalFields = []string{"how.store", "what.program.numerics", "what.program.data_sample"}
+	// filledFields are empty until a job is opened, and mostly hashes. They get the last columns.
+	filledFields = []string{
+		"what.data_digest", "what.start.state", "what.program.examples", "what.program.shuffle",
+		"what.program.files", "what.program.packages",
 	}
-	return false
+)
+
+// newFieldColumn returns the column of a field of the specs. A cell shows width characters.
+func newFieldColumn(name string, values []string, width int) column {
+	dot := strings.LastIndexByte(name, '.')
+	c := column{Name: name, Group: name[:max(dot, 0)], Title: name[dot+1:], Numeric: true}
+	for _, v := range values {
+		cell := textCell(v)
+		if letters := []rune(cell.Text); len(letters) > width && cell.Text == v {
+			cell.Text = string(letters[:width]) + "…"
+		}
+		c.Numeric = c.Numeric && (cell.missing || !math.IsNaN(cell.number))
+		c.cells = append(c.cells, cell)
+	}
+	return c
 }
 
 func numberCell(x float64, text string) cell {
