@@ -20,7 +20,7 @@ import (
 // submitFlags are the flags of job submit.
 type submitFlags struct {
 	cluster            clusterFlags
-	set                []string
+	set, sweep         []string
 	key, resume, start string
 	fork, retry        bool
 	onWorker           bool
@@ -39,9 +39,13 @@ data or the run to resume, a worker opens the job, and the command shows its ans
 
 With --key, the command can be repeated: a second job with the same key is not
 created, and the id of the first one is printed. If that job has failed or was
-cancelled, --retry continues it from its newest checkpoint.`,
+cancelled, --retry continues it from its newest checkpoint.
+
+With --sweep, the command submits a job for each combination of the values, and
+prints all ids. --key then names the sweep.`,
 		Example: "  ringleader job submit job.yaml --key nightly-2022-09-18 --retry --wait\n" +
-			"  ringleader job submit job.yaml --resume job-abcdefghij --fork --set what.optimizer.lr=0.003",
+			"  ringleader job submit job.yaml --resume job-abcdefghij --fork --set what.optimizer.lr=0.003\n" +
+			"  ringleader job submit job.yaml --sweep what.optimizer.lr=0.01,0.003 --sweep what.seed=1,2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := s.checkFlags(); err != nil {
 				return exitcode.With(exitcode.Usage, err)
@@ -51,6 +55,9 @@ cancelled, --retry continues it from its newest checkpoint.`,
 				return err
 			}
 			defer to.close()
+			if len(s.sweep) > 0 {
+				return to.submitSweep(cmd, args[0])
+			}
 			j, err := to.submitJob(cmd.Context(), args[0], s.set, s.key)
 			if j != nil && !s.waiting.asJSON {
 				fmt.Fprintln(cmd.OutOrStdout(), j.Id)
@@ -68,6 +75,7 @@ cancelled, --retry continues it from its newest checkpoint.`,
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
 	f.BoolVar(&s.onWorker, "open-on-worker", false, "let a worker open the job even if this machine could, for example with other versions of Python's packages")
 	addSetFlag(cmd, &s.set)
+	f.StringArrayVar(&s.sweep, "sweep", nil, "FIELD=VALUE,...: submit a job for each value; commas in brackets or quotes belong to the value (repeatable)")
 	f.StringVar(&s.start, "start-from", "", startUsage)
 	addResumeFlags(cmd, &s.resume, &s.fork)
 	s.cluster.registerFlags(cmd)
@@ -126,15 +134,25 @@ type submittedJob struct {
 // may be empty. If a worker opens the job, submitJob awaits its answer, unless the command waits
 // for the job anyway. If the job exists, it is returned also with an error.
 func (s *submitter) submitJob(ctx context.Context, file string, set []string, key string) (*submittedJob, error) {
-	j, err := s.sendJob(ctx, file, set, key)
+	prepared, err := s.prepareJob(ctx, file, set, key)
+	if err != nil {
+		return nil, err
+	}
+	j, err := s.sendJob(ctx, prepared)
 	if err != nil || s.wait {
 		return j, err
 	}
 	return j, s.awaitOpening(ctx, j)
 }
 
-// sendJob is submitJob without the wait for a worker.
-func (s *submitter) sendJob(ctx context.Context, file string, set []string, key string) (*submittedJob, error) {
+// preparedJob is a job that is ready to be submitted.
+type preparedJob struct {
+	*rpcpb.SubmitJobRequest
+	onWorker bool // this machine has not opened it
+}
+
+// prepareJob checks a job as far as this machine can, and submits nothing.
+func (s *submitter) prepareJob(ctx context.Context, file string, set []string, key string) (*preparedJob, error) {
 	spec, notes, err := backends.ReadJob(file, slices.Concat(set, s.startSet))
 	if err != nil {
 		return nil, err
@@ -158,6 +176,11 @@ func (s *submitter) sendJob(ctx context.Context, file string, set []string, key 
 		return nil, err
 	}
 	request.Key, request.Retry, request.Reopen = key, s.retry, true
+	return &preparedJob{request, onWorker}, nil
+}
+
+// sendJob submits a job, and does not wait for a worker.
+func (s *submitter) sendJob(ctx context.Context, request *preparedJob) (*submittedJob, error) {
 	cl, err := s.client()
 	if err != nil {
 		return nil, err
@@ -167,12 +190,12 @@ func (s *submitter) sendJob(ctx context.Context, file string, set []string, key 
 			return nil, exitcode.WithStatus(err)
 		}
 	}
-	j, err := cl.Submit(ctx, request)
+	j, err := cl.Submit(ctx, request.SubmitJobRequest)
 	if err != nil {
 		return nil, exitcode.WithStatus(err)
 	}
 	// A job that no worker could open before is opened again, also if this machine has opened it.
-	return &submittedJob{j, isUnopened(j) && (onWorker || !request.Unpinned)}, nil
+	return &submittedJob{j, isUnopened(j) && (request.onWorker || !request.Unpinned)}, nil
 }
 
 // outOfReach is an error that a worker may not have.

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// sweepPause is the time between two looks at the jobs of a sweep. One list costs the leader less
+// than a watch of each job, which it would compare after every step.
+const sweepPause = 500 * time.Millisecond
+
+// maxFailures is the number of failed jobs whose reasons an error has.
+const maxFailures = 5
+
+func (j *sweepJob) hasEnded() bool { return api.HasEnded(api.StateName(j.sent.State)) }
+
+// waitForSweep shows the changes of the jobs' states until all jobs have ended. It returns an error
+// unless all succeed.
+func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*sweepJob) error {
+	ctx, stop := cmd.Context(), func() {}
+	if w.timeout > 0 {
+		ctx, stop = context.WithTimeout(ctx, w.timeout)
+	}
+	defer stop()
+	err := followSweep(ctx, cl, jobs, w.newSweepDisplay(cmd, jobs))
+	switch left := len(jobs) - countJobs(jobs, (*sweepJob).hasEnded); {
+	case err == nil:
+		return judgeSweep(jobs)
+	case cmd.Context().Err() != nil:
+		err = exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %d of %d jobs have not ended", left, len(jobs)))
+	case ctx.Err() != nil:
+		err = exitcode.With(exitcode.Unreachable, fmt.Errorf("%d of %d jobs have not ended after %v (--timeout)", left, len(jobs), w.timeout))
+	default:
+		err = exitcode.WithStatus(err)
+	}
+	return w.abandonSweep(ctx, cl, jobs, err)
+}
+
+// followSweep calls show for each job, and again after each change of its state, until all jobs
+// have ended.
+func followSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, show func(*sweepJob) error) error {
+	for _, j := range jobs {
+		if err := show(j); err != nil {
+			return err
+		}
+	}
+	unended := &rpcpb.ListJobsRequest{States: []rpcpb.JobState{
+		rpcpb.JobState_JOB_STATE_QUEUED, rpcpb.JobState_JOB_STATE_RUNNING,
+		rpcpb.JobState_JOB_STATE_PAUSED, rpcpb.JobState_JOB_STATE_FINISHING,
+	}}
+	for countJobs(jobs, (*sweepJob).hasEnded) < len(jobs) {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(sweepPause):
+		}
+		list, err := cl.ListPage(ctx, unended)
+		if err != nil {
+			return err
+		}
+		states := map[string]rpcpb.JobState{}
+		for _, j := range list.Jobs {
+			states[j.Id] = j.State
+		}
+		for _, j := range jobs {
+			// A job that has ended is listed again if somebody retries it.
+			if state, listed := states[j.sent.Id]; state == j.sent.State || !listed && j.hasEnded() {
+				continue
+			}
+			now, err := cl.Get(ctx, j.sent.Id)
+			if err != nil {
+				return err
+			}
+			j.sent.JobInfo = now
+			if err := show(j); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// newSweepDisplay returns a function that prints a line about a job. A line of JSON has only the
+// events since the job's line before, and no spec.
+func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*sweepJob) func(*sweepJob) error {
+	shown, out := map[string]uint64{}, json.NewEncoder(cmd.OutOrStdout())
+	return func(j *sweepJob) error {
+		d := api.DescribeJob(j.sent.JobInfo)
+		last, again := shown[d.ID]
+		d.Spec, d.Events = nil, slices.DeleteFunc(d.Events, func(e api.Event) bool { return e.Number <= last })
+		if n := len(d.Events); n > 0 {
+			shown[d.ID] = d.Events[n-1].Number
+		}
+		switch {
+		case w.asJSON:
+			return out.Encode(d)
+		case d.State == "queued" && !again, d.State == "finishing":
+			return nil
+		}
+		outcome := ""
+		if d.State == "succeeded" && d.Progress != nil {
+			outcome = fmt.Sprintf(", loss %.4g", d.Progress.Loss)
+		} else if d.State != "running" {
+			outcome = ": " + d.Reason
+		}
+		_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%d/%d ended  %s  %s  %s%s\n",
+			countJobs(jobs, (*sweepJob).hasEnded), len(jobs), d.ID, j.Key, d.State, outcome)
+		return err
+	}
+}
+
+// judgeSweep returns an error unless all jobs have succeeded.
+func judgeSweep(jobs []*sweepJob) error {
+	var failures []error
+	for _, j := range jobs {
+		if err := judgeJob(j.sent.JobInfo, j.Key); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d of %d jobs have not succeeded; --retry continues them\n%w",
+		len(failures), len(jobs), errors.Join(failures[:min(len(failures), maxFailures)]...))
+}
+
+// abandonSweep returns the error that ends a command before its sweep. With --cancel-on-exit, it
+// cancels the jobs first. It begins with the last job, so that none gets the workers of another.
+func (w *waitFlags) abandonSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, cause error) error {
+	if !w.cancelOnExit {
+		return cause
+	}
+	for _, j := range slices.Backward(jobs) {
+		if j.sent == nil || j.hasEnded() {
+			continue
+		}
+		last, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
+		_, err := cl.Control(last, j.sent.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		stop()
+		if err != nil && status.Code(err) != codes.FailedPrecondition { // it may have just ended
+			return fmt.Errorf("%w\nnot all jobs are cancelled: %v", cause, err)
+		}
+	}
+	return fmt.Errorf("%w\nthe jobs that had not ended are cancelled", cause)
+}
