@@ -55,7 +55,6 @@ func (p *tokenHolder) run(command string, code int, texts ...string) string {
 	if all := stdout.String() + stderr.String(); cmd.ProcessState.ExitCode() != code || !containsAll(all, texts) {
 		p.t.Fatalf("ringleader %s: %v, want exit code %d and %q:\n%s", command, cmd.ProcessState, code, texts, all)
 	}
-	p.t.Logf("$ ringleader %s\n%.700s%.700s", command, &stderr, &stdout)
 	return strings.TrimSpace(stdout.String())
 }
 
@@ -183,6 +182,8 @@ func TestTokenIsEnough(t *testing.T) {
 	}
 	failed := ada.run("job submit job.yaml --key mended", 3, "worker w0", "fit.py line 2", "ValueError: no such column")
 	ada.run("job logs "+failed, 0, "before the error", "Traceback", "raise ValueError")
+	ada.writeFile("fit.py", good+"import os\nif os.environ['HOME'] != '"+ada.dir+"':\n    raise ValueError('only at my desk')\n")
+	ada.run("job logs "+adaAtDesk.run("job submit job.yaml --wait", 1, "only at my desk"), 0, "is <open>", "Traceback")
 	ada.writeFile("fit.py", good)
 	if ada.run("job submit job.yaml --key mended", 0) == failed {
 		t.Error("the key still names the job that has failed")
