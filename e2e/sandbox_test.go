@@ -34,7 +34,7 @@ func TestSandbox(t *testing.T) {
 	all := map[string]users{"ordinary user": {self, self}}
 	if self == 0 {
 		all = map[string]users{"ordinary user": {ordinaryUser, ordinaryUser}, "root": {0, 65534}, "root for programs too": {0, 0}}
-		noError(t, os.Chmod(filepath.Dir(program), 0o755))
+		noError(t, errors.Join(os.Chmod(filepath.Dir(program), 0o755), os.Chmod(program, 0o755)))
 	}
 	for name, u := range all {
 		t.Run(name, func(t *testing.T) {
