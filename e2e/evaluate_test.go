@@ -47,7 +47,8 @@ func TestLastEvaluationSurvivesKill(t *testing.T) {
 	noError(t, err)
 	d := startCoordinator(t)
 	willing := *d
-	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--program-user", who.Username)
+	// The sandbox would keep the program from killing its worker.
+	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--program-user", who.Username, "--sandbox", "off")
 	willing.startWorker("w0", "cpu")
 	willing.startWorker("w1", "cpu")
 	_, shown := d.trainJob("../examples/programs/regression.yaml", "what.program.file="+file,
