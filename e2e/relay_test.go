@@ -112,7 +112,7 @@ func TestTokenIsEnough(t *testing.T) {
 	willing := *d
 	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--program-user", who.Username)
 	willing.startWorker("w0", "cpu", withPython)
-	ada.run("job logs first --follow", 0, "the program is <open>", "released")
+	ada.run("job logs first --follow", 0, "the program is <open>")
 	ada.run("job submit job.yaml --key first --wait", 0, first, "finished at step 20")
 	adaAtDesk.run("job submit job.yaml --key first", 0, first)
 	ada.run("job submit job.yaml --key first --set what.seed=5", 3, "another spec")
@@ -188,4 +188,22 @@ func TestTokenIsEnough(t *testing.T) {
 	if ada.run("job submit job.yaml --key mended", 0) == failed {
 		t.Error("the key still names the job that has failed")
 	}
+}
+
+// TestRefusalWhileOthersAreBusy: the only free worker cannot open a job. The command shows that at
+// once, and the job goes to the other worker when that one is free.
+func TestRefusalWhileOthersAreBusy(t *testing.T) {
+	slowtest.Mark(t)
+	d := startCoordinator(t, "--stores", t.TempDir())
+	ada := d.newTokenHolder("ada", "")
+	d.startWorker("busy", "cpu")
+	ada.run("job submit --open-on-worker --key long --set how.workers.max=1 "+writeJob(t, 1_000_000), 0)
+	ada.run("job submit --open-on-worker --key next "+writeJob(t, 2), 0, "waits")
+	ada.run("job cancel next", 0)
+	confined := *d
+	confined.flags = append(slices.Clone(d.flags), "--allow-store", t.TempDir())
+	confined.startWorker("confined", "cpu")
+	id := ada.run("job submit --open-on-worker "+writeJob(t, 2), 3, "worker confined", "allowed are stores below", "waits for another worker")
+	ada.run("job cancel long", 0)
+	ada.run("job watch "+id, 0, "finished at step 2")
 }

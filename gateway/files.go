@@ -179,5 +179,10 @@ func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v files
 		v.Problem = describeProblem(err).Detail
 	}
 	v.Lines = v.Lines[max(0, len(v.Lines)-shownLines):]
+	for _, l := range v.Lines {
+		if l.Fields["job"] == j.ID {
+			delete(l.Fields, "job") // the page says it
+		}
+	}
 	return v
 }

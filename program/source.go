@@ -94,7 +94,7 @@ func (p *Program) compare(w *job.What) error {
 		return fmt.Errorf("%s: examples differ on this worker: their hashes are %s, and %s where the job was submitted; give all workers the same data and files", file, p.DataSample, w.Program.DataSample)
 	}
 	if here := p.Numerics(); here != w.Program.Numerics && w.Mixed != "allow" {
-		return fmt.Errorf("how.python: this worker computes other bits: %s, and %s where the job was submitted; want the same versions and the same kind of processor, or what.mixed: allow", here, w.Program.Numerics)
+		return fmt.Errorf("how.python: this worker computes other bits: %s, and %s where the job was submitted; want the same versions and the same kind of processor, job submit --open-on-worker, or what.mixed: allow", here, w.Program.Numerics)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func (l *jobLog) flush(ctx context.Context, id string) {
 }
 
 // flushLimit is how long a worker's report about a job waits for the job's log.
-const flushLimit = 2 * time.Second
+const flushLimit = 5 * time.Second
 
 // end says that the worker is in no generation any more. The last lines are stored in the
 // background. A preparation keeps its log.

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,10 +14,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
@@ -98,6 +104,9 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	}
 	j, err := c.getJob(search, name)
 	if err != nil && !jobID.MatchString(name) {
+		if status.Code(err) != codes.NotFound && !errors.Is(err, fs.ErrNotExist) { // of the token file
+			printNotes(stderr, []string{printable.Escape(fmt.Sprintf("%s may be the key of a job, and the coordinators cannot be asked: %v", name, err))})
+		}
 		return run, nil // the caller reports that there is no such directory
 	} else if err != nil {
 		return run, err

@@ -239,7 +239,7 @@ func (s *submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error
 	resume := s.resumeURL
 	if resume != "" && !backends.IsSharedPlace(resume) { // the worker has another working directory
 		if _, err := os.Stat(resume); err != nil {
-			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job has this id or key, and %w", resume, err))
+			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", resume, err))
 		}
 		var err error
 		if resume, err = backends.LocalPath(resume); err != nil {

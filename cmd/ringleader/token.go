@@ -25,7 +25,7 @@ commands are allowed. A worker needs only a worker key. People and scripts get
 tokens, which allow less, expire, and can be revoked:
 
   viewer     sees jobs, workers and coordinators
-  submitter  also submits jobs, and controls the jobs that were submitted with its name
+  submitter  also submits jobs, and controls and reads the jobs submitted with its name
   admin      may do everything, except make keys and tokens`,
 		"  ringleader token new > token\n  ringleader token issue --role submitter --name ci --token-file token > ci.token\n  ringleader job list --token-file ci.token",
 		tokenNew(), tokenIssue(), tokenShow(), tokenList(), tokenRevoke())
