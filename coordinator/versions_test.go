@@ -42,6 +42,18 @@ func TestOlderWorkers(t *testing.T) {
 	}
 }
 
+// TestOnlyOlderWorkers: the reason of a job that no worker can read names the worker's version.
+func TestOnlyOlderWorkers(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		w := c.startOlderWorker("a")
+		j := c.submitJob("", newSpec(t, workerRange(1, 1)))
+		w.answerPrepare(unreadable)
+		if got := c.waitForState(j.Id, rpcpb.JobState_JOB_STATE_FAILED).Reason; !strings.Contains(got, "a later version than the worker's (older)") {
+			t.Errorf("reason %q", got)
+		}
+	})
+}
+
 // TestOlderWorkerIsAskedAgain: a worker that gets another job while it prepares does not answer.
 func TestOlderWorkerIsAskedAgain(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {

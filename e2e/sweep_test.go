@@ -112,6 +112,6 @@ func TestSweepStopsAtRefusedJob(t *testing.T) {
 	slowtest.Mark(t)
 	s := newSweeper(t)
 	s.startWorker("w", "cpu")
-	s.submit(exitcode.Input, "has 1 of the sweep's 3 jobs", "--sweep", "what.seed=1,2,3", "--set", "what.data="+filepath.Join(s.dir, "missing"))
+	s.submit(exitcode.Input, "stopped after 1 of 3 jobs", "--sweep", "what.seed=1,2,3", "--set", "what.data="+filepath.Join(s.dir, "missing"))
 	s.submit(0, "3 jobs, 3 of them new", "--sweep", "what.seed=1,2,3", "--open-on-worker", "--wait")
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -29,6 +30,7 @@ type sweepJob struct {
 	set      []string // all its assignments
 	queue    string
 	prepared *preparedJob
+	tried    bool          // the coordinators may have it, also if they have not answered
 	exists   bool          // before this command
 	sent     *submittedJob // nil until the coordinators have answered
 }
@@ -61,8 +63,11 @@ func (s *submitter) submitSweep(cmd *cobra.Command, file string) error {
 	}
 	if err := s.sendSweep(ctx, jobs, ids); err != nil {
 		sent := countJobs(jobs, func(j *sweepJob) bool { return j.sent != nil })
-		return s.waiting.abandonSweep(ctx, s.dialed, jobs, fmt.Errorf("%w\nthe cluster has %d of the sweep's %d jobs; the same command with --key %s submits the others",
-			err, sent, len(jobs), key))
+		if ctx.Err() != nil {
+			err = exitcode.With(exitcode.Interrupted, errors.New("interrupted"))
+		}
+		err = fmt.Errorf("%w\nthe sweep stopped after %d of %d jobs; the same command with --key %s submits the others", err, sent, len(jobs), key)
+		return s.waiting.abandonSweep(ctx, s.dialed, jobs, err)
 	}
 	fmt.Fprintf(s.warn, "sweep %s: %d jobs, %d of them new; `ringleader job list --sweep %[1]s` lists them\n",
 		key, len(jobs), countJobs(jobs, func(j *sweepJob) bool { return !j.exists }))
@@ -215,6 +220,8 @@ func (s *submitter) sendSweep(ctx context.Context, jobs []*sweepJob, ids io.Writ
 		if err == nil {
 			j.sent = sent
 		}
+		// After a refusal, the key may be that of another job.
+		j.tried = exitcode.Of(ctx, err) != exitcode.Input
 		return j.blame(err)
 	}
 	if i := slices.IndexFunc(jobs, func(j *sweepJob) bool { return !j.exists && j.prepared.onWorker }); i >= 0 {

@@ -144,13 +144,14 @@ func (w *waitFlags) abandonSweep(ctx context.Context, cl *client.Client, jobs []
 		return cause
 	}
 	for _, j := range slices.Backward(jobs) {
-		if j.sent == nil || j.hasEnded() {
+		if !j.tried && (j.sent == nil || j.hasEnded()) {
 			continue
 		}
 		last, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
-		_, err := cl.Control(last, j.sent.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		_, err := cl.Control(last, j.Key, rpcpb.JobAction_JOB_ACTION_CANCEL)
 		stop()
-		if err != nil && status.Code(err) != codes.FailedPrecondition { // it may have just ended
+		// The job may have ended, or its submission may not have arrived.
+		if code := status.Code(err); err != nil && code != codes.FailedPrecondition && code != codes.NotFound {
 			return fmt.Errorf("%w\nnot all jobs are cancelled: %v", cause, err)
 		}
 	}
