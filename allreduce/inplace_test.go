@@ -28,18 +28,18 @@ func newRegions[T allreduce.Number](t testing.TB, members, n int) (regions []*al
 	return regions, words
 }
 
-// TestSumInPlace: members with and without a region get the same sum. When one of them dies, the
-// others blame it. A region serves one generation after the other.
+// TestSumInPlace: members with and without a region get the same sum. When a link is cut, they
+// blame one of its ends. A region serves one generation after the other.
 func TestSumInPlace(t *testing.T) {
 	const members, n = 3, 1001
 	w := newGRPCNetOn(t, members, true)
 	regions, words := newRegions[int32](t, members, n)
 	regions[1] = nil
-	sum := func(rg *ring, step ringleader.Step, dies int) []error {
+	sum := func(rg *ring, step ringleader.Step, cut int) []error {
 		return rg.each(func(r int, g *allreduce.Group) error {
-			if r == dies {
+			if r == cut { // the link that leads to this member
 				w.stops[r]()
-				return w.conns[(r+1)%members].Close()
+				return nil
 			}
 			for i := range words[r] {
 				words[r][i] = int32(i*(r+1)) + int32(step)
@@ -69,7 +69,7 @@ func TestSumInPlace(t *testing.T) {
 	rg := w.ring(t, members, smallChunks)
 	train(rg)
 	for r, err := range sum(rg, 3, 2)[:2] {
-		wantCulprit(t, rankName(r), err, 2)
+		wantCulprit(t, rankName(r), err, 1, 2)
 	}
 }
 
