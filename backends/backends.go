@@ -33,7 +33,10 @@ type Opener struct {
 	ProgramUser   string // runs them; empty: the user of this process
 	ProgramDevice string // on which they compute: cpu, or cuda:N; empty: cpu
 	// Sandbox confines programs, and has its own user in the place of ProgramUser; nil: unconfined.
-	Sandbox *sandbox.Sandbox
+	Sandbox      *sandbox.Sandbox
+	Environments string // directory for the environments of programs; empty: the user's cache
+	// Resumed is the run that a job continues, if any. PinData takes over its packages.
+	Resumed string
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 	// Log gets what programs print. nil: standard error does.

@@ -104,7 +104,7 @@ func TestOwnerOfSilentStore(t *testing.T) {
 	_, err := checkpoints.Write(t.Context(), store, "", checkpoints.Start(1, nil), []byte("{}"), checkpoints.Manifest{})
 	noError(t, err)
 	store.Refuse("open", checkpoints.ErrUnavailable)
-	if err := checkOwner(t.Context(), store, 2); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
+	if err := (Opener{Relayed: store}).CheckOwner(t.Context(), store.URL(), 2); exitcode.Of(t.Context(), err) != exitcode.Unreachable {
 		t.Errorf("%v, want exit code %d", err, exitcode.Unreachable)
 	}
 }

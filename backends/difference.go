@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
 )
@@ -28,6 +30,9 @@ func (o Opener) describeDifference(ctx context.Context, now job.What, c *Checkpo
 			fields[i] = "the content of what.data"
 		}
 	}
+	if edited := nameEdited(now.Program, c.Job.What.Program); edited != "" {
+		fields = append(fields, edited)
+	}
 	if len(fields) == 0 {
 		return ""
 	}
@@ -48,12 +53,29 @@ func listDifferences(name string, a, b reflect.Value) (fields []string) {
 	return fields
 }
 
-// compareSamples refuses to continue a program whose examples are not those of the checkpoint's
-// job. The job digest covers only 64 of them.
-func (o Opener) compareSamples(ctx context.Context, now job.Program, c *Checkpoint) error {
-	if now.DataSample == "" || o.readJob(ctx, c) != nil || program.SameData(now.DataSample, c.Job.What.Program.DataSample) {
+// compareProgram refuses to continue a program whose files or examples are not those of the
+// checkpoint's job. The job digest covers only the program's own file, and 64 examples.
+func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoint) error {
+	const orFork = "or --fork and a how.store or --dir without checkpoints"
+	if now.File == "" || o.readJob(ctx, c) != nil {
 		return nil
 	}
-	return fmt.Errorf("the examples of %s differ from those with which it was trained; want the same data, "+
-		"or --fork and a how.store or --dir without checkpoints", filepath.Base(now.File))
+	if edited := nameEdited(now, c.Job.What.Program); edited != "" {
+		return fmt.Errorf("it was trained with other code (changed: %s); want the same files, %s", edited, orFork)
+	}
+	if !program.SameData(now.DataSample, c.Job.What.Program.DataSample) {
+		return fmt.Errorf("the examples of %s differ from those with which it was trained; want the same data, %s",
+			filepath.Base(now.File), orFork)
+	}
+	return nil
+}
+
+// nameEdited names the first files in which two programs differ, or returns "".
+func nameEdited(a, b job.Program) string {
+	const named = 5
+	changed := project.ListChanged(a.Files, b.Files)
+	if len(changed) > named {
+		changed = append(changed[:named], fmt.Sprintf("%d more", len(changed)-named))
+	}
+	return printable.Escape(strings.Join(changed, ", "))
 }

@@ -18,7 +18,7 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 // OpenJob is PinJob, also for forks and with a log.
 func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
 	spec := r.Spec
-	o.Log = r.Log
+	o.Log, o.Resumed = r.Log, r.Resume
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}
@@ -26,7 +26,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	if err != nil {
 		return job.Pin{}, err
 	}
-	if err := o.CheckOwner(ctx, spec.How.Store, spec.What.Digest()); err != nil {
+	if err := o.CheckStore(ctx, spec); err != nil {
 		return job.Pin{}, err
 	}
 	var notes strings.Builder
@@ -39,6 +39,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	p := &spec.What.Program
 	return job.Pin{
 		DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, Shuffle: p.Shuffle,
-		DataSample: p.DataSample, Start: spec.What.Start, ResumeURL: from.URL, ResumeStep: from.Step,
+		DataSample: p.DataSample, Files: p.Files, Packages: p.Packages,
+		Start: spec.What.Start, ResumeURL: from.URL, ResumeStep: from.Step,
 	}, err
 }

@@ -30,15 +30,21 @@ func (o Opener) ProbeStore(ctx context.Context, storeURL string) error {
 // CheckOwner returns an error if the newest checkpoint of a store belongs to another job. Two
 // jobs in one store would look like one run. An empty store is accepted.
 func (o Opener) CheckOwner(ctx context.Context, storeURL string, digest ringleader.Digest) error {
+	return o.checkOwner(ctx, storeURL, digest, job.Program{})
+}
+
+// CheckStore is CheckOwner for the store of a job. It also refuses checkpoints that the job's
+// program has made with other modules.
+func (o Opener) CheckStore(ctx context.Context, spec job.Spec) error {
+	return o.checkOwner(ctx, spec.How.Store, spec.What.Digest(), spec.What.Program)
+}
+
+func (o Opener) checkOwner(ctx context.Context, storeURL string, digest ringleader.Digest, program job.Program) error {
 	store, err := o.OpenStore(ctx, storeURL)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	return checkOwner(ctx, store, digest)
-}
-
-func checkOwner(ctx context.Context, store checkpoints.Store, digest ringleader.Digest) error {
 	found, err := checkpoints.List(ctx, store, "")
 	if err != nil {
 		return WithStoreCode(err)
@@ -51,23 +57,28 @@ func checkOwner(ctx context.Context, store checkpoints.Store, digest ringleader.
 			return WithStoreCode(err)
 		}
 		if m.Job != digest {
-			return exitcode.With(exitcode.Input, &ownerError{f.Dir, m.Job, digest})
+			return refuseOwner(f.Dir, fmt.Sprintf("the job with digest %s, this job's is %s", m.Job, digest))
+		}
+		if c := (&Checkpoint{Manifest: m, storeURL: storeURL, dir: f.Dir}); program.Files != "" && o.readJob(ctx, c) == nil {
+			if edited := nameEdited(program, c.Job.What.Program); edited != "" {
+				return refuseOwner(f.Dir, "a job with other code (changed: "+edited+")")
+			}
 		}
 		return nil
 	}
 	return nil
 }
 
-// CheckRemoteStore calls CheckOwner for the store of a job that other machines train. Only the
+// CheckRemoteStore calls CheckStore for the store of a job that other machines train. Only the
 // workers must reach the store, so that an unreadable store is no error, but a note on warn.
 func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Writer) error {
 	limited, cancel := context.WithTimeout(ctx, time.Duration(spec.How.Deadlines.Store))
 	defer cancel()
-	err := o.CheckOwner(limited, spec.How.Store, spec.What.Digest())
+	err := o.CheckStore(limited, spec)
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(*ownerError)), ctx.Err() != nil:
+	case errors.As(err, new(ownerError)), ctx.Err() != nil:
 		return fmt.Errorf("how.store %s: %w", spec.How.Store, err)
 	}
 	fmt.Fprintf(warn, "note: how.store %s cannot be read from here: %v\n", spec.How.Store, err)
@@ -75,12 +86,8 @@ func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Wri
 }
 
 // ownerError says that a store holds the checkpoints of another job.
-type ownerError struct {
-	Dir         string            // newest checkpoint
-	Owner, Want ringleader.Digest // job digests
-}
+type ownerError struct{ error }
 
-func (e *ownerError) Error() string {
-	return fmt.Sprintf("its newest checkpoint, %s, is of the job with digest %s, this job's is %s; "+
-		"want a store for each job", e.Dir, e.Owner, e.Want)
+func refuseOwner(dir, owner string) error {
+	return exitcode.With(exitcode.Input, ownerError{fmt.Errorf("its newest checkpoint, %s, is of %s; want a store for each job", dir, owner)})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/program"
@@ -27,6 +28,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 			return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.program.file: %w", err))
 		}
 		w.Program.Source = string(source)
+	}
+	if err := o.pinProject(ctx, &w.Program); err != nil {
+		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if err := spec.Validate(); err != nil { // the file may be too long
 		return nil, exitcode.With(exitcode.Input, err)
@@ -53,6 +57,10 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if w.Program.Shuffle == "" && p.Statistics {
 		w.Program.Shuffle = job.ShuffleAll // neighbouring examples often have the same class
 	}
+	if w.Program.Files == "" {
+		w.Program.Files = project.ListHashes(p.Modules, ".")
+	}
+	w.Program.Packages = p.Packages()
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample = p.DataSample
@@ -85,6 +93,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 		What: spec.What, Python: spec.How.Python, Data: data,
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
+		OpenStore: o.OpenStore, Environments: o.Environments,
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 type Resume struct {
 	URL    string // empty: the job starts from the beginning
 	Step   ringleader.Step
-	Forked bool // the checkpoint has another job digest
+	Forked bool // the checkpoint has another job digest, or other modules or examples
 }
 
 // FindResume finds the checkpoint that --resume names: one checkpoint, or the newest good
@@ -49,10 +49,9 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 			fmt.Errorf("--resume %s: its job digest is %s, this job's is %s%s: another \"what\" needs %s",
 				runURL, c.Manifest.Job, digest, o.describeDifference(ctx, spec.What, c), needs))
 	}
-	if !fork {
-		if err := o.compareSamples(ctx, spec.What.Program, c); err != nil {
-			return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
-		}
+	differs := o.compareProgram(ctx, spec.What.Program, c)
+	if differs != nil && !fork {
+		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, differs))
 	}
 	if c.Manifest.Job != digest {
 		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
@@ -67,7 +66,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	case c.Manifest.Job != digest && c.Manifest.Step > 0:
 		noteSchedule(warn, spec.What, int64(c.Manifest.Step))
 	}
-	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest}, nil
+	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest || differs != nil}, nil
 }
 
 // noteSchedule tells with which learning rate a fork goes on, because a schedule that has nearly

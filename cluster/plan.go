@@ -121,7 +121,7 @@ func (p *Plan) prepareStore(ctx context.Context) error {
 	defer cancel()
 	err := p.Opener.ProbeStore(ctx, how.Store)
 	if err == nil {
-		err = p.Opener.CheckOwner(ctx, how.Store, p.Job.What.Digest())
+		err = p.Opener.CheckStore(ctx, p.Job)
 	}
 	if err != nil {
 		return fmt.Errorf("how.store %s: %w", how.Store, err)

@@ -53,6 +53,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	spec.What.Start = job.Start{From: m.StartFrom, State: m.StartState}
 	if p := &spec.What.Program; spec.What.HasProgram() {
 		p.Examples, p.Numerics, p.Shuffle, p.DataSample = int(m.Examples), m.Numerics, m.Shuffle, m.DataSample
+		p.Files, p.Packages = m.Files, m.Packages
 	}
 	text, err := job.Canonical(spec)
 	if err != nil {

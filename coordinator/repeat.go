@@ -52,6 +52,7 @@ func completes(pinned, unpinned job.Spec) bool {
 	w.DataDigest = cmp.Or(w.DataDigest, from.DataDigest)
 	p, q := &w.Program, &from.Program
 	p.Examples, p.Numerics, p.DataSample, p.Shuffle = q.Examples, q.Numerics, q.DataSample, cmp.Or(p.Shuffle, q.Shuffle)
+	p.Files, p.Packages = cmp.Or(p.Files, q.Files), cmp.Or(p.Packages, q.Packages)
 	return isSameSpec(pinned, unpinned)
 }
 
@@ -64,6 +65,16 @@ func isSameSpec(a, b job.Spec) bool {
 // isOfRun reports whether a run, or a checkpoint, may stand for a checkpoint. Both may be empty.
 func isOfRun(checkpoint, run string) bool {
 	return checkpoint == run || checkpoint != "" && run != "" && isWithin(cleanPlace(checkpoint), cleanPlace(run))
+}
+
+// repeatFiles returns the hashes of modules with which a submission is compared with the old job of
+// its key, which may be nil. A job of an earlier version has none.
+func repeatFiles(spec job.Spec, old *logpb.Job) string {
+	p := &spec.What.Program
+	if first, err := job.FromCanonical(old.GetSpec()); err == nil && first.What.Program.Files == "" && !p.HasProject() {
+		return ""
+	}
+	return p.Files
 }
 
 // repeatSample returns the data sample with which a submission is compared with the old job of its

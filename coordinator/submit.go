@@ -25,6 +25,9 @@ func (s *service) SubmitJob(ctx context.Context, req *rpcpb.SubmitJobRequest) (*
 		checkText("place of the store", req.StorePlace, maxURL)); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+	if err := checkProject(ctx, &spec.What.Program, s.c.cfg.Stores, req.Unpinned); err != nil {
+		return nil, err
+	}
 	if req.Spec, err = assignQueue(ctx, &spec, req.Spec); err != nil {
 		return nil, err
 	}
@@ -84,6 +87,7 @@ func (s *service) proposeJob(
 		}
 	}
 	text := req.Spec
+	named.What.Program.Files = repeatFiles(named, old)
 	if named.What.Program.DataSample = repeatSample(named, old); named != spec {
 		if text, err = job.Canonical(named); err != nil {
 			return state.Result{}, err

@@ -45,7 +45,7 @@ func (g *Gateway) withSession(
 		s, err := g.openSession(g.readSecret(r))
 		if err == nil {
 			defer g.sessions.release(s)
-			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+			r.Body = http.MaxBytesReader(w, r.Body, limitBody(r))
 			if err = g.sessions.prove(r.Context(), s); err == nil {
 				err = answer(w, r, s)
 			}

@@ -52,6 +52,7 @@ type Gateway struct {
 	Config
 	sessions sessions
 	drawings drawings
+	uploads  chan struct{} // has an element for each upload in progress
 	handler  http.Handler
 }
 
@@ -60,7 +61,7 @@ func New(c Config) *Gateway {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	g := &Gateway{Config: c, sessions: sessions{coordinators: c.Coordinators, open: map[string]*session{}}}
+	g := &Gateway{Config: c, uploads: make(chan struct{}, maxUploads), sessions: sessions{coordinators: c.Coordinators, open: map[string]*session{}}}
 	if g.Ready == nil {
 		g.Ready = g.askForLeader
 	}
@@ -104,7 +105,7 @@ func (g *Gateway) newRoutes() http.Handler {
 	m.HandleFunc("GET /readyz", g.answerReady)
 	for pattern, answer := range map[string]answerer{
 		"GET /v1/jobs":                  inJSON(listJobs),
-		"POST /v1/jobs":                 submitJob,
+		"POST /v1/jobs":                 g.submitJob,
 		"GET /v1/jobs/{id}":             inJSON(getJob),
 		"PATCH /v1/jobs/{id}":           inJSON(patchJob),
 		"POST /v1/jobs/{id}/{action}":   inJSON(controlJob),

@@ -35,13 +35,27 @@ type submission struct {
 	Job    json.RawMessage `json:"job"`    // as in a job file
 	Resume string          `json:"resume"` // run, checkpoint or job to continue from
 	Fork   bool            `json:"fork"`   // Resume may be of a job with another "what"
+
+	// The parts that only a form has.
+	file    []byte // the job file, in the place of Job
+	set     []string
+	project []byte
 }
 
 // submitJob submits a job whose data the caller need not be able to read: the first worker reports
 // the digest of the data.
-func submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
+func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	var body submission
-	if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
+	if isUpload(r) {
+		end, err := g.beginUpload(w, r)
+		if err != nil {
+			return err
+		}
+		defer end()
+		if err := body.readForm(r); err != nil {
+			return err
+		}
+	} else if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
 		return err
 	}
 	req, err := body.makeRequest(r.Context(), s)
@@ -62,12 +76,13 @@ func submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	return nil
 }
 
-func (b *submission) makeRequest(ctx context.Context, s *session) (*rpcpb.SubmitJobRequest, error) {
-	doc, err := writePlainJSON(b.Job)
-	if err != nil {
-		return nil, err
+func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.SubmitJobRequest, err error) {
+	if b.file == nil {
+		if b.file, err = writePlainJSON(b.Job); err != nil {
+			return nil, err
+		}
 	}
-	spec, err := job.Parse(doc, "")
+	spec, err := job.Parse(b.file, "", b.set...)
 	if err != nil {
 		return nil, describeJobErrors(err)
 	}
@@ -85,6 +100,11 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (*rpcpb.Submit
 		}
 		if !isSharedPlace(place) {
 			return nil, refuseValue(field, place, sharedPlaces)
+		}
+	}
+	if b.project != nil {
+		if err := sendProject(ctx, s, b.project, &spec.What.Program); err != nil {
+			return nil, err
 		}
 	}
 	canonical, err := job.Canonical(spec)

@@ -81,6 +81,7 @@ func (w What) Digest() ringleader.Digest {
 // Decisive returns w without the fields that are no part of its digest.
 func (w What) Decisive() What {
 	w.Data, w.Model.Preset, w.Start.From = "", "", ""
-	w.Program.File, w.Program.Numerics, w.Program.DataSample = "", "", ""
+	p := w.Program
+	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	return w
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,6 +69,10 @@ func TestDigestIsPinned(t *testing.T) {
 func TestDigestCoversEveryFieldOfWhatButThePlace(t *testing.T) {
 	s := parse(t, minimal)
 	base := s.What.Digest()
+	outside := []string{"what.data", "what.start.from", "what.model.preset"}
+	for _, field := range strings.Fields("file numerics data_sample project include environment files archive packages") {
+		outside = append(outside, "what.program."+field)
+	}
 	seen := map[string]string{base.String(): "the job itself"}
 	visit(reflect.ValueOf(&s.What).Elem(), "what", func(path string, v reflect.Value) {
 		old := reflect.New(v.Type()).Elem()
@@ -75,8 +80,7 @@ func TestDigestCoversEveryFieldOfWhatButThePlace(t *testing.T) {
 		change(v)
 		d := s.What.Digest()
 		v.Set(old)
-		if path == "what.data" || path == "what.start.from" || path == "what.model.preset" || path == "what.program.file" || path == "what.program.numerics" ||
-			path == "what.program.data_sample" {
+		if slices.Contains(outside, path) {
 			if d != base {
 				t.Errorf("%s is part of the digest", path)
 			}

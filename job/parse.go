@@ -148,7 +148,7 @@ func childOf(n *yaml.Node, key string) *yaml.Node {
 // looked up on the PATH of each worker.
 func (s *Spec) resolvePlaces(dir string) {
 	s.What.Data, s.How.Store = resolvePlace(dir, s.What.Data), resolvePlace(dir, s.How.Store)
-	s.What.Program.File = resolvePlace(dir, s.What.Program.File)
+	s.What.Program.resolvePlaces(dir)
 	s.What.Start.From = resolvePlace(dir, s.What.Start.From)
 	if strings.Contains(s.How.Python, "/") {
 		s.How.Python = resolvePlace(dir, s.How.Python)

@@ -21,6 +21,8 @@ type Pin struct {
 	Numerics   string // for What.Program
 	Shuffle    string // for What.Program
 	DataSample string // for What.Program
+	Files      string // for What.Program
+	Packages   string // for What.Program
 	Start      Start  // for What
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step

@@ -17,6 +17,13 @@ type Program struct {
 	Shuffle string `yaml:"shuffle" json:"shuffle,omitzero"`
 	// every batch has examples_per_shard examples: an epoch leaves out those that fill no step
 	DropLast bool `yaml:"drop_last" json:"drop_last,omitzero"`
+	// The folder whose Python files travel with a submitted job; empty: only File does. This field
+	// and the next two are not part of the digest.
+	Project string   `yaml:"project" json:"project,omitzero"`
+	Include Patterns `yaml:"include" json:"include,omitzero"` // further files of the project
+	// A file of the project that names the Python packages of the job, or Inline. Empty: the
+	// packages are those of how.python.
+	Environment string `yaml:"environment" json:"environment,omitzero"`
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
@@ -27,6 +34,14 @@ type Program struct {
 	// Hashes of ever more examples, as "64:1a2b 256:3c4d", where the job was submitted. Workers and
 	// resumed runs must have the same. It is not part of the digest.
 	DataSample string `yaml:"data_sample" json:"data_sample,omitzero"`
+	// Lines "HASH NAME" for the other files of the job's code, with names relative to the folder of
+	// File. Workers and resumed runs must have the same. This field and the next two are not part
+	// of the digest.
+	Files string `yaml:"files" json:"files,omitzero"`
+	// URL of the project that was submitted. Project is then empty, and File is a name in it.
+	Archive string `yaml:"archive" json:"archive,omitzero"`
+	// the versions of the environment's packages, as in a requirements.txt; empty with a uv.lock
+	Packages string `yaml:"packages" json:"packages,omitzero"`
 }
 
 // ShuffleAll is the value of what.program.shuffle with which each batch is a random sample of the
@@ -80,6 +95,7 @@ func (c *checker) checkProgram(w *What) {
 	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {
 		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
 	}
+	c.checkProject(p)
 	if w.HasOwnOptimizer() && w.Mixed == "allow" {
 		c.addError("what.mixed", "is \"allow\" with the optimizer of a program; want refuse, because unlike workers would update to other bits")
 	}

@@ -36,6 +36,27 @@ func TestProgramJob(t *testing.T) {
 	}
 }
 
+// TestProjectOfJob: fields that need a project give the job one, and a submitted job comes back
+// unchanged from any folder.
+func TestProjectOfJob(t *testing.T) {
+	for set, want := range map[string]string{
+		"environment=inline": "", "environment=uv.lock": "/jobs", "include=[a, '*.json']": "/jobs", "project=..": "/",
+	} {
+		s := parse(t, withProgram, "what.program."+set)
+		if s.What.Program.Project != want {
+			t.Errorf("%s: project %q, want %q", set, s.What.Program.Project, want)
+		}
+		s.What.Program.Project, s.What.Program.File, s.What.Program.Archive = "", "train.py", "s3://b/projects/a/1.zip"
+		text, err := job.Canonical(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if again, err := job.FromCanonical(text); err != nil || again != s || parse(t, string(text)) != s {
+			t.Errorf("%s: %v\n got  %+v\n want %+v", set, err, again, s)
+		}
+	}
+}
+
 func TestProgramJobRefuses(t *testing.T) {
 	for _, c := range []struct{ set, want string }{
 		{"what.program.file=train", `what.program.file is "/jobs/train"; want a Python file`},
@@ -43,6 +64,11 @@ func TestProgramJobRefuses(t *testing.T) {
 		{"what.precision=bfloat16", `what.precision is "bfloat16"; want float32`},
 		{"what.program.config=7", `what.program.config is "7"; want names and values`},
 		{"what.program.config.rate=.nan", `what.program.config has the number .nan; want a finite one`},
+		{"what.program.project=other", `what.program.project is "/jobs/other"; want a folder that contains "/jobs/train.py"`},
+		{"what.program.include=[a, ../b]", `what.program.include has "../b"; want names within`},
+		{"what.program.include=/etc", `what.program.include has "/etc"; want names within`},
+		{"what.program.include=[[a]]", `what.program.include has a list; want a list of names`},
+		{"what.program.environment=environment.yml", `what.program.environment is "environment.yml"; want uv.lock`},
 		{"how.python=\x01", `how.python is "\x01"; want a Python interpreter`},
 	} {
 		_, err := job.Parse([]byte(withProgram), "/jobs", c.set)

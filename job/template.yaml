@@ -7,6 +7,7 @@ name: retail
 what:
   data: data/retail            # a folder that `ringleader data import` has written
   # program: {file: train.py}  # trains your own network, in the place of data and model (docs/programs.md)
+  # With {file: train.py, project: ., environment: uv.lock}, its modules and packages travel too (docs/projects.md).
   # data_digest: ...           # digest of the data set's content; filled in when the job is submitted
   seed: 1
   steps: 300                   # optimizer updates, or:

@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
@@ -55,10 +56,12 @@ type Options struct {
 	MeasureTowers func(context.Context, func(context.Context) (*Embedder, error)) (training.Evaluation, error)
 	// Sandbox starts the interpreter, as its own user in the place of User; nil: unconfined.
 	Sandbox *sandbox.Sandbox
-	Access  sandbox.Access // what the program may use below the paths that Sandbox hides
-	Dir     string         // working directory, in Access if it is hidden; empty: this process's
+	// OpenStore opens the place of What.Program.Archive, if the program has one.
+	OpenStore    func(ctx context.Context, url string) (checkpoints.Store, error)
+	Environments string // directory for What.Program.Environment; empty: the user's cache
 
-	sequences *sequences // of Data
+	sequences *sequences     // of Data
+	access    sandbox.Access // to the project and the environment
 }
 
 // Description is what the program is, once it is open.
@@ -85,6 +88,8 @@ type Description struct {
 
 	Notes      []string `json:"notes"`  // what the user should know
 	DataSample string   `json:"sample"` // see job.Program
+	// With Advise and without a project: the SHA-256 of the modules that it imports, by name.
+	Modules map[string]string `json:"modules"`
 
 	inspection time.Duration // how long the first gradients took
 }
@@ -111,6 +116,8 @@ type Program struct {
 
 	mu     sync.Mutex // of opener and first
 	opener *process
+
+	releases []func() // of the project and the environment
 
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
 }
@@ -146,15 +153,16 @@ const openLimit = time.Minute
 // arguments.
 func Open(ctx context.Context, o Options) (*Program, error) {
 	p := &Program{options: o}
-	var err error
-	if o.Data != nil {
-		if p.options.sequences, err = loadSequences(ctx, o.Data); err != nil {
-			return nil, err
-		}
+	err := p.setUpProject(ctx)
+	if err == nil && o.Data != nil {
+		p.options.sequences, err = loadSequences(ctx, o.Data)
 	}
-	p.opener, p.Description, p.first, err = openProgram(ctx, &p.options)
+	if err == nil {
+		p.opener, p.Description, p.first, err = openProgram(ctx, &p.options)
+	}
 	if err != nil {
 		p.options.sequences.close()
+		p.releaseProject()
 		return nil, err
 	}
 	p.followDescription()
@@ -191,6 +199,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
 		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
+		"project": w.Project, "files": project.ReadHashes(w.Files),
 	}
 	var files []*os.File
 	if s := o.sequences; s != nil {
@@ -270,6 +279,7 @@ func (p *Program) Close() {
 	_ = unix.Munmap(p.first)
 	p.first = nil
 	p.options.sequences.close()
+	p.releaseProject()
 }
 
 // fork makes a process for a lane. If the process that has opened the program is dead, fork first

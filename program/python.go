@@ -64,13 +64,13 @@ func startPython(o *Options) (*process, error) {
 	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's signals do not reach it
-	cmd.Dir = o.Dir
+	cmd.Dir = o.What.Program.Project
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
-	removeHome, err := box.Start(cmd, o.Access)
+	removeHome, err := box.Start(cmd, o.access)
 	if err != nil {
 		log.Close(time.Second)
 		p.close()

@@ -32,7 +32,8 @@ type Opener struct {
 	ProgramDevice string   // on which they compute: cpu, or cuda:N; empty: cpu
 	Environment   []string // for them, NAME=VALUE; they do not get variables with secrets
 	// Sandbox confines them, and has its own user in the place of ProgramUser; nil: unconfined.
-	Sandbox *sandbox.Sandbox
+	Sandbox      *sandbox.Sandbox
+	Environments string // directory for their Python environments; empty: the user's cache
 }
 
 // Open implements training.Open.

@@ -82,7 +82,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 	}
 	answer.Examples, answer.Numerics, answer.Shuffle = int64(pin.Examples), pin.Numerics, pin.Shuffle
 	answer.StartFrom, answer.StartState = pin.Start.From, pin.Start.State
-	answer.DataSample = pin.DataSample
+	answer.DataSample, answer.Files, answer.Packages = pin.DataSample, pin.Files, pin.Packages
 	answer.DataDigest, answer.ResumeUrl, answer.ResumeStep = pin.DataDigest, pin.ResumeURL, int64(pin.ResumeStep)
 	return err
 }

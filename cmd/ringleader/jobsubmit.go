@@ -102,11 +102,13 @@ type submitter struct {
 	startSet  []string // the assignment of --start-from, or none
 	// Only the coordinators and the workers can read the job that --resume or --start-from names.
 	relayed bool
+
+	projects map[job.Program]uploadedProject // by the fields that select the files
 }
 
 // newSubmitter finds the runs that the flags name. The caller closes the submitter.
 func (s *submitFlags) newSubmitter(ctx context.Context, warn io.Writer) (*submitter, error) {
-	to := &submitter{submitFlags: s, connection: s.cluster.connect(), warn: warn}
+	to := &submitter{submitFlags: s, connection: s.cluster.connect(), warn: warn, projects: map[job.Program]uploadedProject{}}
 	resumed, err := to.findRun(ctx, s.resume)
 	if err != nil {
 		to.close()
@@ -161,7 +163,13 @@ func (s *submitter) prepareJob(ctx context.Context, file string, set []string, k
 	if err := spec.NameStore(key, job.StoreID); err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
 	}
-	onWorker := s.onWorker || s.relayed
+	program := &spec.What.Program
+	if program.Project != "" {
+		if err := s.sendProject(ctx, program); err != nil {
+			return nil, fmt.Errorf("job file %s: %w", file, err)
+		}
+	}
+	onWorker := s.onWorker || s.relayed || program.HasProject() || program.Environment != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {
 		request, err = s.openHere(ctx, file, spec)

@@ -73,7 +73,9 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt < 0 {
 		return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--stop-at %d: allowed: at least 1", l.stopAt))
 	}
-	spec, m, err := opener.LoadJob(ctx, l.jobFile, append(l.set, l.start...))
+	resuming := opener
+	resuming.Resumed = l.Resume
+	spec, m, err := resuming.LoadJob(ctx, l.jobFile, append(l.set, l.start...))
 	if err != nil {
 		return cluster.NewReport(), err
 	}

@@ -105,7 +105,7 @@ After "ringleader worker drain", a worker that is started again with the same
 func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&w.dir, "dir", "", "DIR: name and caches of the worker (required)")
-	f.StringVar(&w.cache, "cache", "", "DIR: caches of data sets, which workers of one machine may share (default: --dir)")
+	f.StringVar(&w.cache, "cache", "", "DIR: caches of data sets and environments, which workers of one machine may share (default: --dir)")
 	f.Int64Var(&w.cacheGiB, "cache-size", 0, "GIB: remove unused data sets from the cache above this size (default: half of the disk)")
 	f.DurationVar(&w.cacheAge, "cache-age", 7*24*time.Hour, "DURATION: remove data sets from the cache that were not used for this long")
 	f.StringVar(&w.id, "id", "", "NAME: name of the worker (default: random, stored in --dir)")
@@ -136,6 +136,9 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	log := newDaemonLog()
 	if confined.Sandbox, err = w.openSandbox(log); err != nil {
 		return cfg, err
+	}
+	if !w.supervised { // a local run has built its environment in the user's cache
+		confined.Environments = filepath.Join(cmp.Or(w.cache, w.dir), "environments")
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	cfg.LearnStores = hideStores(confined.Sandbox)
@@ -169,7 +172,8 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	cfg.ID = ringleader.WorkerID(w.id)
 	w.sources = sources.Opener{CacheDir: filepath.Join(cmp.Or(w.cache, w.dir), "data"), Log: cfg.Log,
 		CacheLimit: dataset.CacheLimit{Bytes: w.cacheGiB << 30, Age: w.cacheAge},
-		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox}
+		Programs:   w.programs, ProgramUser: w.programUser(), ProgramDevice: w.device.Name, Environment: os.Environ(), Sandbox: confined.Sandbox,
+		Environments: confined.Environments}
 	cfg.OpenSource = w.sources.Open
 	if w.programs {
 		w.device.GPUs = opener.CountGPUs()

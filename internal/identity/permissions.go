@@ -22,6 +22,9 @@ var permissions = map[string][]Role{
 	rpcpb.StoreService_ListFiles_FullMethodName:        {Submitter, Admin},
 	rpcpb.StoreService_ReadFile_FullMethodName:         {Submitter, Admin},
 
+	rpcpb.ProjectService_FindProject_FullMethodName:  {Submitter, Admin},
+	rpcpb.ProjectService_StoreProject_FullMethodName: {Submitter, Admin},
+
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},
 

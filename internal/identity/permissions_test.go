@@ -19,9 +19,9 @@ var allowed = map[Role][]string{
 	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile"},
+		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile",
+		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
 	"": nil, // a caller that has proved nothing
 }

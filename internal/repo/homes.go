@@ -33,6 +33,7 @@ var moduleHomes = map[string][]string{
 	"golang.org/x/text":                 {"dataset/importer"}, // UTF-16
 	"gonum.org/v1/gonum":                {"dataset/importer/standin", "scoring", "evaluation"},
 	"gorgonia.org/cu":                   {"device/cuda", "device/cuda/emulation/planted"},
+	"github.com/bmatcuk/doublestar/v4":  {"internal/project"},
 	"go.yaml.in/yaml/v3":                {"job"},
 	"github.com/spf13/cobra":            {"cmd/..."},
 	"github.com/spf13/pflag":            {"cmd/..."},

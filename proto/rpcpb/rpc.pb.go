@@ -2186,6 +2186,8 @@ type Prepared struct {
 	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                        // what.program.numerics
 	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                          // what.program.shuffle
 	DataSample    string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`  // what.program.data_sample
+	Files         string `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                             // what.program.files
+	Packages      string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                       // what.program.packages
 	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
 	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
 	Fork          bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                              // as in Prepare; earlier versions ignore it there, and do not set it here
@@ -2282,6 +2284,20 @@ func (x *Prepared) GetShuffle() string {
 func (x *Prepared) GetDataSample() string {
 	if x != nil {
 		return x.DataSample
+	}
+	return ""
+}
+
+func (x *Prepared) GetFiles() string {
+	if x != nil {
+		return x.Files
+	}
+	return ""
+}
+
+func (x *Prepared) GetPackages() string {
+	if x != nil {
+		return x.Packages
 	}
 	return ""
 }
@@ -3709,7 +3725,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xdf\x02\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x91\x03\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3723,7 +3739,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bnumerics\x18\a \x01(\tR\bnumerics\x12\x18\n" +
 	"\ashuffle\x18\b \x01(\tR\ashuffle\x12\x1f\n" +
 	"\vdata_sample\x18\t \x01(\tR\n" +
-	"dataSample\x12\x1d\n" +
+	"dataSample\x12\x14\n" +
+	"\x05files\x18\n" +
+	" \x01(\tR\x05files\x12\x1a\n" +
+	"\bpackages\x18\v \x01(\tR\bpackages\x12\x1d\n" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +

@@ -13,6 +13,13 @@ from typing import Any
 MODULE = "ringleader_program"  # the name of the program's module
 
 
+class Code:
+    """Where the program's modules lie. The opening of the program sets it."""
+
+    folder = ""  # empty: the program has only its file
+    is_project = False  # the folder is what.program.project
+
+
 class Refused(Exception):
     """The program cannot be trained. The text says why, and what is wanted."""
 
@@ -34,6 +41,15 @@ class ExampleError(Exception):
     def __init__(self, indices: list[int], cause: Exception) -> None:
         super().__init__(indices)
         self.indices, self.cause = indices, cause
+
+
+def is_own(path: str) -> bool:
+    """Tells whether a file lies below the program's folder, and in no environment there."""
+    inside = os.path.join(Code.folder, "")
+    if not inside or not path.startswith(inside) or "-packages/" in path[len(inside) :]:
+        return False
+    python = os.path.join(sys.base_prefix, "")
+    return inside.startswith(python) or not path.startswith(python)
 
 
 def advise_step(function: str) -> str:
@@ -62,14 +78,32 @@ USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
 DO_NOT_EXIT = "the program must not end its process"
 
 
+def advise_missing(path: str) -> str:
+    """Says what to do about a file that does not exist."""
+    if Code.is_project and is_own(os.path.abspath(path)):
+        return "; paths begin at the project's folder, and what.program.include names its data"
+    if os.path.isabs(path):
+        return ""
+    return (
+        f"; a relative path begins at {os.getcwd()}, want one that begins at __file__, "
+        "or the file in what.program.include"
+    )
+
+
 def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
-        return "; install the module for how.python on every worker, or put it beside the program"
+        if Code.is_project:
+            return "; want the module in the project, or its package in what.program.environment"
+        return (
+            "; install the module for how.python on every worker, or let it travel with the job: "
+            "what.program.project for a module beside the program, what.program.environment "
+            "for a package"
+        )
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
-    if isinstance(error, FileNotFoundError) and not os.path.isabs(str(error.filename or "/")):
-        return f"; a relative path begins at {os.getcwd()}, want one that begins at __file__"
+    if isinstance(error, FileNotFoundError) and error.filename:
+        return advise_missing(str(error.filename))
     if "does not have a deterministic implementation" in str(error):
         return "; a job needs deterministic operators: docs/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
@@ -99,6 +133,10 @@ def describe_error(error: BaseException, file: str) -> str:
         place, text = f"{place} line {error.lineno}", error.msg
     elif found := find_place(error.__traceback__, file):
         place = f"{place} line {found.lineno} in {found.name}"
+        inner = [f for f in traceback.extract_tb(error.__traceback__) if is_own(f.filename)]
+        if inner and inner[-1].filename != file:
+            module = os.path.relpath(inner[-1].filename, Code.folder)
+            place += f", {module} line {inner[-1].lineno} in {inner[-1].name}"
     return f"{place}: {name}: {text}{advise(error)}" if text else f"{place}: {name}{advise(error)}"
 
 

@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any, cast
 
 from .channel import Message, map_memory
-from .errors import Refused, advise_step, refuse_global
+from .errors import Code, Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
 from .keeper import read_state
 from .notes import list_notes
@@ -49,6 +49,7 @@ def inspect_program(program: Program, request: Message, file: int) -> Message:
     }
     if request["advise"]:
         answer["notes"] = list_notes(program, shards, results)
+        answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     if request["advise"] or request["sample"]:
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)

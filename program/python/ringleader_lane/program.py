@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import json
 import linecache
-import os
 import pickle
 import struct
 import sys
@@ -20,6 +19,7 @@ from .errors import MODULE, ExampleError, Refused, refuse_global, refuse_state
 from .fingerprint import checksum
 from .forks import offer_to_children
 from .functions import Functions, Loss, read_number
+from .modules import Modules, add_to_path
 from .notes import watch_environment
 from .seeds import save_generators, seed_imports, seed_libraries
 
@@ -60,6 +60,9 @@ class Program:
             self.config = {"items": request["items"], **self.config}
         self.withheld = watch_environment(request["withheld"], self.file)
         offer_to_children(self.file, request["source"])
+        self.source: str = request["source"]
+        add_to_path(self.file, request["project"])
+        self.modules = Modules(self.file, request["files"])
         with seed_imports(self.seed):
             self.module = run_file(self.file, request["source"])
             self.functions = Functions(self.module, self.seed)
@@ -262,11 +265,9 @@ def read_sequences(file: int) -> Sequences:
 def run_file(file: str, source: str) -> types.ModuleType:
     """Runs the text of a program as a module. Tracebacks show its lines.
 
-    Like a script, it may parse its arguments and import the modules beside it. They come last in
-    the search, so that a neighbour named numpy.py hides nothing.
+    Like a script, it may parse its arguments.
     """
     sys.argv = [file]
-    sys.path.append(os.path.dirname(file))
     module = types.ModuleType(MODULE)
     module.__file__ = file
     sys.modules[MODULE] = module

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// uploadAttempts is how often StoreProject begins an upload. Each attempt looks for the leader.
+const uploadAttempts = 3
+
+// StoreProject stores the files of a program below the coordinators' --stores, and returns the
+// value of what.program.archive. digest is that of rpcpb.FindProjectRequest. pack returns the files
+// as a zip file; it is called only if they are not stored yet.
+func (c *Client) StoreProject(ctx context.Context, digest string, pack func() ([]byte, error)) (url string, err error) {
+	for range uploadAttempts {
+		var cluster *rpcpb.ClusterResponse
+		if cluster, err = c.Cluster(ctx); err != nil {
+			break
+		}
+		if url, err = c.storeProjectAt(ctx, cluster.LeaderAddress, digest, pack); status.Code(err) != codes.Unavailable {
+			break
+		}
+	}
+	if status.Code(err) == codes.Unimplemented {
+		err = status.Error(codes.Unimplemented, "the coordinators are of a version that takes no projects")
+	}
+	if err != nil {
+		return "", fmt.Errorf("upload the project: %w", explainError(err))
+	}
+	return url, nil
+}
+
+func (c *Client) storeProjectAt(ctx context.Context, addr, digest string, pack func() ([]byte, error)) (string, error) {
+	conn, err := c.connectionTo(addr)
+	if err != nil {
+		return "", err
+	}
+	service := rpcpb.NewProjectServiceClient(conn)
+	limited, cancel := context.WithTimeout(ctx, c.o.Timeout)
+	defer cancel()
+	found, err := service.FindProject(limited, &rpcpb.FindProjectRequest{Digest: digest})
+	if err != nil || found.Stored {
+		return found.GetUrl(), err
+	}
+	packed, err := pack()
+	if err != nil {
+		return "", err
+	}
+	stream, err := service.StoreProject(ctx)
+	if err != nil {
+		return "", err
+	}
+	for part := range slices.Chunk(packed, 1<<20) {
+		if stream.Send(&rpcpb.StoreProjectRequest{Digest: digest, Data: part}) != nil {
+			break // the answer has the cause
+		}
+	}
+	_, err = stream.CloseAndRecv()
+	return found.Url, err
+}

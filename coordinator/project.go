@@ -1,0 +1,134 @@
+package coordinator
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+const (
+	maxUploads  = 4 // at a time: each is in memory, packed and unpacked
+	uploadLimit = 30 * time.Minute
+)
+
+// projectService implements rpcpb.ProjectServiceServer.
+type projectService struct {
+	rpcpb.UnimplementedProjectServiceServer
+	cfg     *Config
+	uploads chan struct{}
+}
+
+func newProjectService(cfg *Config) *projectService {
+	return &projectService{cfg: cfg, uploads: make(chan struct{}, maxUploads)}
+}
+
+// projectFolder returns the URL of the caller's projects. Each person has a folder, since all can
+// see the digest of a project in its job.
+func projectFolder(ctx context.Context, stores string) string {
+	name := sha256.Sum256([]byte(identity.CallerOf(ctx).Name))
+	return fmt.Sprintf("%s/%s/%x", strings.TrimRight(stores, "/"), reservedFolder, name[:16])
+}
+
+var projectDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// openFolder opens the store for the caller's project with a digest.
+func (s *projectService) openFolder(ctx context.Context, digest string) (checkpoints.Store, error) {
+	if s.cfg.Stores == "" || s.cfg.OpenStore == nil {
+		return nil, status.Error(codes.FailedPrecondition, "the coordinators have no place for projects; start them with --stores")
+	}
+	if !projectDigest.MatchString(digest) {
+		return nil, status.Errorf(codes.InvalidArgument, "digest %.100q: want 64 hex digits", digest)
+	}
+	store, err := s.cfg.OpenStore(ctx, projectFolder(ctx, s.cfg.Stores))
+	return store, explainProjectStore(err)
+}
+
+// explainProjectStore gives an error of the store a code with which a client does not repeat the
+// call: the store has made its own attempts.
+func explainProjectStore(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Errorf(codes.FailedPrecondition, "the coordinator cannot use its --stores: %v", err)
+}
+
+// FindProject implements the service.
+func (s *projectService) FindProject(ctx context.Context, req *rpcpb.FindProjectRequest) (*rpcpb.FindProjectResponse, error) {
+	store, err := s.openFolder(ctx, req.Digest)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	name := project.ArchiveName(req.Digest)
+	if _, err = store.Stat(ctx, name); err != nil && !errors.Is(err, checkpoints.ErrNotExist) {
+		return nil, explainProjectStore(err)
+	}
+	return &rpcpb.FindProjectResponse{Url: projectFolder(ctx, s.cfg.Stores) + "/" + name, Stored: err == nil}, nil
+}
+
+// StoreProject implements the service.
+func (s *projectService) StoreProject(stream rpcpb.ProjectService_StoreProjectServer) error {
+	ctx, cancel := context.WithTimeout(stream.Context(), uploadLimit)
+	defer cancel()
+	part, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	name := project.ArchiveName(part.Digest)
+	store, err := s.openFolder(ctx, part.Digest)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	select {
+	case s.uploads <- struct{}{}:
+		defer func() { <-s.uploads }()
+	case <-ctx.Done():
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	var packed []byte
+	for ; err == nil && len(packed) <= project.MaxArchive; part, err = stream.Recv() {
+		packed = append(packed, part.Data...)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if _, err := project.Read(bytes.NewReader(packed), name); err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	sum := sha256.Sum256(packed)
+	if err := store.Put(ctx, name, bytes.NewReader(packed), int64(len(packed)), sum[:], false); err != nil {
+		return explainProjectStore(err)
+	}
+	return stream.SendAndClose(&rpcpb.StoreProjectResponse{})
+}
+
+// checkProject refuses a job whose project is another person's, or a folder that a worker would
+// have to read for its submitter.
+func checkProject(ctx context.Context, p *job.Program, stores string, unpinned bool) error {
+	if p.Project != "" && unpinned {
+		return status.Errorf(codes.InvalidArgument, "what.program.project is %q, and no project was uploaded; "+
+			"want it as the part \"project\" of the request, or ringleader job submit", p.Project)
+	}
+	caller := identity.CallerOf(ctx)
+	if p.Archive != "" && caller.Role == identity.Submitter && p.Archive != projectFolder(ctx, stores)+"/"+path.Base(p.Archive) {
+		return status.Errorf(codes.PermissionDenied, "what.program.archive %s is no project of %s; want one that was uploaded under this name", p.Archive, caller)
+	}
+	return nil
+}

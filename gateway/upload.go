@@ -1,0 +1,116 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"mime"
+	"net/http"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+const (
+	maxUploads  = 2 // at a time: each is in memory
+	uploadLimit = 30 * time.Minute
+	formParts   = "job, project, set, resume, fork"
+)
+
+// isUpload tells whether a request submits a job as a form, which may have a project.
+func isUpload(r *http.Request) bool {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	return kind == "multipart/form-data" && r.Pattern == "POST /v1/jobs"
+}
+
+// limitBody returns the size that the body of a request can have.
+func limitBody(r *http.Request) int64 {
+	if isUpload(r) {
+		return maxBody + project.MaxArchive
+	}
+	return maxBody
+}
+
+// beginUpload waits until an upload may begin, and gives it time. The caller calls end.
+func (g *Gateway) beginUpload(w http.ResponseWriter, r *http.Request) (end func(), err error) {
+	// A writer that cannot do this has no deadline either.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(uploadLimit))
+	select {
+	case g.uploads <- struct{}{}:
+		return func() { <-g.uploads }, nil
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+}
+
+// readForm reads a submission whose parts are the job file, the project, and the options.
+func (b *submission) readForm(r *http.Request) error {
+	parts, err := r.MultipartReader()
+	for seen := map[string]bool{}; err == nil; {
+		part, partErr := parts.NextPart()
+		if err = partErr; err != nil {
+			break
+		}
+		var content []byte
+		if content, err = io.ReadAll(part); err != nil {
+			break
+		}
+		name := part.FormName()
+		if seen[name] && name != "set" {
+			return refuseValue("part", name, "each part but set once")
+		}
+		seen[name] = true
+		if err := b.takePart(name, content); err != nil {
+			return err
+		}
+	}
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return refuse(http.StatusRequestEntityTooLarge, "the form has more than %d MiB; want only the files that the job needs", project.MaxBytes>>20)
+	case err != io.EOF: // a form that is cut off gives an error that wraps io.EOF
+		return refuse(http.StatusBadRequest, "body: %v; want a form with the parts %s", err, formParts)
+	case b.file == nil:
+		return refuse(http.StatusBadRequest, `the form has no part "job"; want the job file, as with curl -F job=@job.yaml`)
+	}
+	return nil
+}
+
+func (b *submission) takePart(name string, content []byte) error {
+	if name != "project" && len(content) > maxBody {
+		return refuse(http.StatusRequestEntityTooLarge, "part %.100q has %d bytes; want at most %d", name, len(content), maxBody)
+	}
+	switch text := string(content); name {
+	case "job":
+		b.file = content
+	case "project":
+		b.project = content
+	case "set":
+		b.set = append(b.set, text)
+	case "resume":
+		b.Resume = text
+	case "fork":
+		if b.Fork = text == "true"; !b.Fork && text != "false" {
+			return refuseValue("fork", text, "true, false")
+		}
+	default:
+		return refuseValue("part", name, formParts)
+	}
+	return nil
+}
+
+// sendProject stores the files of an upload that belong to a program, and makes the program refer
+// to them.
+func sendProject(ctx context.Context, s *session, upload []byte, program *job.Program) error {
+	if program.Project == "" {
+		return refuseValue("what.program.project", "", `with the part "project": the project's folder in the archive, such as .`)
+	}
+	files, err := project.Select(bytes.NewReader(upload), *program)
+	if err != nil {
+		return refuse(http.StatusBadRequest, "project: %v", err)
+	}
+	url, err := s.StoreProject(ctx, files.Digest(), files.Pack)
+	files.Attach(program, url)
+	return err
+}

@@ -1,0 +1,113 @@
+// Package project has the files that travel with a job's program: it selects them in a folder or in
+// an upload, packs and unpacks them, and names those that have changed. See docs/projects.md.
+package project
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Limits of a project.
+const (
+	MaxBytes = 100 << 20 // of the content of all files
+	MaxFiles = 10_000
+)
+
+// Project is a set of files in memory.
+type Project struct {
+	Notes []string // what the user should know about files that were left out
+
+	files map[string]file // by the path below the project's folder, with slashes
+	main  string          // the program's file, if the project was selected for a job
+}
+
+type file struct {
+	content    []byte
+	executable bool
+	sum        [sha256.Size]byte
+}
+
+func newFile(content []byte, mode fs.FileMode) file {
+	return file{content, mode&0o100 != 0, sha256.Sum256(content)}
+}
+
+func (f file) mode() fs.FileMode {
+	if f.executable {
+		return 0o755
+	}
+	return 0o644
+}
+
+func (p *Project) listNames() []string { return slices.Sorted(maps.Keys(p.files)) }
+
+// Size returns the number of files, and the bytes of their content.
+func (p *Project) Size() (files int, bytes int64) {
+	for _, f := range p.files {
+		bytes += int64(len(f.content))
+	}
+	return len(p.files), bytes
+}
+
+// Digest returns the SHA-256, in hex, of the names, modes and hashes of the files. It does not
+// depend on how they were packed.
+func (p *Project) Digest() string {
+	h := sha256.New()
+	for _, name := range p.listNames() {
+		fmt.Fprintf(h, "%x %o %s\n", p.files[name].sum, p.files[name].mode(), name)
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
+}
+
+// Describe fills in the text of a program, unless it has one, and the hashes of the other files.
+// The project was selected for this program.
+func (p *Project) Describe(program *job.Program) {
+	if program.Source == "" {
+		program.Source = string(p.files[p.main].content)
+	}
+	hashes := map[string]string{}
+	for name, f := range p.files {
+		if name != p.main {
+			hashes[name] = fmt.Sprintf("%x", f.sum)
+		}
+	}
+	program.Files = ListHashes(hashes, path.Dir(p.main))
+}
+
+// Attach is Describe, and makes the program refer to the archive at a URL instead of its folder.
+func (p *Project) Attach(program *job.Program, url string) {
+	p.Describe(program)
+	program.File, program.Project, program.Archive = p.main, "", url
+}
+
+// Unpack writes the files into an empty folder, as files of the folder's owner.
+func (p *Project) Unpack(dir string) (err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return fmt.Errorf("unpack the project: %w", err)
+	}
+	defer root.Close()
+	for name, f := range p.files {
+		if err := errors.Join(root.MkdirAll(path.Dir(name), 0o755), root.WriteFile(name, f.content, f.mode())); err != nil {
+			return fmt.Errorf("unpack the project: %w", err)
+		}
+	}
+	return nil
+}
+
+// checkName refuses a name that could lead out of a folder, or that no list could show.
+func checkName(name string) error {
+	if !fs.ValidPath(name) || !filepath.IsLocal(name) || strings.ContainsAny(name, "\\\n\r\x00") {
+		return fmt.Errorf("has the name %q; want names below the project's folder, in UTF-8, without .. and backslashes", name)
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package job
+
+import (
+	"encoding/json"
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Inline is the value of what.program.environment with which the program's own file names its
+// packages (PEP 723).
+const Inline = "inline"
+
+// maxPatterns is the length that what.program.include can have.
+const maxPatterns = 100
+
+// Patterns are glob patterns. The text has one in each line, so that jobs stay comparable.
+type Patterns string
+
+// List returns the patterns.
+func (p Patterns) List() []string {
+	if p == "" {
+		return nil
+	}
+	return strings.Split(string(p), "\n")
+}
+
+// MarshalJSON writes a list of texts.
+func (p Patterns) MarshalJSON() ([]byte, error) { return json.Marshal(p.List()) }
+
+// UnmarshalJSON reads what MarshalJSON writes.
+func (p *Patterns) UnmarshalJSON(text []byte) error {
+	var list []string
+	if err := json.Unmarshal(text, &list); err != nil {
+		return fmt.Errorf("read patterns: %w", err)
+	}
+	*p = Patterns(strings.Join(list, "\n"))
+	return nil
+}
+
+// mergeNode replaces p by a YAML list, or by one pattern.
+func (p *Patterns) mergeNode(n *yaml.Node) error {
+	if n.Line == 0 && strings.HasPrefix(n.Value, "[") { // an assignment gives a list as text
+		if list, err := readTree([]byte(n.Value)); err == nil {
+			n = list
+		}
+	}
+	items := []*yaml.Node{n}
+	if n.Kind == yaml.SequenceNode {
+		items = n.Content
+	}
+	var list []string
+	for _, item := range items {
+		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" || !isPrintable(item.Value) {
+			return fmt.Errorf(`has %s; want a list of names, as in [configs, "*.json"]`, describeNode(item))
+		}
+		list = append(list, item.Value)
+	}
+	*p = Patterns(strings.Join(list, "\n"))
+	return nil
+}
+
+// HasProject tells whether a folder belongs to the program: in place, or as an archive.
+func (p *Program) HasProject() bool { return p.Project != "" || p.Archive != "" }
+
+// resolvePlaces puts the program's paths below dir, and gives it a project if a field needs one.
+func (p *Program) resolvePlaces(dir string) {
+	if p.Archive != "" {
+		return
+	}
+	p.File, p.Project = resolvePlace(dir, p.File), resolvePlace(dir, p.Project)
+	if p.Project == "" && (p.Include != "" || p.Environment != "" && p.Environment != Inline) {
+		p.Project = filepath.Dir(p.File)
+	}
+}
+
+// checkProject checks the fields that say what travels with a program.
+func (c *checker) checkProject(p *Program) {
+	name, err := filepath.Rel(p.Project, p.File)
+	switch {
+	case len(p.Archive) > 4096 || !isPrintable(p.Archive) || p.Archive != "" && p.Project != "":
+		c.addError("what.program.archive", "is %q; want no value: submitting the job fills it in", clipText(p.Archive))
+	case p.HasProject() && (err != nil || !filepath.IsLocal(name)):
+		c.addError("what.program.project", "is %q; want a folder that contains %q", clipText(p.Project), clipText(p.File))
+	}
+	patterns := p.Include.List()
+	if len(patterns) > maxPatterns {
+		c.addError("what.program.include", "has %d names; want at most %d", len(patterns), maxPatterns)
+	}
+	for _, pattern := range patterns {
+		if !filepath.IsLocal(pattern) || !isPrintable(pattern) {
+			c.addError("what.program.include", "has %q; want names within the project's folder, relative to it", clipText(pattern))
+		}
+	}
+	switch e := p.Environment; {
+	case e == "", e == Inline, e == "uv.lock", e == "pyproject.toml":
+	case !filepath.IsLocal(e) || !isPrintable(e) || path.Ext(e) != ".txt" && path.Ext(e) != ".in":
+		c.addError("what.program.environment", "is %q; want uv.lock, pyproject.toml, a file such as requirements.txt "+
+			"within the project's folder, or %s", clipText(e), Inline)
+	}
+}

@@ -1,0 +1,128 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/pyenv"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
+)
+
+// setUpProject unpacks the program's project and opens its environment, if it has them. It changes
+// the options so that they name both. Close releases them.
+func (p *Program) setUpProject(ctx context.Context) error {
+	o, w := &p.options, &p.options.What.Program
+	o.Sandbox = cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
+	if w.Archive != "" {
+		if err := p.unpackProject(ctx); err != nil {
+			return fmt.Errorf("what.program.archive %s: %w", w.Archive, err)
+		}
+	}
+	if w.Environment != "" {
+		if err := p.openEnvironment(ctx); err != nil {
+			return fmt.Errorf("what.program.environment %s: %w", w.Environment, err)
+		}
+	}
+	return nil
+}
+
+// unpackProject gives each opened program its own copy, which it may change.
+func (p *Program) unpackProject(ctx context.Context) error {
+	o, w := &p.options, &p.options.What.Program
+	files, err := o.readProject(ctx, w.Archive)
+	if err != nil {
+		return err
+	}
+	folder, err := o.Sandbox.NewFolder()
+	if err != nil {
+		return err
+	}
+	p.releases = append(p.releases, func() { _ = folder.Remove() })
+	if err := files.Unpack(folder.Path); err != nil {
+		return err
+	}
+	w.Project, w.File = folder.Path, filepath.Join(folder.Path, w.File)
+	o.access.Write = []string{folder.Path}
+	return o.Sandbox.Chown(folder.Path)
+}
+
+func (o *Options) readProject(ctx context.Context, url string) (*project.Project, error) {
+	if o.OpenStore == nil {
+		return nil, errors.New("no store can be opened: Options.OpenStore is nil")
+	}
+	folder, name := path.Split(url)
+	store, err := o.OpenStore(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	archive, err := store.Open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer archive.Close()
+	return project.Read(progressReader{archive, o.Heartbeat}, name)
+}
+
+// progressReader advances a heartbeat, which may be nil, with each read.
+type progressReader struct {
+	io.Reader
+	heartbeat *atomic.Uint64
+}
+
+func (r progressReader) Read(b []byte) (int, error) {
+	if r.heartbeat != nil {
+		r.heartbeat.Add(1)
+	}
+	return r.Reader.Read(b)
+}
+
+// openEnvironment resolves the versions, unless the job has them, and builds the environment.
+func (p *Program) openEnvironment(ctx context.Context) error {
+	o, w := &p.options, &p.options.What.Program
+	root, err := os.OpenRoot(cmp.Or(w.Project, "/")) // inline metadata needs no project
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	recipe, err := pyenv.ReadRecipe(root.FS(), *w, o.Python)
+	if err != nil {
+		return err
+	}
+	cache := pyenv.Cache{
+		Dir: o.Environments, Sandbox: o.Sandbox, Environment: o.Environment, Heartbeat: o.Heartbeat,
+		Log: cmp.Or(o.Log, slog.New(slog.NewTextHandler(os.Stderr, nil))),
+	}
+	if !recipe.IsResolved() {
+		if recipe.Packages, err = cache.Resolve(ctx, recipe); err != nil {
+			return err
+		}
+	}
+	built, err := cache.Open(ctx, recipe)
+	if err != nil {
+		return err
+	}
+	p.releases = append(p.releases, built.Close)
+	w.Packages, o.Python = recipe.Packages, built.Python()
+	o.access.Read = []string{built.Dir}
+	return nil
+}
+
+// Packages returns the value of what.program.packages for the opened program.
+func (p *Program) Packages() string { return p.options.What.Program.Packages }
+
+func (p *Program) releaseProject() {
+	for _, release := range p.releases {
+		release()
+	}
+	p.releases = nil
+}
