@@ -5,12 +5,17 @@ describes) in the environment of the workers.
 A run adds the day before its date. That day is the key of the job. So a retry of the training
 continues from the newest checkpoint, and clearing a task that has succeeded does nothing twice. A
 training that is stopped, or that runs for too long, cancels its job.
+
+A run that a person or an asset has triggered may have no logical date, and then has no `ds`. Its date
+is that of `run_after`, which stays the same for all tasks and retries.
 """
 
 from datetime import datetime, timedelta
 
 from airflow.providers.standard.operators.bash import BashOperator
 from airflow.sdk import DAG, chain
+
+DAY = "{{ macros.ds_add((dag_run.logical_date or dag_run.run_after) | ds, -1) }}"
 
 with DAG(
     "ringleader_nightly",
@@ -23,7 +28,7 @@ with DAG(
         *(
             BashOperator(
                 task_id=step,
-                bash_command='exec nightly.sh "$JOB" {{ macros.ds_add(ds, -1) }} ' + step,
+                bash_command=f'exec nightly.sh "$JOB" {DAY} {step}',
                 append_env=True,
                 retries=3,
                 retry_delay=timedelta(minutes=5),
