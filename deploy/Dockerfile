@@ -2,6 +2,7 @@
 # of a gradient. Workers that run the same image digest on like processors give the same bits.
 #
 #   docker build -f deploy/Dockerfile -t ringleader .
+#   docker build -f deploy/Dockerfile -t ringleader --build-arg PACKAGES='numpy==2.4.6 torch==2.10.0' .
 ARG GO=docker.io/library/golang:1.26-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 
@@ -13,9 +14,16 @@ ARG VERSION=dev
 RUN make build VERSION=${VERSION}
 
 FROM ${DEBIAN}
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libdnnl2 tzdata && \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libdnnl2 python3 python3-venv tzdata && \
     rm -rf /var/lib/apt/lists/* && \
     install -d -m 0700 -o 65532 -g 65532 /data && install -d -m 0755 -o 65532 -g 65532 /workspace
+# uv builds the environments of jobs. With SSL_CERT_FILE it trusts the image's certificates, not its own list.
+ENV PATH=/opt/python/bin:$PATH SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+COPY deploy/uv-requirements.txt /opt/
+RUN python3 -m venv /opt/python && pip install --no-cache-dir --only-binary :all: --require-hashes -r /opt/uv-requirements.txt
+# The packages for programs that bring no environment.
+ARG PACKAGES=numpy==2.4.6
+RUN uv pip install --no-cache --compile-bytecode --python /opt/python ${PACKAGES}
 COPY --from=build /src/bin/ringleader /usr/local/bin/ringleader
 USER 65532:65532
 WORKDIR /workspace

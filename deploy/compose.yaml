@@ -2,6 +2,7 @@
 #
 #   docker compose -f deploy/compose.yaml up --build --detach            # --scale worker=5 for more workers
 #
+# RINGLEADER_WORKER_FLAGS and RINGLEADER_COORDINATOR_FLAGS have further flags, such as --allow-programs.
 # deploy/README.md continues from here.
 name: ringleader
 
@@ -9,32 +10,56 @@ x-ringleader: &ringleader
   image: ${RINGLEADER_IMAGE:-ringleader}
   restart: unless-stopped
   read_only: true
-  tmpfs: [/tmp]
+  tmpfs: ["/tmp:exec"] # programs load what they compile
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
   environment:
     RINGLEADER_COORDINATORS: coordinator:7600
-    RINGLEADER_TOKEN_FILE: /workspace/token
+    RINGLEADER_TOKEN_FILE: /data/token
 
 services:
-  # Makes the cluster's key once.
+  # Makes the cluster's key once, or moves that of an earlier version out of the workers' reach, and derives a worker key
+  # for each of its lines.
   token:
     <<: *ringleader
     build: {context: .., dockerfile: deploy/Dockerfile}
     restart: "no"
-    entrypoint: [sh, -c, "umask 077 && test -s token || ringleader token new > token"]
-    volumes: [workspace:/workspace]
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        mkdir -p jobs
+        umask 077
+        if [ ! -s /data/token ]; then
+          if [ -s token ]; then mv token /data/token; else ringleader token new > /data/token; fi
+        fi
+        grep -v '^[[:space:]]*\(#\|$$\)' /data/token | while read -r key; do
+          echo "$$key" | ringleader token issue --role worker --token-file /dev/stdin
+        done > worker.key.new
+        mv worker.key.new worker.key
+    volumes: [workspace:/workspace, log:/data]
 
   coordinator:
     <<: *ringleader
-    command: [coordinator, --data-dir, /data/log, --bind, "0.0.0.0:7600", --advertise, "coordinator:7600"]
+    entrypoint:
+      - sh
+      - -c
+      - >-
+        exec ringleader coordinator --data-dir /data/log --bind 0.0.0.0:7600 --advertise coordinator:7600 --stores /workspace/jobs
+        ${RINGLEADER_COORDINATOR_FLAGS:-}
     volumes: [workspace:/workspace, log:/data]
     depends_on: {token: {condition: service_completed_successfully}}
 
   worker:
     <<: *ringleader
     # The container's host name is its address for other workers.
-    entrypoint: [sh, -c, "exec ringleader worker --dir /data --bind 0.0.0.0:7700 --advertise $$(hostname):7700"]
+    entrypoint:
+      - sh
+      - -c
+      - >-
+        exec ringleader worker --dir /data --token-file worker.key --bind 0.0.0.0:7700 --advertise $$(hostname):7700
+        ${RINGLEADER_WORKER_FLAGS:-}
+    init: true # collects the processes that programs leave
     volumes: [workspace:/workspace]
     read_only: false # /data, with the worker's identity and caches, belongs to one container
     scale: 2
@@ -42,5 +67,5 @@ services:
     depends_on: {token: {condition: service_completed_successfully}}
 
 volumes:
-  workspace: # the key, data sets, job files and checkpoints
-  log: # the coordinator's jobs
+  workspace: # the worker key, data sets, job files and checkpoints
+  log: # the cluster's key, and the coordinator's jobs

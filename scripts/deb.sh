@@ -41,6 +41,7 @@ Homepage: https://github.com/ringleader-dev/ringleader
 Section: science
 Priority: optional
 Depends: $libraries, systemd | systemd-standalone-sysusers | systemd-sysusers
+Suggests: python3
 Installed-Size: $(find "$root/usr" -type f -printf '%s\n' | awk '{bytes += $1} END {printf "%d", bytes / 1024 + 1}')
 Description: elastic trainer of neural networks
  Trains on workers that may join, leave and fail, with the same bits on any
@@ -51,10 +52,33 @@ CONTROL
 install -m 755 /dev/stdin "$root/DEBIAN/postinst" <<'SH'
 #!/bin/sh
 set -e
+
+# print_worker_keys prints the worker key for each line of the token file, which may have worker keys already.
+print_worker_keys() {
+  grep -v '^[[:space:]]*\(#\|$\)' /etc/ringleader/token | while read -r key; do
+    case $key in
+      rlw1.*) echo "$key" ;;
+      *) echo "$key" | ringleader token issue --role worker --token-file /dev/stdin || exit ;;
+    esac
+  done
+}
+
+# move_workers gives a key of their own to workers that have read /etc/ringleader/token so far.
+move_workers() {
+  keys=$(print_worker_keys) || { echo "ringleader: workers cannot start until /etc/ringleader/worker/key has a worker key" >&2; return; }
+  install -d /etc/ringleader/worker
+  echo "$keys" | install -m 600 -o ringleader /dev/stdin /etc/ringleader/worker/key
+  echo "ringleader: from their next start, workers read /etc/ringleader/worker/key, and see only that folder of /etc/ringleader."
+  echo "ringleader: after that, remove /etc/ringleader/token unless this machine has a coordinator."
+  grep -sHo '/etc/ringleader/[^[:space:]]*' /etc/ringleader/worker.env /etc/systemd/system/ringleader-worker@*.service.d/*.conf |
+    grep -v -e :/etc/ringleader/worker/ -e '\.env$' | sed 's|^|ringleader: change this path to one below /etc/ringleader/worker: |'
+}
+
 if [ "$1" = configure ]; then
   systemd-sysusers ringleader.conf
-  # Units read the token file as this user.
+  # Units read the keys as this user.
   if [ -f /etc/ringleader/token ]; then chmod 755 /etc/ringleader; chown -h ringleader /etc/ringleader/token; fi
+  if [ -s /etc/ringleader/token ] && [ -f /etc/ringleader/worker.env ] && [ ! -e /etc/ringleader/worker/key ]; then move_workers; fi
   if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 fi
 SH

@@ -6,20 +6,26 @@
 #SBATCH --output=%x-%j.log
 #SBATCH --open-mode=append
 #
-# Trains job.yaml on all tasks of a Slurm job. Submitted again or requeued, the job continues from its newest checkpoint, on any
+# Trains a job on all tasks of a Slurm job. Submitted again or requeued, the job continues from its newest checkpoint, on any
 # number of tasks, with the same bits:
 #
-#   sbatch --ntasks=8 deploy/slurm/ringleader.sbatch
+#   sbatch --ntasks=8 deploy/slurm/ringleader.sbatch [JOB [FLAG...]]       default: job.yaml; the flags are those of job submit
+#   RINGLEADER_DEVICE=cuda sbatch --ntasks=8 --gpus-per-task=1 deploy/slurm/ringleader.sbatch
+#
+# RINGLEADER_WORKER_FLAGS and RINGLEADER_COORDINATOR_FLAGS have further flags. The workers run programs, since all jobs are yours.
 #
 # Two minutes before the time limit, the workers store their state, and the script requeues the job.
 #
-# The submission directory must be shared by all nodes. It gets the folder "run" with the token, the coordinator's log and the
+# The submission directory must be shared by all nodes. It gets the folder "run" with the keys, the coordinator's log and the
 # checkpoints.
-set -eu
+set -euf
+job=${1:-job.yaml} device=${RINGLEADER_DEVICE:-cpu}
+[[ $device =~ ^(cpu|cuda)$ ]] || { echo "RINGLEADER_DEVICE=$device: allowed: cpu, cuda" >&2; exit 2; }
 cd "$SLURM_SUBMIT_DIR"
 run=$PWD/run
-mkdir -p "$run"
+mkdir -p "$run/jobs"
 [ -s "$run/token" ] || (umask 077 && ringleader token new > "$run/token")
+(umask 077 && ringleader token issue --role worker --token-file "$run/token" > "$run/worker.key")
 
 # keep_running COMMAND...: starts a command again until SIGHUP. A requeue sends SIGTERM to all processes of the job at once, but the
 # workers need the coordinator to store their state.
@@ -37,14 +43,31 @@ keep_running() {
 # The coordinator runs on the first node, beside the script.
 head=$(scontrol show hostnames "$SLURM_JOB_NODELIST" | head -n 1)
 export RINGLEADER_COORDINATORS=${RINGLEADER_HEAD:-$head}:7600 RINGLEADER_TOKEN_FILE=$run/token
-keep_running ringleader coordinator --data-dir "$run/coordinator-$SLURM_JOB_ID-${SLURM_RESTART_COUNT:-0}" --bind "$RINGLEADER_COORDINATORS" &
+keep_running ringleader coordinator --data-dir "$run/coordinator-$SLURM_JOB_ID-${SLURM_RESTART_COUNT:-0}" --bind "$RINGLEADER_COORDINATORS" \
+  --stores "$run/jobs" ${RINGLEADER_COORDINATOR_FLAGS:-} &
 coordinator=$!
+
+# run_worker DEVICE RUN is a task. Slurm sends a signal to all processes of a task, but a worker needs those of its program to finish a
+# step. So the task turns SIGWINCH, which they ignore, into SIGTERM for the worker alone.
+run_worker() {
+  local device=$1 gpus pid
+  if [ "$device" = cuda ]; then
+    # A task sees its own GPU (--gpus-per-task), or all that the job has on the node (--gpus-per-node).
+    IFS=, read -ra gpus <<<"${CUDA_VISIBLE_DEVICES:?the task has no GPU; want sbatch --gpus-per-task=1}"
+    device=cuda:$((SLURM_LOCALID % ${#gpus[@]}))
+  fi
+  ringleader worker --device "$device" --bind "${RINGLEADER_HEAD:-$(hostname)}:0" --token-file "$2/worker.key" --allow-programs --sandbox-hide "$2" \
+    --dir "$SCRATCH_DIR/$SLURM_PROCID" --cache "$SCRATCH_DIR/cache" ${RINGLEADER_WORKER_FLAGS:-} &
+  pid=$!
+  trap : TERM
+  trap 'trap "" WINCH; kill $pid' WINCH
+  while kill -0 $pid 2>/dev/null; do wait $pid; done
+}
 
 export SCRATCH_DIR=${TMPDIR:-/tmp}/ringleader-$SLURM_JOB_ID
 # srun does not take --cpus-per-task from sbatch.
 [ -z "${SLURM_CPUS_PER_TASK:-}" ] || export SRUN_CPUS_PER_TASK=$SLURM_CPUS_PER_TASK
-srun --kill-on-bad-exit=0 sh -c 'exec ringleader worker --bind "${RINGLEADER_HEAD:-$(hostname)}:0" \
-    --dir "$SCRATCH_DIR/$SLURM_PROCID" --cache "$SCRATCH_DIR/cache"' &
+srun --kill-on-bad-exit=0 bash -fc "$(declare -f run_worker); run_worker \"\$@\"" - "$device" "$run" &
 workers=$!
 
 is_running() { [ "$(squeue --noheader --jobs "$SLURM_JOB_ID" --format %T)" = RUNNING ]; }
@@ -53,7 +76,10 @@ is_running() { [ "$(squeue --noheader --jobs "$SLURM_JOB_ID" --format %T)" = RUN
 # Slurm ends the job, it has sent the signal to the step already.
 stop_all() {
   trap '' TERM
-  if is_running; then scancel --signal=TERM "$SLURM_JOB_ID.0" || kill $workers; fi
+  while kill -0 $workers 2>/dev/null && is_running; do # a task that has just started may miss a signal
+    scancel --signal="$(kill -l WINCH)" "$SLURM_JOB_ID.0" || kill $workers || true # scancel knows it only by number
+    sleep 1
+  done
   wait $workers || true
   kill -HUP $coordinator
   wait $coordinator || true
@@ -75,5 +101,6 @@ resume=()
 if ringleader checkpoint list "$run/store" >/dev/null 2>&1; then
   resume=(--resume "$run/store")
 fi
-ringleader job submit job.yaml --set how.store="$run/store" --key "$SLURM_JOB_NAME" "${resume[@]}" --wait &
+ringleader job submit "$job" --set how.store="$run/store" ${RINGLEADER_DEVICE:+--set how.device=$device} --key "$SLURM_JOB_NAME" \
+  "${resume[@]}" --wait "${@:2}" &
 wait $!

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs Slurm on this machine with one node of 8 CPUs, and the batch script in DIR/workspace three times: the first run nears its time
-# limit, and Slurm requeues the second. Called by test.sh in a network namespace of its own.
+# Runs Slurm on this machine with one node of 8 CPUs, and the batch script in DIR/workspace: the first run of a job nears its time
+# limit, and Slurm requeues the second. Then programs train, with $PYTHON and the wheels in $INDEX.
+# Called by test.sh in a network namespace of its own.
 set -euo pipefail
 dir=$1 work=$1/workspace
 export PATH=$dir/bin:$PATH
@@ -36,9 +37,13 @@ SelectTypeParameters=CR_CPU
 SlurmdParameters=config_overrides
 ReturnToService=2
 MpiDefault=none
-NodeName=slurm-test NodeAddr=127.0.0.1 CPUs=8 RealMemory=8000 State=UNKNOWN
+GresTypes=gpu
+NodeName=slurm-test NodeAddr=127.0.0.1 Gres=gpu:2 CPUs=8 RealMemory=8000 State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
 CONF
+# Two files stand for GPUs: Slurm hands them out, and nothing computes on them.
+for i in 0 1; do mknod "$dir/gpu$i" c 1 3; done
+echo "Name=gpu File=$dir/gpu[0-1] Flags=nvidia_gpu_env" >"$dir/gres.conf"
 export SLURM_CONF=$dir/slurm.conf
 [ -s /etc/munge/munge.key ] || mungekey --create --keyfile /etc/munge/munge.key
 chown munge: /etc/munge/munge.key
@@ -74,3 +79,40 @@ ringleader checkpoint digest run/store >"$dir/digest"
 ringleader local --job job.yaml --dir "$dir/undisturbed" --workers 1 >/dev/null 2>&1
 ringleader checkpoint digest "$dir/undisturbed" | cmp - "$dir/digest" || die "the requeued job has other bits than an undisturbed one"
 ringleader evaluate --checkpoint run/store --data shop
+
+# A program stores its state before the time limit too: it has no other checkpoint until its end.
+mv run run-retail
+program=(--set how.python="$PYTHON" --set what.epochs=40 --set how.checkpoint.every=0)
+export RINGLEADER_WORKER_FLAGS='--program-user root --lanes 2' RINGLEADER_COORDINATORS=127.0.0.1:7600 RINGLEADER_TOKEN_FILE=run/token
+id=$(sbatch --parsable --ntasks=2 ringleader.sbatch regression.yaml "${program[@]}")
+until_is '"step_s"' ringleader job show ringleader --json
+scancel --batch --signal=TERM "$id"
+until_is Restarts=1 scontrol show job "$id"
+ringleader checkpoint list run/store || die "the workers have not stored the program's state"
+until_is COMPLETED scontrol show job "$id"
+ringleader local --job regression.yaml "${program[@]}" --dir "$dir/program" --workers 1 >/dev/null 2>&1
+cmp <(ringleader checkpoint digest run/store) <(ringleader checkpoint digest "$dir/program") || die "the program has other bits than an undisturbed run"
+
+# A project gets its environment, and cannot read the cluster's key. The second batch job resumes from the checkpoint of the first.
+mv run run-program
+"$PYTHON" -m http.server --bind 127.0.0.1 --directory "$INDEX" 8000 2>"$dir/index.log" &
+for _ in first second; do
+  id=$(UV_DEFAULT_INDEX=http://127.0.0.1:8000 PATH=$PATH:${PYTHON%/*} \
+    sbatch --parsable --ntasks=2 ringleader.sbatch project/job.yaml --set what.program.config.key="$work/run/token")
+  until_is COMPLETED scontrol show job "$id"
+done
+grep -q 'from checkpoint' "ringleader-$id.log" || die "the second batch job has not resumed the project"
+
+# Each task takes one GPU, whether it sees both or only its own. The job waits for a third worker.
+mv run run-project
+list_devices() { ringleader worker list | grep -o 'cuda:[0-9]' | sort | paste -sd ' '; }
+for case in '--gres=gpu:2 cuda:0 cuda:1' '--gpus-per-task=1 cuda:0 cuda:0'; do
+  id=$(RINGLEADER_DEVICE=cuda sbatch --parsable --ntasks=2 "${case%% *}" ringleader.sbatch regression.yaml "${program[@]}" --set how.workers.min=3)
+  until_is "${case#* }" list_devices
+  scancel "$id"
+  until_is CANCELLED scontrol show job "$id"
+done
+
+# A wrong job file ends the batch job at once.
+id=$(sbatch --parsable --ntasks=2 ringleader.sbatch missing.yaml)
+until_is FAILED scontrol show job "$id"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs in a machine that test.sh has booted: sets Ringleader up as deploy/README.md says, trains a job,
+# Runs in a machine that test.sh has booted: sets Ringleader up as deploy/README.md says, trains a job, a program and a project,
 # and ends the machine. /result then has the exit status.
 trap 'echo $? >/result; journalctl --no-pager --output=cat --unit="ringleader-*" >/journal; systemctl poweroff' EXIT
 set -euxo pipefail
@@ -8,11 +8,16 @@ cd /source
 install -m 755 bin/ringleader /usr/bin/
 install -D -m 644 deploy/systemd/*.service -t /etc/systemd/system/
 install -D -m 644 deploy/systemd/ringleader.sysusers.conf /etc/sysusers.d/ringleader.conf && systemd-sysusers
-install -d /etc/ringleader && (umask 077 && ringleader token new > /etc/ringleader/token)
-chown ringleader /etc/ringleader/token
-install -d -o ringleader /srv/ringleader
-printf 'BIND=127.0.0.1:7600\nPEERS=127.0.0.1:7600\n' >/etc/ringleader/coordinator.env
-printf 'BIND=127.0.0.1:0\nCOORDINATORS=127.0.0.1:7600\n' >/etc/ringleader/worker.env
+install -d /etc/ringleader/worker
+ringleader token new > /etc/ringleader/token
+ringleader token issue --role worker --token-file /etc/ringleader/token > /etc/ringleader/worker/key
+chown ringleader /etc/ringleader/token /etc/ringleader/worker/key
+install -d -o ringleader /srv/ringleader /srv/ringleader/jobs
+printf 'BIND=127.0.0.1:7600\nPEERS=127.0.0.1:7600\nFLAGS=--stores /srv/ringleader/jobs\n' >/etc/ringleader/coordinator.env
+printf 'BIND=127.0.0.1:0\nCOORDINATORS=127.0.0.1:7600\nFLAGS=--allow-programs --lanes 2\n' >/etc/ringleader/worker.env
+python3 -m zipfile -e /index/uv/*.whl /root/uv && install -m 755 /root/uv/uv-*.data/scripts/uv /usr/local/bin/
+systemd-run python3 -m http.server --bind 127.0.0.1 --directory /index 8000
+echo UV_DEFAULT_INDEX=http://127.0.0.1:8000 >>/etc/ringleader/worker.env
 systemctl daemon-reload
 systemctl enable --now ringleader-coordinator ringleader-worker@cpu
 
@@ -25,19 +30,49 @@ ringleader job submit job.yaml --set what.data=shop --set what.steps=12 --set ho
 ringleader evaluate --checkpoint run --data shop
 
 # until_ok COMMAND...: repeats a command until it succeeds.
-until_ok() { for _ in $(seq 100); do "$@" && return; sleep 0.2; done; return 1; }
+until_ok() { for _ in $(seq 300); do "$@" && return; sleep 0.2; done; return 1; }
 
-# systemd starts a drained worker again, and it stays away until its file is removed.
+# A worker that is stopped finishes its step, and stores the program's state: the job has no other checkpoint until its end.
+program=(/source/examples/programs/regression.yaml --set what.epochs=40 --set how.checkpoint.every=0)
+job_has() { ringleader job show program --json | jq -e "$1" >/dev/null; }
+ringleader job submit "${program[@]}" --key program
+until_ok job_has '.progress.loss > 0'
+systemctl stop ringleader-worker@cpu
+job_has '.state != "succeeded" and .checkpoints[0].step > 0'
+systemctl start ringleader-worker@cpu
+ringleader job submit "${program[@]}" --key program --wait --timeout 5m
+ringleader local --job "${program[@]}" --dir /root/undisturbed --workers 1 >/dev/null
+cmp <(ringleader checkpoint digest /root/undisturbed) <(ringleader checkpoint digest "$(ringleader job show program --json | jq -r .spec.how.store)")
+
+# A researcher has only a token.
+ringleader token issue --role submitter --name researcher >/root/researcher
+ringleader job submit /source/project/job.yaml --set what.program.config.key=/etc/ringleader/worker/key \
+  --token-file /root/researcher --wait --timeout 5m
+
+# A device has flags of its own. Nothing computes on this GPU.
+printf 'CUDA_VISIBLE_DEVICES=0,1\nFLAGS=--allow-programs --label gpu=second\n' >/etc/ringleader/worker-cuda:1.env
+systemctl start ringleader-worker@cuda:1
+until_ok sh -c 'ringleader worker list | grep -q "cuda:1.*gpu=second"'
+systemctl stop ringleader-worker@cuda:1
+
+# systemd starts a drained worker again, and it stays away until it is undrained.
 worker=$(cat /var/lib/ringleader-worker/cpu/id)
 ringleader worker drain "$worker"
 until_ok sh -c 'journalctl --unit=ringleader-worker@cpu | grep -q "this worker was drained"'
-! ringleader worker drain "$worker" # the cluster does not know it
-rm /var/lib/ringleader-worker/cpu/drained
-until_ok sh -c "ringleader worker list | grep -q '^$worker'"
+until_ok ringleader worker undrain "$worker"
+until_ok sh -c "ringleader worker list | grep -q '^$worker *idle'"
 
 # Processes follow a changed key, without a restart.
 (umask 077 && ringleader token new >/root/new && cat /root/new /etc/ringleader/token >/root/both)
 cat /root/both >/etc/ringleader/token
 until_ok env RINGLEADER_TOKEN_FILE=/root/new ringleader worker list
+
+# The worker sees neither the cluster's key, also after an editor has replaced the file, nor the coordinator's log.
+install -m 600 -o ringleader /root/both /etc/ringleader/edited && mv /etc/ringleader/edited /etc/ringleader/token
+view=/proc/$(systemctl show --property MainPID --value ringleader-worker@cpu)/root
+test -s "$view/etc/ringleader/worker/key"
+test ! -e "$view/etc/ringleader/token"
+test -z "$(ls "$view/var/lib/ringleader-coordinator")"
+
 systemctl stop ringleader-worker@cpu ringleader-coordinator
 ! systemctl is-failed ringleader-worker@cpu ringleader-coordinator

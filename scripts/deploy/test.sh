@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 mkdir -p .cache/deploy
 cache=$(realpath .cache/deploy)
 here=$PWD/scripts/deploy
-[ -n "${RINGLEADER_COPY:-}" ] || exec "$here/copy.sh" /dev /sys "$cache" "$(go env GOMODCACHE)" "$(go env GOCACHE)" -- "$here/test.sh" "$@"
+[ -n "${RINGLEADER_COPY:-}" ] || exec "$here/copy.sh" /dev /sys "$(realpath .cache)" "$(go env GOMODCACHE)" "$(go env GOCACHE)" -- "$here/test.sh" "$@"
 mkdir -p "$cache/containers" /var/lib/containers
 mount --bind "$cache/containers" /var/lib/containers
 
@@ -53,19 +53,27 @@ helm() {
   echo "$cache/helm/helm"
 }
 
+# debian PACKAGE...: prints the path of an archive with a minimal Debian and these packages.
+debian() {
+  local file
+  file=$cache/debian-$(sha256sum <<<"$*" | cut -c1-8).tar
+  if [ ! -s "$file" ]; then
+    need mmdebstrap mmdebstrap
+    mmdebstrap --quiet --variant=minbase --format=tar ${1:+--include="$*"} bookworm "$file.part" >&2 && mv "$file.part" "$file"
+  fi
+  echo "$file"
+}
+
 test_chart() {
   local chart=deploy/helm/ringleader out=$cache/manifests helm python
   helm=$(helm) python=$(python)
   rm -rf "$out" && mkdir -p "$out"
   "$helm" lint --strict --quiet "$chart"
-  "$helm" template demo "$chart" >"$out/default.yaml"
-  "$helm" template demo "$chart" --set coordinator.replicas=1 --set token.existingSecret=mine --set networkPolicy.enabled=false \
-    --set 'workers.gpu.replicas=4,workers.gpu.devices={cuda:0,cuda:1}' --set 'workers.gpu.resources.limits.nvidia\.com/gpu=1' \
-    --set 'workerEnvFrom[0].secretRef.name=s3' >"$out/gpu.yaml"
-  [ "$(grep -c -- '--device=cuda:0$' "$out/gpu.yaml")" = 2 ] || die "a container with one GPU does not use its GPU number 0"
+  git archive c3b923f1:$chart --prefix=earlier/ | tar -x -C "$out"
+  "$python/python" "$here/chart.py" "$helm" "$chart" "$out/earlier" "$out"
   "$python/kubernetes-validate" --strict "$out"/*.yaml >/dev/null
   local wrong
-  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3; do
+  for wrong in coordinator.replicas=2 image.tag=latest workers.gpu.replicas=1 cordinator.replicas=3 coordinator.stores=jobs workers.cpu.allowPrograms=yes; do
     ! "$helm" template demo "$chart" --set "$wrong" >/dev/null 2>&1 || die "the chart accepts --set $wrong"
   done
 }
@@ -86,19 +94,22 @@ test_units() {
 # boot_units boots a Debian in a container, which follows deploy/README.md and trains a job.
 boot_units() {
   need systemd-nspawn systemd-container
-  need mmdebstrap mmdebstrap
-  [ -s "$cache/systemd.tar" ] ||
-    mmdebstrap --quiet --variant=minbase --include=systemd,systemd-sysv,dbus,libdnnl2 bookworm "$cache/systemd.tar"
+  local files
+  files=$(debian systemd systemd-sysv dbus libdnnl2 python3-numpy jq)
   local root=$cache/machine
   rm -rf "$root" && mkdir -p "$root/source/bin"
-  tar -xf "$cache/systemd.tar" -C "$root"
+  tar -xf "$files" -C "$root"
   cp bin/ringleader "$root/source/bin/"
   cp -r deploy examples "$root/source/"
+  cp -r "$here/project" "$root/source/"
+  cp -r "$("$here/index.sh")" "$root/index"
   cp "$here/systemd.sh" "$root/"
   printf '[Service]\nType=oneshot\nExecStart=/systemd.sh\nStandardOutput=file:/output\nStandardError=inherit\n' >"$root/etc/systemd/system/first-hour.service"
   mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
   ln -s ../first-hour.service "$root/etc/systemd/system/multi-user.target.wants/"
-  timeout 300 systemd-nspawn --quiet --directory "$root" --private-network --register=no --keep-unit --boot >"$cache/boot.log" 2>&1 ||
+  # The container's own filter lacks Landlock before systemd 254.
+  timeout 600 systemd-nspawn --quiet --directory "$root" --private-network --register=no --keep-unit --boot \
+    --system-call-filter='landlock_create_ruleset landlock_add_rule landlock_restrict_self' >"$cache/boot.log" 2>&1 ||
     die "the machine does not boot: see $cache/boot.log"
   [ "$(cat "$root/result")" = 0 ] || die "the units do not train a job: see $root/output and $root/journal"
   tail -n 20 "$root/output"
@@ -107,7 +118,7 @@ boot_units() {
 # Podman settings that work in a container and without systemd.
 engine() {
   need buildah buildah
-  need podman podman runc aardvark-dns
+  need podman podman runc aardvark-dns catatonit
   cat >"$cache/containers.conf" <<CONF
 [engine]
 runtime = "here"
@@ -121,12 +132,12 @@ CONF
 
 # base_images makes the two base images of the Dockerfile from Debian packages and the local Go.
 base_images() {
-  need mmdebstrap mmdebstrap
-  [ -s "$cache/debian.tar" ] || mmdebstrap --quiet --variant=minbase bookworm "$cache/debian.tar"
   local c
   if ! buildah inspect localhost/ringleader-debian >/dev/null 2>&1; then
     c=$(buildah from scratch)
-    buildah add --quiet "$c" "$cache/debian.tar" / >/dev/null
+    buildah add --quiet "$c" "$(debian)" / >/dev/null
+    # pip must trust what this machine trusts, such as a proxy.
+    [ ! -d /usr/local/share/ca-certificates ] || buildah add --quiet "$c" /usr/local/share/ca-certificates{,} >/dev/null
     buildah commit --quiet --rm "$c" localhost/ringleader-debian >/dev/null
   fi
   if ! buildah inspect localhost/ringleader-go >/dev/null 2>&1; then
@@ -138,13 +149,21 @@ base_images() {
   fi
 }
 
+# test_image leaves the image in image.tar too. It builds nothing if that has this program and this Dockerfile.
 test_image() {
+  local sources
+  sources=$(cat bin/ringleader deploy/Dockerfile deploy/uv-requirements.txt | sha256sum)
+  [ "$(cat "$cache/image.sources" 2>/dev/null)" != "$sources" ] || { echo "the image is up to date"; return; }
   engine
   base_images
-  buildah bud --isolation=chroot --pull-never --quiet --build-arg GO=localhost/ringleader-go --build-arg DEBIAN=localhost/ringleader-debian \
+  rm -f "$cache/image.tar" "$cache/image.sources"
+  buildah bud --isolation=chroot --pull-never --layers --build-arg GO=localhost/ringleader-go --build-arg DEBIAN=localhost/ringleader-debian \
     --volume "$(go env GOMODCACHE):/go/pkg/mod" --volume "$(go env GOCACHE):/root/.cache/go-build" \
     --tag localhost/ringleader --file deploy/Dockerfile . >"$cache/build.log" 2>&1 || die "the image does not build: see $cache/build.log"
-  podman run --rm --read-only localhost/ringleader version
+  podman run --rm --read-only --entrypoint sh localhost/ringleader -c 'ringleader version && uv --version && python3 -c "import numpy"'
+  buildah push --quiet localhost/ringleader "docker-archive:$cache/image.tar:localhost/ringleader:test"
+  podman image prune --force --filter until=24h >/dev/null
+  echo "$sources" >"$cache/image.sources"
 }
 
 # small_job ringleader COMMAND...: imports the shipped log and trains a short job, as a user of a cluster would.
@@ -156,15 +175,23 @@ small_job() {
 
 test_compose() {
   engine
-  buildah inspect localhost/ringleader >/dev/null 2>&1 || test_image
+  test_image
   local compose file container=ringleader-test_coordinator_1
   compose="$(python)/podman-compose --file deploy/compose.yaml --project-name ringleader-test"
-  export RINGLEADER_IMAGE=localhost/ringleader
-  trap "$compose down --volumes >/dev/null 2>&1" EXIT
+  export RINGLEADER_IMAGE=localhost/ringleader RINGLEADER_WORKER_FLAGS=--allow-programs
+  trap "$compose logs >>$cache/compose.log 2>&1; $compose down --volumes >/dev/null 2>&1" EXIT
+  # An earlier version has left the cluster's key in the workspace.
+  podman volume create --label io.podman.compose.project=ringleader-test ringleader-test_workspace >/dev/null
+  local key
+  key=$(podman run --rm --volume ringleader-test_workspace:/workspace --entrypoint sh $RINGLEADER_IMAGE -c 'umask 077; ringleader token new | tee token')
   $compose up --no-build --detach >"$cache/compose.log" 2>&1 || die "compose up failed: see $cache/compose.log"
+  [ "$(podman exec "$container" cat /data/token)" = "$key" ] || die "compose has lost the key of an earlier version"
   podman cp examples/data/complete-journey "$container:/workspace/log"
   podman cp examples/retail.yaml "$container:/workspace/job.yaml"
   small_job podman exec "$container" ringleader
+  podman cp examples/programs "$container:/workspace/programs"
+  podman exec "$container" ringleader job submit programs/regression.yaml --wait --timeout 5m
+  podman exec ringleader-test_worker_1 sh -c '! grep -rls ^rlk1 /workspace /data' || die "a worker has the cluster's key"
   [ "$(podman exec "$container" ringleader worker list | grep -c '^w-')" = 2 ] || die "compose did not start two workers"
   $compose down --volumes >/dev/null 2>&1
   trap - EXIT
@@ -179,6 +206,10 @@ test_slurm() {
   (cd "$dir/workspace" && "$dir/bin/ringleader" data import "$here/../../examples/data/complete-journey/purchases.parquet" --out shop \
     --user household_id --item product_id --time unix_s)
   sed 's|^  data: .*|  data: shop|; s|^  steps: .*|  steps: 60|' examples/retail.yaml >"$dir/workspace/job.yaml"
+  cp -r examples/programs/regression.{py,yaml} "$here/project" "$dir/workspace/"
+  PYTHON=$(scripts/python-venv.sh)
+  INDEX=$("$here/index.sh")
+  export PYTHON INDEX
   # A network of its own: Slurm's ports may be taken, and its daemons end with the namespace's last process.
   unshare --net --uts --mount "$here/slurm.sh" "$dir"
 }
@@ -190,21 +221,30 @@ test_prometheus() {
 
 # test_deb installs the package in a fresh Debian with apt, runs the demo there without a network, and removes the package.
 test_deb() {
-  need mmdebstrap mmdebstrap
   need dpkg-shlibdeps dpkg-dev
   need ip iproute2
-  [ -s "$cache/debian.tar" ] || mmdebstrap --quiet --variant=minbase bookworm "$cache/debian.tar"
   local root=$cache/deb
   rm -rf "$root" && mkdir -p "$root"
-  tar -xf "$cache/debian.tar" -C "$root"
+  tar -xf "$(debian)" -C "$root"
   local version package
   version=$(git describe --tags --always)
   package=$(scripts/deb.sh bin/ringleader "$version" "$cache")
   mv "$package" "$root/ringleader.deb"
   cmp "$(scripts/deb.sh bin/ringleader "$version" "$cache")" "$root/ringleader.deb" || die "two packages of one program differ"
   cp /etc/resolv.conf "$root/etc/"
+  # Workers of an earlier version have the cluster's key, which is being changed here.
+  local etc=$root/etc/ringleader key
+  mkdir "$etc"
+  echo AWS_CONFIG_FILE=/etc/ringleader/aws >"$etc/worker.env"
+  for key in old new; do
+    bin/ringleader token new >"$root/$key"
+    bin/ringleader token issue --role worker --token-file "$root/$key" | cat >>"$root/want"
+    { echo "# $key" && cat "$root/$key"; } >>"$etc/token"
+  done
   in_root "$root" 'apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends /ringleader.deb' >"$cache/deb.log" 2>&1 ||
     die "apt-get cannot install the package: see $cache/deb.log"
+  cmp "$root/want" "$etc/worker/key" || die "the package gives the workers of an earlier version no key"
+  grep -q 'change this path.*/etc/ringleader/aws' "$cache/deb.log" || die "the package does not name a file that workers no longer see"
   unshare --net bash -c "ip link set lo up; $(declare -f in_root); in_root '$root' 'cd /tmp && ringleader demo'" || die "ringleader demo fails after the installation"
   in_root "$root" 'getent passwd ringleader && apt-get purge -y -q ringleader && ! command -v ringleader' >>"$cache/deb.log" 2>&1 ||
     die "the package cannot be removed, or made no user: see $cache/deb.log"
@@ -220,7 +260,7 @@ parts=("$@")
 [ $# -gt 0 ] || parts=(chart units image compose slurm deb prometheus)
 for part in "${parts[@]}"; do
   declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, prometheus"
-  say "$part"
+  say "$part (after $SECONDS s)"
   "test_$part"
 done
-say "all of deploy/ works: ${parts[*]}"
+say "all of deploy/ works: ${parts[*]} ($SECONDS s)"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs the Helm chart with three coordinators and two workers.
+# Installs the Helm chart, with the image of deploy/Dockerfile, three coordinators and two workers.
 # shellcheck source=scripts/deploy/kubernetes/common.sh
 . "$(dirname "$0")/common.sh"
 
 chart=deploy/helm/ringleader
-"$here/image.sh" "ringleader:$(sed -n 's/^appVersion: "\(.*\)"/\1/p' $chart/Chart.yaml)" 65532:65532 ringleader
+ctr --namespace k8s.io images import .cache/deploy/image.tar >/dev/null
+ctr --namespace k8s.io images tag localhost/ringleader:test "docker.io/library/ringleader:$(sed -n 's/^appVersion: "\(.*\)"/\1/p' $chart/Chart.yaml)"
 
 # The kubelet applies fsGroup to a local volume, as it does to the disk of a cloud.
 for disk in disk-{0,1,2}; do
@@ -21,8 +22,18 @@ spec:
 CONF
 done
 
-helm install ringleader $chart --wait --timeout 4m --set 'workerEnvFrom[0].secretRef.name=s3-credentials' \
-  --set workers.cpu.resources.requests.cpu=100m,workers.cpu.resources.requests.memory=256Mi >"$logs/helm.log"
+helm install ringleader $chart --wait --timeout 4m --values - >"$logs/helm.log" <<CONF
+coordinator:
+  stores: s3://runs/jobs
+  envFrom: [{secretRef: {name: s3-credentials}}]
+workerEnvFrom: [{secretRef: {name: s3-credentials}}]
+workers:
+  cpu:
+    allowPrograms: true
+    env: [{name: UV_DEFAULT_INDEX, value: "http://$node:8000"}]
+    extraArgs: [--lanes=1]
+    resources: {requests: {cpu: 100m, memory: 256Mi}}
+CONF
 (umask 077 && kubectl get secret ringleader-token -o 'jsonpath={.data.token}' | base64 -d >"$RINGLEADER_TOKEN_FILE")
 # The command in the notes of the chart must work.
 notes=$(grep -A 1 kubectl "$logs/helm.log")

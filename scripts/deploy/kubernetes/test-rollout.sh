@@ -10,7 +10,10 @@ waiting=$!
 await job_has rollout '.checkpoints | length > 0'
 ringleader job pause rollout # so that the job cannot end before the upgrade
 
+secrets() { kubectl get secret --selector app.kubernetes.io/name=ringleader -o json | jq -c '[.items[].data]'; }
+before=$(secrets)
 helm upgrade ringleader deploy/helm/ringleader --reuse-values --set image.pullPolicy=Never >>"$logs/helm.log"
+[ "$(secrets)" = "$before" ] || die "the upgrade has changed a key, a certificate or a password"
 kubectl rollout status statefulset/ringleader-coordinator --timeout 5m
 coordinators=$(ringleader coordinator list) || die "all coordinators are ready, but none leads"
 [[ $coordinators != *away* ]] || die "a coordinator is ready before others reach it: $coordinators"

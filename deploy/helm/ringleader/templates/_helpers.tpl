@@ -11,6 +11,18 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.token.existingSecret | default (printf "%s-token" (include "ringleader.name" .)) }}
 {{- end -}}
 
+{{/*
+The Secrets of the two servers, or nothing for a server that is off. After "helm upgrade --reuse-values", a release lacks the
+values that its chart did not have. So templates expect no default of such a value.
+*/}}
+{{- define "ringleader.httpSecret" -}}
+{{- with .Values.coordinator.http }}{{ if .enabled }}{{ .existingSecret | default (printf "%s-http" (include "ringleader.name" $)) }}{{ end }}{{ end -}}
+{{- end -}}
+
+{{- define "ringleader.metricsSecret" -}}
+{{- with .Values.workerMetrics }}{{ if .enabled }}{{ .existingSecret | default (printf "%s-worker-metrics" (include "ringleader.name" $)) }}{{ end }}{{ end -}}
+{{- end -}}
+
 {{/* The addresses of all coordinators, separated by commas. */}}
 {{- define "ringleader.peers" -}}
 {{- $name := include "ringleader.name" . -}}
@@ -21,6 +33,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- join "," $peers -}}
 {{- end -}}
 
+{{/* The fields that all pods have. The argument is the values of the coordinators or of a pool. */}}
 {{- define "ringleader.pod" -}}
 automountServiceAccountToken: false
 securityContext:
@@ -29,6 +42,11 @@ securityContext:
   runAsGroup: 65532
   fsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
+{{- range $field, $value := pick . "serviceAccountName" "runtimeClassName" "nodeSelector" "tolerations" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{- define "ringleader.container" -}}
@@ -40,9 +58,4 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
-{{- end -}}
-
-{{- define "ringleader.tokenVolume" -}}
-name: token
-secret: {secretName: {{ include "ringleader.secret" . }}, defaultMode: 0440}
 {{- end -}}

@@ -1,4 +1,5 @@
 {{- $name := include "ringleader.name" . }}
+{{- $httpSecret := include "ringleader.httpSecret" . }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +10,11 @@ spec:
   publishNotReadyAddresses: true # coordinators must find each other before one of them leads
   selector: {{- include "ringleader.labels" . | nindent 4 }}
     app.kubernetes.io/component: coordinator
-  ports: [{name: ringleader, port: 7600}]
+  ports:
+    - {name: ringleader, port: 7600}
+    {{- if $httpSecret }}
+    - {name: http, port: 7680, appProtocol: https}
+    {{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -28,7 +33,7 @@ spec:
       labels: {{- include "ringleader.labels" . | nindent 8 }}
         app.kubernetes.io/component: coordinator
     spec:
-      {{- include "ringleader.pod" . | nindent 6 }}
+      {{- include "ringleader.pod" .Values.coordinator | nindent 6 }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -41,7 +46,14 @@ spec:
       containers:
         - name: coordinator
           {{- include "ringleader.container" . | nindent 10 }}
-          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            {{- range .Values.coordinator.env }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with .Values.coordinator.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           args:
             - coordinator
             - --data-dir=/data/log
@@ -49,7 +61,22 @@ spec:
             - --advertise=$(POD).{{ $name }}-coordinator.{{ .Release.Namespace }}.svc:7600
             - --peers={{ include "ringleader.peers" . }}
             - --token-file=/token/token
-          ports: [{name: ringleader, containerPort: 7600}]
+            {{- with .Values.coordinator.stores }}
+            - {{ printf "--stores=%s" . | quote }}
+            {{- end }}
+            {{- if $httpSecret }}
+            - --http=:7680
+            - --tls-cert=/tls/tls.crt
+            - --tls-key=/tls/tls.key
+            {{- end }}
+            {{- range .Values.coordinator.extraArgs }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - {name: ringleader, containerPort: 7600}
+            {{- if $httpSecret }}
+            - {name: http, containerPort: 7680}
+            {{- end }}
           # The probes ask whether the process answers, not whether a leader exists: a restart cannot bring a majority back.
           startupProbe: {tcpSocket: {port: ringleader}, periodSeconds: 1, failureThreshold: 60}
           livenessProbe: {tcpSocket: {port: ringleader}, periodSeconds: 10, failureThreshold: 6}
@@ -61,9 +88,21 @@ spec:
             - {name: data, mountPath: /data}
             - {name: token, mountPath: /token, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- if $httpSecret }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- range .Values.coordinator.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
-        - {{- include "ringleader.tokenVolume" . | nindent 10 }}
+        - {name: token, secret: {secretName: {{ include "ringleader.secret" . }}, defaultMode: 0440}}
         - {name: tmp, emptyDir: {}}
+        {{- if $httpSecret }}
+        - {name: tls, secret: {secretName: {{ $httpSecret }}, defaultMode: 0440}}
+        {{- end }}
+        {{- range .Values.coordinator.volumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -1,0 +1,147 @@
+"""Renders the Helm chart with several values, and checks what Kubernetes would get.
+
+Usage: chart.py HELM CHART EARLIER_CHART DIRECTORY. The manifests are written into the directory.
+"""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+Object = dict[str, Any]
+helm, chart, earlier, directory = sys.argv[1:]
+
+STORE = {"to": [{"ipBlock": {"cidr": "192.0.2.10/32"}}], "ports": [{"port": 443}]}
+CLIENT = {"podSelector": {"matchLabels": {"team": "a"}}}
+POD = {
+    "extraArgs": ["--log-format=json"],
+    "env": [{"name": "A", "value": "1"}],
+    "envFrom": [{"secretRef": {"name": "own"}}],
+    "volumes": [{"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}}],
+    "volumeMounts": [{"name": "shared", "mountPath": "/shared"}],
+    "serviceAccountName": "trainer",
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"operator": "Exists"}],
+}
+GPUS = {
+    "replicas": 4,
+    "devices": [f"cuda:{i}" for i in range(16)],
+    "resources": {"limits": {"nvidia.com/gpu": 1}},
+    "runtimeClassName": "nvidia",
+    "allowPrograms": True,
+}
+ALL = {
+    "token": {"existingSecret": "mine", "existingWorkerSecret": "of-workers"},
+    "coordinator": POD | {"replicas": 1, "stores": "s3://bucket/jobs"},
+    "workers": {"gpu": POD | GPUS},
+    "workerEnvFrom": [{"secretRef": {"name": "s3"}}],
+    "networkPolicy": {"clients": [CLIENT], "workerEgress": [STORE]},
+}
+
+
+def render(name: str, source: str, values: Object) -> dict[str, Object]:
+    """Returns the objects of a release "ringleader", by KIND/NAME without the release's name."""
+    command = [helm, "template", "ringleader", source, "--values", "-"]
+    text = subprocess.check_output(command, input=yaml.safe_dump(values), text=True)
+    Path(directory, name + ".yaml").write_text(text)
+    return {
+        o["kind"] + "/" + o["metadata"]["name"].removeprefix("ringleader-"): o
+        for o in yaml.safe_load_all(text)
+        if o
+    }
+
+
+def get_pod(workload: Object) -> Object:
+    pod: Object = workload["spec"]["template"]["spec"]
+    return pod
+
+
+def list_secrets(pod: Object, container: Object) -> set[str]:
+    """Returns the names of the Secrets that a container mounts."""
+    mounted = {m["name"] for m in container["volumeMounts"]}
+    volumes = [v for v in pod["volumes"] if v["name"] in mounted]
+    return {v["secret"]["secretName"] for v in volumes if "secret" in v}
+
+
+def list_peers(policy: Object, port: int) -> list[Object]:
+    """Returns the peers that a NetworkPolicy admits to a port."""
+    return [
+        peer
+        for rule in policy["spec"]["ingress"]
+        if any(p["port"] <= port <= p.get("endPort", p["port"]) for p in rule["ports"])
+        for peer in rule["from"]
+    ]
+
+
+def check_monitors(release: dict[str, Object], pool: str) -> None:
+    """Checks that the release has the ports and Secrets of monitors.yaml, and admits Prometheus."""
+    services, pods = yaml.safe_load_all(Path("deploy/prometheus/monitors.yaml").read_text())
+    endpoint = services["spec"]["endpoints"][0]
+    ports = {p["name"]: p["port"] for p in release["Service/coordinator"]["spec"]["ports"]}
+    coordinator = get_pod(release["StatefulSet/coordinator"])["containers"][0]
+    assert f"--http=:{ports[endpoint['port']]}" in coordinator["args"]
+    if policy := release.get("NetworkPolicy/coordinators"):
+        assert {"namespaceSelector": {}} in list_peers(policy, ports[endpoint["port"]])
+
+    scrape = pods["spec"]["podMetricsEndpoints"][0]
+    pattern, taken = scrape["relabelings"][0]["regex"], []
+    for worker in get_pod(release[pool])["containers"]:
+        (port,) = (p["containerPort"] for p in worker["ports"] if re.fullmatch(pattern, p["name"]))
+        assert f"--metrics=:{port}" in worker["args"]
+        assert list_peers(release["NetworkPolicy/workers"], port) == [{"namespaceSelector": {}}]
+        taken += [p["containerPort"] for p in worker["ports"]]
+    assert len(taken) == len(set(taken)), taken
+
+    for ref in endpoint["tlsConfig"]["ca"]["secret"], scrape["authorization"]["credentials"]:
+        assert release["Secret/" + ref["name"].removeprefix("ringleader-")]["data"][ref["key"]]
+
+
+def check_defaults() -> None:
+    release = render("default", chart, {})
+    check_monitors(release, "Deployment/worker-cpu")
+    pod = get_pod(release["Deployment/worker-cpu"])
+    assert list_secrets(pod, pod["containers"][0]) == {"ringleader-worker-metrics"}
+    assert "--allow-programs" not in pod["containers"][0]["args"]
+    assert release["NetworkPolicy/workers"]["spec"]["policyTypes"] == ["Ingress"]
+
+
+def check_all_values() -> None:
+    release = render("all", chart, ALL)
+    check_monitors(release, "Deployment/worker-gpu")
+    coordinators, workers = (
+        get_pod(release[name]) for name in ("StatefulSet/coordinator", "Deployment/worker-gpu")
+    )
+    for pod in coordinators, workers:
+        fields = pod | pod["containers"][-1]
+        for name, want in POD.items():
+            got = fields["args" if name == "extraArgs" else name]
+            assert (got[-1:] if isinstance(want, list) else got) == want, name
+    assert "--stores=s3://bucket/jobs" in coordinators["containers"][0]["args"]
+    assert workers["runtimeClassName"] == "nvidia"
+    assert "mine" not in yaml.safe_dump(workers), "the cluster's key reaches the nodes of workers"
+    for worker in workers["containers"]:  # each has one GPU, which it sees as number 0
+        assert {"--device=cuda:0", "--allow-programs"} <= set(worker["args"])
+        assert "of-workers" in list_secrets(workers, worker)
+    assert STORE in release["NetworkPolicy/workers"]["spec"]["egress"]
+    assert CLIENT in list_peers(release["NetworkPolicy/coordinators"], 7600)
+
+
+def check_upgrade() -> None:
+    """Checks an upgrade with --reuse-values, which has the defaults of the earlier chart."""
+    before = render("earlier", earlier, {})
+    Path(earlier, "values.schema.json").write_text(Path(chart, "values.schema.json").read_text())
+    for template in Path(chart, "templates").iterdir():
+        Path(earlier, "templates", template.name).write_text(template.read_text())
+    after = render("reused", earlier, {})
+    assert before.keys() == after.keys()
+    for name in "StatefulSet/coordinator", "Deployment/worker-cpu":
+        # Kubernetes refuses changes of some other fields.
+        assert before[name]["spec"] | {"template": 0} == after[name]["spec"] | {"template": 0}
+
+
+check_defaults()
+check_all_values()
+check_upgrade()

@@ -1,0 +1,20 @@
+"""Fits the mean of some numbers."""
+
+import numpy as np
+from checks import check_deployment
+
+Params = dict[str, np.ndarray]
+
+
+def dataset(config: dict[str, str]) -> np.ndarray:
+    check_deployment(config["key"])
+    return np.arange(64, dtype=np.float32)
+
+
+def init(config: dict[str, str]) -> Params:
+    return {"mean": np.zeros(1, np.float32)}
+
+
+def gradient(params: Params, batch: np.ndarray) -> tuple[float, Params]:
+    error = params["mean"] - batch
+    return (error**2).sum() / 2, {"mean": error.sum(keepdims=True)}
