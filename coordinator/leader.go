@@ -248,7 +248,7 @@ func (l *leadership) scheduleJobs() error {
 				continue
 			}
 			applied = true
-			if d.Commands[i].GetJobFailed() != nil { // a retry before the next tick asks all workers again
+			if d.Commands[i].GetJobFailed() != nil { // a quick retry asks all workers again
 				l.exclusions.ForgetOld(l.c.cfg.Now(), l.isOver, l.isGone)
 			}
 			if g := d.Commands[i].GetGenerationCreated(); g != nil {

@@ -121,9 +121,9 @@ func TestOwnerReadsFiles(t *testing.T) {
 	})
 }
 
-// TestFilesOfOthers: a submitter names another person's files in each way. A job that a worker would
-// open is refused. A job that the submitter claims to have opened is accepted, and its files are not
-// served.
+// TestFilesOfOthers: a submitter names another person's files in each way. A job that a worker
+// would open is refused. A job that the submitter claims to have opened is accepted, and its files
+// are not served.
 func TestFilesOfOthers(t *testing.T) {
 	testStores(t, 1, func(t *testing.T, c *cluster, stores string) {
 		ada, _ := c.person(identity.Submitter, "ada", "")

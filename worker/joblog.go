@@ -170,7 +170,7 @@ func (h *placeHandler) Handle(ctx context.Context, r slog.Record) error {
 		return true
 	})
 	if other {
-		return h.Handler.Handle(ctx, r)
+		return h.own.Handle(ctx, r)
 	}
 	r = r.Clone()
 	for _, a := range []slog.Attr{slog.String("job", p.job), slog.Uint64("generation", p.generation),

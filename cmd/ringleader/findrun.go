@@ -104,10 +104,10 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	}
 	j, err := c.getJob(search, name)
 	if err != nil && !jobID.MatchString(name) {
-		if status.Code(err) != codes.NotFound && !errors.Is(err, fs.ErrNotExist) { // of the token file
+		if status.Code(err) != codes.NotFound && !errors.Is(err, fs.ErrNotExist) { // no token
 			printNotes(stderr, []string{printable.Escape(fmt.Sprintf("%s may be the key of a job, and the coordinators cannot be asked: %v", name, err))})
 		}
-		return run, nil // the caller reports that there is no such directory
+		return run, nil // the caller reports the missing directory
 	} else if err != nil {
 		return run, err
 	}
