@@ -10,8 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/coordinator"
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
@@ -100,9 +103,7 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 	}
 	cfg.Version, cfg.Policy.ClearRing = version, c.encryption == "off"
 	if cfg.Stores != "" {
-		confined := opener
-		confined.Allowed = []string{cfg.Stores}
-		cfg.OpenStore = confined.OpenStore
+		cfg.OpenStore = openBelow(cfg.Stores)
 	}
 	if c.join {
 		if len(cfg.Peers) == 0 {
@@ -112,6 +113,19 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 	}
 	cfg.Raft.Election, cfg.Raft.Lease = cfg.Raft.Heartbeat, cfg.Raft.Heartbeat
 	return cfg, exitcode.With(exitcode.Usage, cfg.Validate())
+}
+
+// openBelow returns a function that opens only the stores below a place. It creates the place if
+// that is a folder, since a project is uploaded before the first job has a store.
+func openBelow(place string) func(context.Context, string) (checkpoints.Store, error) {
+	confined := opener
+	confined.Allowed = []string{place}
+	return func(ctx context.Context, url string) (checkpoints.Store, error) {
+		if dir, err := backends.LocalPath(place); err == nil {
+			_ = atomicfile.MkdirAll(dir, 0o777) // the store reports a folder that is missing
+		}
+		return confined.OpenStore(ctx, url)
+	}
 }
 
 // runCoordinator runs a coordinator until ctx ends or the coordinator has been removed from its

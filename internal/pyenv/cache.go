@@ -117,7 +117,7 @@ func (c Cache) buildOnce(ctx context.Context, r Recipe, e *Environment) error {
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(e.Dir))
 	}
-	c.Log.Info("built the environment", "took", time.Since(began).Round(100*time.Millisecond))
+	c.Log.Info("built the environment", "took", time.Since(began).Round(100*time.Millisecond).String())
 	return nil
 }
 
