@@ -162,6 +162,6 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		KeepBest: int32(s.How.Checkpoint.KeepBest),
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
-		Where: s.How.Where.Map(), Program: s.What.HasProgram(),
+		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
 	}
 }

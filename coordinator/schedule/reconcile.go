@@ -82,7 +82,7 @@ func (r *reconciler) startJob(c *claim) {
 		r.noteReason(c, history.WaitsForNewLeader())
 	default:
 		slices.Sort(members)
-		if g := r.newGeneration(c, members); !r.askOtherVersions(c, g) {
+		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g) {
 			resumeFromStore(c, g)
 			g.Restarts = r.carryRestarts(c)
 			r.createGeneration(c, g, history.Started(describeStart(c, g, members)))
@@ -94,15 +94,28 @@ func (r *reconciler) startJob(c *claim) {
 // reports whether the job waits for that. They may not know all fields of the job, and the first
 // gang binds the job to its numerics class.
 func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation) bool {
+	return r.askFirst(c, g, history.WaitsForVersions, func(id string) bool { return r.v.Workers[id].OtherVersion })
+}
+
+// askToBuild has the newcomers of a gang build the job's environment before the gang begins, and
+// reports whether the job waits for that. A build may take much longer than members wait for one
+// another.
+func (r *reconciler) askToBuild(c *claim, g *logpb.Generation, newcomers []string) bool {
+	return c.Demand.Builds && r.askFirst(c, g, history.WaitsForBuilds, func(id string) bool { return slices.Contains(newcomers, id) })
+}
+
+// askFirst has the members that need it prepare for a job, unless they have done so. It reports
+// whether there are any.
+func (r *reconciler) askFirst(c *claim, g *logpb.Generation, why func([]string) history.Line, needs func(id string) bool) bool {
 	var asked []string
 	for _, m := range g.Members {
-		if w := r.v.Workers[m.WorkerId]; w.OtherVersion && w.Accepted != c.Id {
+		if needs(m.WorkerId) && r.v.Workers[m.WorkerId].Accepted != c.Id {
 			r.out.Prepares[m.WorkerId] = Preparation{c.Id, m.Shards}
 			asked = append(asked, m.WorkerId)
 		}
 	}
 	if len(asked) > 0 {
-		r.noteReason(c, history.WaitsForVersions(asked))
+		r.noteReason(c, why(asked))
 	}
 	return len(asked) > 0
 }

@@ -51,6 +51,9 @@ func (r *reconciler) replaceGang(c *claim) {
 // resumeGang creates the next generation, at the highest step that one of its members holds.
 func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restarts int32) {
 	g, next := c.gang, r.newGeneration(c, members)
+	if r.askToBuild(c, next, slices.DeleteFunc(slices.Clone(members), func(id string) bool { return slices.Contains(g.survivors, id) })) {
+		return
+	}
 	next.Restarts = restarts
 	gives := slices.ContainsFunc(c.gives, func(g gift) bool { return g.to != nil })
 	if gives || next.ResizedMs > 0 && len(members) > len(g.survivors) && !g.fault && g.gone == 0 {

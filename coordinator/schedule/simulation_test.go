@@ -129,6 +129,7 @@ func (m *simulation) submitRandomJob() {
 		MinWorkers: int32(1 + m.IntN(2)*m.IntN(4)), Priority: int32(m.IntN(3)), Queue: m.queues[m.IntN(len(m.queues))],
 		Pausable: m.oneIn(3), Program: m.oneIn(4), Mixed: m.oneIn(12),
 	}
+	d.Builds = d.Program && d.Priority != 1
 	d.MaxWorkers = d.MinWorkers + int32(m.IntN(3)*m.IntN(5))
 	if m.oneIn(4) {
 		d.Where = map[string]string{"rack": fmt.Sprint(m.IntN(2))}
@@ -216,6 +217,8 @@ func (m *simulation) advanceWorker(w *simWorker) {
 		if k.Prepared = k.Asked; m.refuses(w, m.s.View().Job(k.Asked)) {
 			m.recordRefusal(w.Id, k.Asked)
 			k.Prepared = ""
+		} else {
+			k.Accepted = k.Asked
 		}
 		k.Asked = ""
 	}

@@ -70,6 +70,7 @@ const (
 	CauseHolders       = "holders"
 	CauseBackoff       = "backoff"
 	CauseNewLeader     = "new_leader"
+	CauseBuilds        = "builds"
 	CauseVersions      = "versions"
 	CauseData          = "data"
 )

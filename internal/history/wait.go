@@ -30,6 +30,11 @@ func WaitsForVersions(workers []string) Line {
 	return waiting(CauseVersions, "workers of another version check whether they can train it: "+joinNames(workers))
 }
 
+// WaitsForBuilds says that workers build the environment of a job before its gang begins.
+func WaitsForBuilds(workers []string) Line {
+	return waiting(CauseBuilds, "workers build its environment: "+joinNames(workers))
+}
+
 // WaitsForReports says that some members have left their generation, and others have not.
 func WaitsForReports() Line {
 	return waiting(CauseReports, "a new generation is due; waiting for the reports of all members")

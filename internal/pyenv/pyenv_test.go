@@ -185,12 +185,12 @@ func TestPruning(t *testing.T) {
 
 func TestListFiles(t *testing.T) {
 	files := makeFS("r.txt", "-r r.txt\r\n-cpins.txt\n--requirement=d/more.in\n-r https://example.com/r.txt\n# -r no.txt\n./w/a-1-py3-none-any.whl\n",
-		"pins.txt", "", "d/more.in", "-r ../pins.txt", "w/a-1-py3-none-any.whl", "", ".python-version", "3.12", "out.txt", "-r ../r.txt")
+		"pins.txt", "", "d/more.in", "-r ../pins.txt", "w/a-1-py3-none-any.whl", "", ".python-version", "3.12", "out.txt", "-r ../r.txt", "own.txt", "six\n-e .[train]\n")
 	want := []string{"r.txt", "pins.txt", "d/more.in", "w/a-1-py3-none-any.whl", ".python-version"}
 	if got, err := ListFiles(files, "r.txt"); err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, err, want)
 	}
-	for environment, part := range map[string]string{"out.txt": "../r.txt; want files within", "uv.lock": "uv.lock"} {
+	for environment, part := range map[string]string{"out.txt": "../r.txt; want files within", "uv.lock": "uv.lock: file does not exist", "own.txt": `"-e .[train]"`} {
 		if _, err := ListFiles(files, environment); err == nil || !strings.Contains(err.Error(), part) {
 			t.Errorf("%s: %v, want %q", environment, err, part)
 		}

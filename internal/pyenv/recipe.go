@@ -1,6 +1,7 @@
 package pyenv
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ type Recipe struct {
 // otherFile matches a line of a requirements file that names another one, or a wheel.
 var otherFile = regexp.MustCompile(`(?m)^\s*(?:(?:-r|-c|--requirement|--constraint)[ =]*(\S+)|([\w./+-]+\.whl)\b)`)
 
+// ownPackage matches a line of a requirements file that installs the project.
+var ownPackage = regexp.MustCompile(`(?m)^[ \t]*((-e|--editable)[ =]*)?\./?(\[.*\])?[ \t\r]*$`)
+
 // ListFiles returns the files of a project that define an environment, which is a value of
 // what.program.environment.
 func ListFiles(project fs.FS, environment string) (names []string, err error) {
@@ -48,7 +52,7 @@ func ListFiles(project fs.FS, environment string) (names []string, err error) {
 			return nil, fmt.Errorf("%s names %s; want files within the project's folder", environment, names[i])
 		}
 		if _, err := fs.Stat(project, names[i]); err != nil {
-			return nil, fmt.Errorf("%w; want this file in the project's folder", err)
+			return nil, fmt.Errorf("%s: %w; want this file in the project's folder", names[i], errors.Unwrap(err))
 		}
 		if ext := path.Ext(names[i]); ext != ".txt" && ext != ".in" {
 			continue
@@ -56,6 +60,10 @@ func ListFiles(project fs.FS, environment string) (names []string, err error) {
 		text, err := fs.ReadFile(project, names[i])
 		if err != nil {
 			return nil, err
+		}
+		if line := ownPackage.Find(text); line != nil {
+			return nil, fmt.Errorf("%s has the line %q, and the project itself is not installed; "+
+				"want its dependencies there, or %s", names[i], bytes.TrimSpace(line), projectFile)
 		}
 		for _, line := range otherFile.FindAllStringSubmatch(string(text), -1) {
 			name := line[2] // like pip, uv looks for a wheel in the working directory

@@ -689,6 +689,7 @@ type Demand struct {
 	Queue         string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
 	Where         map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
 	Program       bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
+	Builds        bool              `protobuf:"varint,24,opt,name=builds,proto3" json:"builds,omitempty"`                                                                        // the job has a what.program.environment, which each worker has to build
 	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // with unpinned: the job may resume from a job with another "what"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -881,6 +882,13 @@ func (x *Demand) GetWhere() map[string]string {
 func (x *Demand) GetProgram() bool {
 	if x != nil {
 		return x.Program
+	}
+	return false
+}
+
+func (x *Demand) GetBuilds() bool {
+	if x != nil {
+		return x.Builds
 	}
 	return false
 }
@@ -3513,7 +3521,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"sole_store\x18\n" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
-	"\breplaces\x18\f \x01(\tR\breplaces\"\x82\x06\n" +
+	"\breplaces\x18\f \x01(\tR\breplaces\"\x9a\x06\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3543,7 +3551,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rtime_limit_ms\x18\x14 \x01(\x03R\vtimeLimitMs\x12\x14\n" +
 	"\x05queue\x18\x15 \x01(\tR\x05queue\x12:\n" +
 	"\x05where\x18\x16 \x03(\v2$.ringleader.log.v1.Demand.WhereEntryR\x05where\x12\x18\n" +
-	"\aprogram\x18\x17 \x01(\bR\aprogram\x12\x12\n" +
+	"\aprogram\x18\x17 \x01(\bR\aprogram\x12\x16\n" +
+	"\x06builds\x18\x18 \x01(\bR\x06builds\x12\x12\n" +
 	"\x04fork\x18\x1e \x01(\bR\x04fork\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
