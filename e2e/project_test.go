@@ -263,3 +263,31 @@ func checkProjectRefusals(t *testing.T, owner, other laptop, archive string) {
 	noError(t, os.WriteFile(owner.dir+"/net/line.py", []byte(studyFiles["net/line.py"]+"# edited\n"), 0o644))
 	owner.wantRefusal(`ringleader job submit job.yaml --resume command`, "changed: net/line.py", "--fork")
 }
+
+// TestResumeOfAProject: a resumed run keeps the versions that its first part has resolved. After an
+// edit it is refused, and so is a new run in its store.
+func TestResumeOfAProject(t *testing.T) {
+	slowtest.Mark(t)
+	index := pythontest.StartIndex(t)
+	study := writeStudy(t, index)
+	t.Setenv("GATE", study)
+	noError(t, os.WriteFile(study+"/requirements.txt", []byte("numerics\nslope\n"), 0o644))
+	store := filepath.Join(t.TempDir(), "store")
+	flags := func(more ...string) []string {
+		return setFlags([]string{"what.program.environment=requirements.txt", "how.workers.min=1", "how.python=" + index.Python}, more...)
+	}
+	_, whole := runLocal(t, study+"/job.yaml", flags()...)
+	runLocal(t, study+"/job.yaml", flags("--stop-at", "15", "--set", "how.store="+store)...)
+	index.Publish("slope", "2", "slope.py", "VALUE = -1")
+	if _, rest := runLocal(t, study+"/job.yaml", flags("--resume", store)...); rest.StateDigest != whole.StateDigest {
+		t.Errorf("resumed after a release: digest %s, want %s", rest.StateDigest, whole.StateDigest)
+	}
+	index.Publish("slope", "3", "slope.py", "VALUE = 3")
+	noError(t, os.WriteFile(study+"/net/line.py", []byte(studyFiles["net/line.py"]+"# edited\n"), 0o644))
+	for _, more := range [][]string{{"--resume", store}, {"--set", "how.store=" + store}} {
+		_, stderr, err := runProgram(t, append([]string{"local", "--job", study + "/job.yaml", "--dir", t.TempDir()}, flags(more...)...)...)
+		if exitCode(err) != 3 || !strings.Contains(stderr, "other code (changed: net/line.py)") {
+			t.Errorf("%q after an edit: %v\n%s", more, err, stderr)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package pyenv
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
@@ -86,6 +87,32 @@ func TestVersionsStay(t *testing.T) {
 	}
 	if got := findVersion(t, c, resolve(t, c, nested, job.Program{Environment: "env/all.txt"})); got != "2" {
 		t.Errorf("a later job has version %s, want 2", got)
+	}
+}
+
+// TestCommitStays is TestVersionsStay for a branch of a git repository, with an extra.
+func TestCommitStays(t *testing.T) {
+	c, index := startCache(t)
+	repository := t.TempDir()
+	commit := func(version string) {
+		// The backend of the build copies a wheel of the index.
+		index.Publish("rate", version, "rate.py", "print("+version+")")
+		backend := fmt.Sprintf("import urllib.request as u\nW = 'rate-%s-py3-none-any.whl'\n"+
+			"def build_wheel(to, *_, **__):\n    u.urlretrieve('%s/wheels/' + W, to + '/' + W)\n    return W\n", version, index.URL)
+		project := "[project]\nname = 'rate'\nversion = '" + version + "'\noptional-dependencies = {more = []}\n" +
+			"[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n"
+		cmd := exec.Command("sh", "-ec", `git init -q; printf %s "$0" >backend.py; printf %s "$1" >pyproject.toml
+			git add .; git -c user.name=a -c user.email=a@example.com commit -qm a`, backend, project)
+		cmd.Dir = repository
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	commit("1")
+	r := resolve(t, c, makeFS("r.txt", "rate[more] @ git+file://"+repository), job.Program{Environment: "r.txt"})
+	commit("2")
+	if got := findVersion(t, c, r); got != "1" || !strings.HasPrefix(r.Packages, "rate[more] @ ") {
+		t.Errorf("%q gives the version %s, want 1", r.Packages, got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 const (
 	venvName     = ".venv"
 	packagesName = ".packages.txt"
+	commitsName  = ".commits.txt"
 )
 
 // build runs uv in a folder with the files of a recipe.
@@ -44,13 +46,21 @@ func (c Cache) Resolve(ctx context.Context, r Recipe) (string, error) {
 	if err := b.createVenv(ctx); err != nil {
 		return "", err
 	}
-	return b.runUV(ctx, "pip", "compile", "--quiet", "--no-header", "--no-annotate", "--python", venvName, "./"+r.main)
+	return b.runUV(ctx, "pip", "compile", "--quiet", "--no-header", "--no-annotate", "--no-strip-extras", "--python", venvName, "./"+r.main)
 }
 
 // createVenv writes the files of the recipe, and makes an environment without packages.
 func (b build) createVenv(ctx context.Context) error {
-	err := os.WriteFile(filepath.Join(b.dir, packagesName), []byte(b.recipe.Packages), 0o644)
-	for name, content := range b.recipe.files {
+	files := maps.Clone(b.recipe.files)
+	files[packagesName], files[commitsName] = []byte(b.recipe.Packages), nil
+	for line := range strings.Lines(b.recipe.Packages) {
+		// As a constraint, a commit conflicts with a branch that has moved on. It must override.
+		if strings.Contains(line, " @ git+") {
+			files[commitsName] = append(files[commitsName], line...)
+		}
+	}
+	var err error
+	for name, content := range files {
 		path := filepath.Join(b.dir, name)
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, content, 0o644))
 	}
@@ -71,7 +81,7 @@ func (b build) installPackages(ctx context.Context) error {
 	if err := b.createVenv(ctx); err != nil {
 		return err
 	}
-	args := []string{"pip", "install", "--requirements", "./" + b.recipe.main, "--constraints", packagesName}
+	args := []string{"pip", "install", "--requirements", "./" + b.recipe.main, "--constraints", packagesName, "--overrides", commitsName}
 	if b.recipe.main == lockFile {
 		args = []string{"sync", "--frozen", "--no-dev", "--no-install-local"}
 	}
