@@ -107,9 +107,10 @@ func (m *simulation) play() {
 	m.Jobs += len(m.jobs)
 }
 
-// settleTime is how long after the last news a gang may be asked to regroup: an exclusion or a
-// doubt lasts up to 10 minutes, and then some gangs may change one after the other.
-const settleTime = 14 * time.Minute
+// settleTime is how long after the last news a gang may be asked to regroup. A doubt lasts up to
+// 10 minutes. Another refused job may then keep the workers until its exclusions end, for up to 10
+// more (seed 4016). Then some gangs may change one after the other.
+const settleTime = 24 * time.Minute
 
 func (m *simulation) awaitRest() {
 	for ticks := 0; m.broken == nil && ticks < 5000; ticks++ {
