@@ -89,12 +89,8 @@ func newLaptop(t *testing.T, d *daemons, url, name, dir string) laptop {
 		}
 		noError(t, os.Symlink(path, filepath.Join(tools, filepath.Base(tool))))
 	}
-	token := mustRun(t, "token", "issue", "--role", "submitter", "--name", name, "--token-file", d.flags[3])
-	noError(t, os.WriteFile(home+"/token", []byte(token), 0o600))
-	return laptop{t, dir, home, []string{
-		"HOME=" + home, "PATH=" + tools, "RINGLEADER_TOKEN_FILE=" + home + "/token", "RINGLEADER_COORDINATORS=" + d.flags[1],
-		"AWS_EC2_METADATA_DISABLED=true", "URL=" + url, "TOKEN=" + strings.TrimSpace(token),
-	}}
+	person := d.newTokenHolder(name, "")
+	return laptop{t, dir, home, append(person.environment, "HOME="+home, "PATH="+tools, "URL="+url, "TOKEN="+person.token)}
 }
 
 func (l laptop) makeCommand(script string) *exec.Cmd {
