@@ -42,7 +42,7 @@ type Opener struct {
 	// Log gets what programs print. nil: standard error does.
 	Log *slog.Logger
 	// Relayed is a store that this machine reaches only through others, such as coordinators. It
-	// stands for the store at its URL, and its Close must do nothing. nil: there is none.
+	// stands for the store at its URL, and its Close must do nothing. It may be nil.
 	Relayed checkpoints.Store
 }
 

@@ -127,7 +127,7 @@ func (m *storeMap) listSources(runURL string) []placeUse {
 }
 
 // findForeign returns a job of another person among some uses, or among the jobs whose checkpoints
-// these have begun with. It returns nil if there is none.
+// these have begun with. It returns nil without such a job.
 func (m *storeMap) findForeign(person string, uses []placeUse) *logpb.Job {
 	seen := map[*logpb.Job]bool{}
 	for i := 0; i < len(uses); i++ {

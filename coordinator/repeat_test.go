@@ -12,9 +12,9 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// TestKeyHoldsWhoeverOpensTheJob submits one job file under one key from a machine that opens it
+// TestKeyHoldsOnAnyMachine submits one job file under one key from a machine that opens it
 // and from one that cannot, in both orders.
-func TestKeyHoldsWhoeverOpensTheJob(t *testing.T) {
+func TestKeyHoldsOnAnyMachine(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
 		newRequest := func(key string, unpinned bool, seed uint64, run string) *rpcpb.SubmitJobRequest {
 			r := &rpcpb.SubmitJobRequest{Key: key, Unpinned: unpinned, ResumeUrl: run}

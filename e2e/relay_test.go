@@ -104,7 +104,7 @@ func TestTokenIsEnough(t *testing.T) {
 			"how: {checkpoint: {every: 10}, deadlines: {hang: 20s}}\n")
 	}
 
-	// Without a worker the job waits. The key names it, whoever opens the job.
+	// Without a worker the job waits. The key names it on any machine.
 	first := ada.run("job submit job.yaml --key first", 0, "how.python", "waits, and no worker has opened it yet")
 	adaAtDesk.run("job submit job.yaml --key first", 0, first)
 	who, err := user.Current() // who can read the interpreter

@@ -116,7 +116,7 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	return run, err
 }
 
-// findJobRun is findRun for the id of a job, whatever directories there are.
+// findJobRun is findRun for the id of a job. It looks for no directory of that name.
 func (c *connection) findJobRun(ctx context.Context, id string) (foundRun, error) {
 	j, err := c.getJob(ctx, id)
 	if err != nil {

@@ -45,7 +45,7 @@ class Modules:
             )
 
     def hash_modules(self, source: str) -> dict[str, str]:
-        """Returns the SHA-256 of each imported module, and of those that a function may import."""
+        """Returns the SHA-256 of the modules that are imported, or that a function may import."""
         texts = {**self.imported, self.file: source.encode()}
         unread = list(texts)
         while unread:
