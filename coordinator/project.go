@@ -122,11 +122,11 @@ func (s *projectService) StoreProject(stream rpcpb.ProjectService_StoreProjectSe
 // checkProject refuses a job whose project is another person's, or a folder that a worker would
 // have to read for its submitter.
 func checkProject(ctx context.Context, p *job.Program, stores string, unpinned bool) error {
-	if p.Project != "" && unpinned {
+	caller := identity.CallerOf(ctx)
+	if p.Project != "" && (unpinned || caller.Role == identity.Submitter) {
 		return status.Errorf(codes.InvalidArgument, "what.program.project is %q, and no project was uploaded; "+
 			"want it as the part \"project\" of the request, or ringleader job submit", p.Project)
 	}
-	caller := identity.CallerOf(ctx)
 	if p.Archive != "" && caller.Role == identity.Submitter && p.Archive != projectFolder(ctx, stores)+"/"+path.Base(p.Archive) {
 		return status.Errorf(codes.PermissionDenied, "what.program.archive %s is no project of %s; want one that was uploaded under this name", p.Archive, caller)
 	}
