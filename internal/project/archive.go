@@ -79,7 +79,7 @@ func Select(upload io.Reader, program job.Program) (*Project, error) {
 	}
 	folder, err := fs.Sub(archive, filepath.Clean(program.Project))
 	if err != nil {
-		return nil, fmt.Errorf("what.program.project is %q; want a folder within the archive, or .", program.Project)
+		return nil, fmt.Errorf("what.program.project is %q; want \".\" or a folder within the archive", program.Project)
 	}
 	return selectFiles(folder, program, nil)
 }
