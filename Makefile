@@ -67,12 +67,17 @@ provide = $(1)=$${$(1):-$$(scripts/$(2))} && export $(1)
 # because go test does not notice changes of the binary that e2e compiles.
 .PHONY: test
 test: deps ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
-	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && go test -short -count=1 -timeout 30m ./...
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q && \
+		go test -short -count=1 -timeout 30m ./...
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
 .PHONY: test-all
-test-all: test-race test-cuda chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
+test-all: test-python test-race test-cuda chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
+
+.PHONY: test-python
+test-python: ## the part of test-all that tests program/python with PyTorch and JAX
+	$(call provide,RINGLEADER_TORCH,program-python.sh) && "$$RINGLEADER_TORCH" -m pytest -q
 
 .PHONY: test-race
 test-race: deps ## the part of test-all that is go test -race ./..., with PyTorch, MinIO and Chromium
@@ -146,8 +151,7 @@ test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cu
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
 
 # Flax comes from PyPI: its package of conda-forge does not fit this JAX.
-EXAMPLE_PACKAGES := transformers=5.17.0 peft=0.18.1 timm=1.0.27 \
-	flax==0.12.6 optax==0.2.8 absl-py==2.3.1 msgpack==1.1.2 treescope==0.1.10
+EXAMPLE_PACKAGES := peft=0.18.1 timm=1.0.27 flax==0.12.6 msgpack==1.1.2 treescope==0.1.10
 
 .PHONY: test-examples
 test-examples: deps ## train the programs in examples/ to their end, with faults, LoRA too, and try timm's optimizers; 30 minutes, downloads 1 GB once

@@ -80,7 +80,7 @@ check "staticcheck" staticcheck ./...
 python=$(scripts/python-venv.sh scripts/lint-requirements.txt)
 check "ruff" "$python" -m ruff check --quiet
 check "ruff format" "$python" -m ruff format --check --quiet
-check "mypy" "$python" -m mypy --no-error-summary
+check "mypy" "$python" -m mypy --no-error-summary --python-executable "${RINGLEADER_TORCH:-$(scripts/program-python.sh)}"
 check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
 check "Go packages for other modules" compatible_packages

@@ -18,10 +18,10 @@ if [ ! -e "$environment/.complete" ]; then
   rm -rf "$environment"
   mkdir -p .cache
   conda=() pypi=()
-  for package in "$@"; do
+  for package in $(grep -v '^#' $packages) "$@"; do
     if [[ $package == *==* ]]; then pypi+=("$package"); else conda+=("$package"); fi
   done
-  grep -v '^#' $packages | xargs micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "${conda[@]}" >&2
+  micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "${conda[@]}" >&2
   [ ${#pypi[@]} = 0 ] || "$environment/bin/python" -m pip install --quiet --root-user-action ignore --no-deps "${pypi[@]}" >&2
   touch "$environment/.complete"
 fi

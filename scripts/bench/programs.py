@@ -29,7 +29,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 EXAMPLES, WARM_STEPS = 32, 6
@@ -59,7 +59,9 @@ def train_plainly(folder: pathlib.Path) -> None:
     torch.set_num_threads(1)
     torch.manual_seed(1)
     data, model = program["dataset"](config), program["model"](config)
-    sampler, shards, no_sync = None, what["shards"], contextlib.nullcontext
+    sampler: DistributedSampler[object] | None = None
+    no_sync: Callable[[], contextlib.AbstractContextManager[object]] = contextlib.nullcontext
+    shards = what["shards"]
     if "RANK" in os.environ:
         torch.distributed.init_process_group("gloo")
         shards //= torch.distributed.get_world_size()

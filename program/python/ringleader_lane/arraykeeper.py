@@ -11,10 +11,11 @@ import numpy
 
 from .arrayrecipe import ArrayRecipe
 from .arrays import Arrays, cut, list_names
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import Refused
 from .hidden import Survey
-from .keeper import ArrayTable, Keeper, State
+from .keeper import ArrayTable, Keeper, Place, State
+from .messages import KeeperOptions, Settings, ShardExtra
 from .pytrees import map_leaves, name_leaves
 from .tensorfile import TYPES, Stored, load_array, store_array
 from .trees import refuse_value
@@ -26,9 +27,9 @@ class ArrayKeeper(Keeper):
     """
 
     def __init__(
-        self, recipe: ArrayRecipe, request: Message, memory: int | None, state: State
+        self, recipe: ArrayRecipe, options: KeeperOptions, memory: int | None, state: State
     ) -> None:
-        super().__init__(recipe.functions, request)
+        super().__init__(recipe.functions, options)
         self.recipe, self.function, self.gradient = recipe, "optimizer", recipe.gradient
         first = recipe.first_values()
         self.arrays = self.place(first if state.tree else recipe.read_parameters(first, state))
@@ -96,14 +97,14 @@ class ArrayKeeper(Keeper):
     def read_hashes(self) -> dict[str, int]:
         return {n: self.gradient.hash_array(x) for n, x in (self.slots or self.arrays).items()}
 
-    def publish(self, function: str) -> Message:
+    def publish(self, function: str) -> Settings:
         for name, slot in self.slots.items():
             slot[...] = self.arrays[name]
         self.recipe.parameters = self.recipe.fill_form(self.arrays)
         self.hashes = self.read_hashes()
         return {}
 
-    def take_gradient(self, shards: list[Message]) -> None:
+    def take_gradient(self, shards: list[ShardExtra]) -> None:
         views = cut(self.gradient.shared, self.recipe.shapes, self.recipe.sizes)
         self.mean = self.place(views)  # the optimizer may keep it
 
@@ -143,15 +144,15 @@ def is_key(leaf: Any) -> bool:
 class LeafTable(ArrayTable):
     """The arrays of an optimizer's state. Each keeps its library."""
 
-    def put(self, path: str, array: Any) -> Message:
+    def put(self, path: str, array: Any) -> Place:
         self.entries.clear()  # whether two leaves are one object depends on the process
         return super().put(path, array)
 
-    def store(self, path: str, array: Any) -> tuple[Stored, Message]:
+    def store(self, path: str, array: Any) -> tuple[Stored, Place]:
         if str(array.dtype) not in TYPES:
             raise refuse_value(path, f"an array of {array.dtype}")
         return store_array(array), {} if isinstance(array, numpy.ndarray) else {"jax": True}
 
-    def load(self, stored: Stored, place: Message) -> Any:
+    def load(self, stored: Stored, place: Place) -> Any:
         array = load_array(stored)
         return sys.modules["jax"].numpy.asarray(array) if "jax" in place else array

@@ -7,21 +7,19 @@ import mmap
 import os
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy
 
 from .arrays import ArrayProgram, Arrays, cut
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import Refused
 from .functions import Functions, Loss
+from .keeper import State
 from .memory import KEYS, hash_memory
+from .messages import Settings, ShardExtra, ShardRequest
 from .tensorfile import load_array
 from .words import BLOCK, lay_out
-
-if TYPE_CHECKING:
-    from .arraykeeper import ArrayKeeper
-    from .keeper import State
 
 
 class ArrayRecipe(ArrayProgram):
@@ -46,11 +44,6 @@ class ArrayRecipe(ArrayProgram):
         """Has the elements of each parameter in the gradient, and in the memory of the lanes."""
         return lay_out({name: math.prod(shape) for name, shape in self.shapes.items()})
 
-    def open_keeper(self, request: Message, memory: int | None, state: State) -> ArrayKeeper:
-        from .arraykeeper import ArrayKeeper
-
-        return ArrayKeeper(self, request, memory, state)
-
     def read_parameters(self, first: Arrays, state: State) -> Arrays:
         """Returns the parameters of a state. Those that it lacks have their first values."""
         found = {n: load_array(state.tensors[n]) for n in first if n in state.tensors}
@@ -73,15 +66,17 @@ class ArrayRecipe(ArrayProgram):
         self.first_values()
         self.parameters = self.fill_form(cut(memory, self.shapes, self.sizes, writable=False))
 
-    def follow_settings(self, settings: Message) -> None:
+    def follow_settings(self, settings: Settings) -> None:
         """Does nothing: the parameters are all that the lanes need."""
 
-    def begin_shard(self, request: Message) -> None:
+    def begin_shard(self, request: ShardRequest) -> None:
         if not self.on_gpu:
             self.gradients = cut(self.gradient.shared, self.shapes, self.sizes)
         super().begin_shard(request)
 
-    def add_gradient(self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]) -> Message:
+    def add_gradient(
+        self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
         if not self.on_gpu:
             return super().add_gradient(loss, tree, early, again)
         xp, sizes = self.gradient.xp, self.sizes

@@ -11,11 +11,11 @@ from typing import Any
 
 import numpy
 
-from .channel import Message
 from .errors import Refused
 from .fingerprint import checksum
 from .functions import Functions, Loss, split_loss
 from .memory import drop_writes
+from .messages import BindRequest, ShardExtra, ShardRequest
 from .pytrees import map_leaves, name_leaves
 from .tensorfile import TYPES, Stored, store_array
 
@@ -106,13 +106,13 @@ class ArrayProgram:
     def list_aliases(self) -> dict[str, str]:
         return {}
 
-    def bind(self, request: Message, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
+    def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
         self.memory, self.careful = parameters, request["careful"]
         self.parameters = self.fill_form(cut(parameters, self.shapes, writable=False))
         self.gradients = {} if gradient is None else cut(gradient, self.shapes)
 
-    def begin_shard(self, request: Message) -> None:
+    def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the gradient. clear: it is not 0."""
         if request["load"] and self.careful:
             drop_writes(self.memory)
@@ -166,7 +166,9 @@ class ArrayProgram:
                 )
         return {name: found[name] for name in self.shapes}
 
-    def add_gradient(self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]) -> Message:
+    def add_gradient(
+        self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
         for name, value in self.name_gradients(tree).items():
             view = self.gradients[name]
             numpy.add(view, numpy.asarray(value), out=view, casting="same_kind")

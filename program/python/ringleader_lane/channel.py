@@ -7,9 +7,8 @@ import mmap
 import os
 import socket
 import struct
+from collections.abc import Mapping
 from typing import Any
-
-Message = dict[str, Any]
 
 
 class Channel:
@@ -18,8 +17,8 @@ class Channel:
     def __init__(self, descriptor: int) -> None:
         self.socket = socket.socket(fileno=descriptor)
 
-    def receive(self) -> tuple[Message | None, list[int]]:
-        """Returns the next message and its files. The message is None when the worker has gone."""
+    def receive(self) -> tuple[Any, list[int]]:
+        """Returns the next request (see messages.py) and its files; None: the worker has gone."""
         head, files, _, _ = socket.recv_fds(self.socket, 4, 4)
         if len(head) < 4:
             return None, []
@@ -30,10 +29,9 @@ class Channel:
             if not part:
                 return None, []
             text += part
-        message: Message = json.loads(text)
-        return message, files
+        return json.loads(text), files
 
-    def send(self, message: Message) -> None:
+    def send(self, message: Mapping[str, object]) -> None:
         text = json.dumps(message).encode()
         self.socket.sendall(struct.pack("<I", len(text)) + text)
 

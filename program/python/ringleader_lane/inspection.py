@@ -8,10 +8,12 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, cast
 
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import Code, Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
 from .keeper import read_state
+from .keepers import open_keeper
+from .messages import Constant, Description, InspectRequest, ShardAnswer, ShardRequest, Tensor
 from .notes import list_notes
 from .program import Program
 from .sample import sample_data
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
 SAMPLED = 64  # examples in the fingerprint of a data set
 
 
-def inspect_program(program: Program, request: Message, file: int) -> Message:
+def inspect_program(program: Program, request: InspectRequest, file: int) -> Description:
     """Describes a program, and refuses one whose gradients depend on more than their arguments.
 
     The answer has a hash of what has to be equal on all workers, and of the first gradient:
@@ -37,11 +39,11 @@ def inspect_program(program: Program, request: Message, file: int) -> Message:
     network, shards = program.network, request["shards"]
     inspect = inspect_recipe if program.has_recipe else inspect_plain
     answer, gradient = inspect(program, request, file)
-    results = check_gradients(program, shards, gradient)
+    results, first_hash = check_gradients(program, shards, gradient)
     answer |= {
         "aliases": network.list_aliases(),
         "versions": f"python {sys.version.split()[0]} {network.describe_versions()}",
-        "gradient": results[0]["hash"][:16],
+        "gradient": first_hash[:16],
         "extras": any("extra" in result for result in results),
         "evaluates": hasattr(program.module, "evaluate"),
         "exports": program.functions.has("export"),
@@ -56,12 +58,12 @@ def inspect_program(program: Program, request: Message, file: int) -> Message:
     return answer
 
 
-def inspect_plain(program: Program, request: Message, file: int) -> tuple[Message, Any]:
+def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple[Description, Any]:
     """Begins the inspection of a program that the worker updates. Also returns the gradient."""
     network = cast("ArrayProgram | TorchProgram", program.network)
     statistics = network.find_statistics(lambda: program.call_network(request["shards"][0]))
     first = {**statistics, **program.first_values()}
-    tensors = [
+    tensors: list[Tensor] = [
         {"name": name, "shape": list(value.shape), "statistic": name in statistics}
         for name, value in first.items()
     ]
@@ -72,7 +74,7 @@ def inspect_plain(program: Program, request: Message, file: int) -> tuple[Messag
             first.pop(name).ravel().view("uint8")
         )  # a large network has no room for more
     frozen = {name: t for name, t in network.list_frozen().items() if name not in statistics}
-    answer = {
+    answer: Description = {
         "tensors": tensors,
         "statistics": bool(statistics),
         "constants": describe_constants(frozen),
@@ -84,15 +86,18 @@ def inspect_plain(program: Program, request: Message, file: int) -> tuple[Messag
     return answer, memoryview(gradient)
 
 
-def inspect_recipe(program: Program, request: Message, file: int) -> tuple[Message, Any]:
+def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tuple[Description, Any]:
     """Is inspect_plain for a program with its own optimizer, which this process also holds."""
     network = cast("ArrayRecipe | TorchRecipe", program.network)
     first = program.first_values()
     hashes = {name: fingerprint(value) for name, value in first.items()}
     constants = describe_constants(network.list_frozen())
-    answer: Message = {"constants": constants, "fingerprint": fingerprint_program(program, hashes)}
+    answer: Description = {
+        "constants": constants,
+        "fingerprint": fingerprint_program(program, hashes),
+    }
     program.begin_call(0, program.seed)
-    keeper = network.open_keeper({"job": "", "constants": {}}, None, read_state(None))
+    keeper = open_keeper(network, {"job": "", "constants": {}}, None, read_state(None))
     model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
     answer["summed"] = summed = keeper.describe()["summed"]
     answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]
@@ -103,11 +108,11 @@ def inspect_recipe(program: Program, request: Message, file: int) -> tuple[Messa
     return answer, None
 
 
-def describe_tensor(name: str, t: Stored) -> Message:
+def describe_tensor(name: str, t: Stored) -> Constant:
     return {"name": name, "dtype": TYPES[t.dtype][0], "shape": t.shape}
 
 
-def describe_constants(tensors: dict[str, Stored]) -> list[Message]:
+def describe_constants(tensors: dict[str, Stored]) -> list[Constant]:
     return [
         {**describe_tensor(name, t), "sha256": hashlib.sha256(t.read()).hexdigest()}
         for name, t in tensors.items()
@@ -124,17 +129,20 @@ def fingerprint_program(program: Program, first_values: Any) -> str:
     return fingerprint([program.data_digest, len(program.data), sampled, constants, first_values])
 
 
-def check_gradients(program: Program, shards: list[Message], gradient: Any) -> list[Message]:
-    """Computes first gradients, the first one twice. Its result has a hash of gradient and loss."""
+def check_gradients(
+    program: Program, shards: list[ShardRequest], gradient: Any
+) -> tuple[list[ShardAnswer], str]:
+    """Computes first gradients, the first one twice. Also returns a hash of its gradient and loss."""
     function = program.network.function
     variables = checksum_globals(program.module)
-    results: list[Message] = []
-    found = []
+    results: list[ShardAnswer] = []
+    found, first_hash = [], ""
     for shard in [*shards, shards[0]]:
         result = program.add_gradient({**shard, "clear": True})
         parts = [result, program.network.checksum_gradient() if gradient is None else gradient]
         found.append(checksum(parts))
-        results.append({**result, "hash": "" if results else fingerprint(parts)})
+        first_hash = first_hash or fingerprint(parts)
+        results.append(result)
     for name, value in checksum_globals(program.module).items():
         if value != variables.get(name):
             raise refuse_global(function, name)
@@ -145,4 +153,4 @@ def check_gradients(program: Program, shards: list[Message], gradient: Any) -> l
             f"numpy and random; {advise_step(function)}",
             function,
         )
-    return results
+    return results, first_hash

@@ -6,22 +6,35 @@ import abc
 import hashlib
 import json
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypedDict
 
-from .channel import Message
 from .errors import Refused
 from .functions import Functions
 from .hidden import Survey, list_changes
 from .memory import hash_memory
+from .messages import KeeperOptions, Proof, Published, Settings, ShardExtra, UpdateRequest
 from .tensorfile import OPTIMIZER, Stored, read_file, write_file
 from .trees import decode_tree, encode_tree, follow_settings, put_number
+
+Place = dict[str, Any]  # what an ArrayTable needs to make an array again: its name, strides, device
+
+
+class Tree(TypedDict, total=False):
+    """The JSON of a state; see checkpoints/FORMAT.md. Only a whole state has the last fields."""
+
+    job: str  # its digest
+    settings: Settings
+    constants: dict[str, str]  # SHA-256 of the tensors that the state lacks
+    parts: Any  # of Keeper.describe_optimizer
+    first: Any  # the optimizer's state before step 0, encoded, without its arrays
+    optimizer: Any  # its present state, encoded
 
 
 class State(NamedTuple):
     """What a checkpoint has. Without a tree it has only some weights, or nothing."""
 
     tensors: dict[str, Stored]
-    tree: dict[str, Any]
+    tree: Tree
 
 
 def read_state(file: int | None) -> State:
@@ -34,24 +47,24 @@ class ArrayTable(abc.ABC):
 
     def __init__(self, stored: dict[str, Stored] | None = None) -> None:
         self.stored = stored or {}
-        self.entries: dict[int, tuple[Any, Message]] = {}  # by id; holds the array, and so its id
+        self.entries: dict[int, tuple[Any, Place]] = {}  # by id; holds the array, and so its id
         self.loaded: dict[str, Any] = {}
 
     @abc.abstractmethod
-    def store(self, path: str, array: Any) -> tuple[Stored, Message]:
+    def store(self, path: str, array: Any) -> tuple[Stored, Place]:
         """Describes an array, and what else load needs to make it again."""
 
     @abc.abstractmethod
-    def load(self, stored: Stored, place: Message) -> Any: ...
+    def load(self, stored: Stored, place: Place) -> Any: ...
 
-    def put(self, path: str, array: Any) -> Message:
+    def put(self, path: str, array: Any) -> Place:
         if id(array) not in self.entries:
             name = path if path not in self.stored else f"{path}#{len(self.stored)}"
             self.stored[name], place = self.store(path, array)
             self.entries[id(array)] = array, {"name": name, **place}
         return self.entries[id(array)][1]
 
-    def get(self, entry: Message) -> Any:
+    def get(self, entry: Place) -> Any:
         if entry["name"] not in self.loaded:
             self.loaded[entry["name"]] = self.load(self.stored[entry["name"]], entry)
         return self.loaded[entry["name"]]
@@ -62,15 +75,14 @@ class Keeper(abc.ABC):
 
     hashes: dict[str, int]  # of the model's tensors, when they were published
 
-    def __init__(self, functions: Functions, request: Message) -> None:
+    def __init__(self, functions: Functions, options: KeeperOptions) -> None:
         self.functions, self.file = functions, functions.module.__file__ or ""
-        self.job: str = request["job"]  # its digest
-        self.constants: dict[str, str] = request["constants"]  # SHA-256 of large frozen tensors
+        self.job, self.constants = options["job"], options["constants"]
         self.function = "update" if functions.has("update") else "optimizer"  # to blame
-        self.settings: Message = {}  # that the lanes need beside the tensors
+        self.settings: Settings = {}  # that the lanes need beside the tensors
 
     @abc.abstractmethod
-    def publish(self, function: str) -> Message:
+    def publish(self, function: str) -> Settings:
         """Gives the lanes the model that a function has left. Sets hashes, returns the settings."""
 
     @abc.abstractmethod
@@ -82,7 +94,7 @@ class Keeper(abc.ABC):
         """Returns the elements of each tensor in the gradient."""
 
     @abc.abstractmethod
-    def take_gradient(self, shards: list[Message]) -> None:
+    def take_gradient(self, shards: list[ShardExtra]) -> None:
         """Reads the mean gradient, and what the shards with examples have sent."""
 
     @abc.abstractmethod
@@ -151,7 +163,7 @@ class Keeper(abc.ABC):
             optimizer = follow_settings(optimizer, old, new, OPTIMIZER[:-1])
         self.write_optimizer(optimizer, tree["parts"])
 
-    def describe(self) -> Message:
+    def describe(self) -> Published:
         """Returns what the worker must know of the published state."""
         return {
             "hash": self.combine(self.hashes),
@@ -163,7 +175,7 @@ class Keeper(abc.ABC):
         text = json.dumps([[hashes[name] for name in self.hashes], self.settings])
         return int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big")
 
-    def update(self, request: Message) -> Message:
+    def update(self, request: UpdateRequest) -> Published:
         """Applies the mean gradient. With check, the answer has a proof for a replay."""
         self.take_gradient(request["shards"])
         before, settings = self.survey_program().found, self.settings
@@ -171,7 +183,7 @@ class Keeper(abc.ABC):
         self.refuse_changes(self.function, before)
         self.settings = self.publish(self.function)
         self.check_update(self.function)
-        answer: Message = (
+        answer: Published = (
             {"hash": self.combine(self.hashes)} if self.settings == settings else self.describe()
         )
         if rate is not None and abs(rate) < float("inf"):
@@ -198,10 +210,10 @@ class Keeper(abc.ABC):
             function,
         )
 
-    def collect_state(self, whole: bool) -> tuple[dict[str, Stored], Message]:
+    def collect_state(self, whole: bool) -> tuple[dict[str, Stored], Tree]:
         """Returns tensors and tree of the state. Unless it is whole, it lacks the optimizer."""
         model, table = self.list_model(), self.make_table()
-        tree = {
+        tree: Tree = {
             "job": self.job,
             "settings": self.settings,
             "constants": {n: digest for n, digest in self.constants.items() if n not in model},
@@ -215,13 +227,13 @@ class Keeper(abc.ABC):
         tensors, tree = self.collect_state(whole)
         write_file(file, tensors, json.dumps(tree))
 
-    def make_proof(self) -> Message:
+    def make_proof(self) -> Proof:
         tensors, tree = self.collect_state(whole=True)
         state = {name: str(hash_memory(t.read())) for name, t in tensors.items()}
         state["its numbers"] = hashlib.sha256(json.dumps(tree).encode()).hexdigest()
         return {"state": state, "attributes": self.survey_optimizer().found}
 
-    def compare_proofs(self, old: Message, new: Message) -> None:
+    def compare_proofs(self, old: Proof, new: Proof) -> None:
         """Refuses a program whose update has given this process another state than the old one.
 
         An attribute that differs is refused at once, since it may act only in some steps. A cache

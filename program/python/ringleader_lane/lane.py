@@ -7,11 +7,31 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy
 
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import Refused, describe_error
 from .inspection import inspect_program
 from .keeper import Keeper, read_state
+from .keepers import open_keeper
 from .memory import map_parameters
+from .messages import (
+    BindRequest,
+    ConstantsRequest,
+    Description,
+    DumpRequest,
+    Empty,
+    Evaluated,
+    EvaluateRequest,
+    ExportRequest,
+    InspectRequest,
+    ItemsRequest,
+    Published,
+    ShardAnswer,
+    ShardRequest,
+    StartRequest,
+    SumAnswer,
+    SumRequest,
+    UpdateRequest,
+)
 from .program import Program, read_sequences
 from .seeds import seed_libraries
 from .tensorfile import write_file
@@ -37,17 +57,17 @@ class Lane:
         self.keeper: Keeper
         self.sum: WordSum
 
-    def inspect(self, request: Message, first_values: int) -> Message:
+    def inspect(self, request: InspectRequest, first_values: int) -> Description:
         return inspect_program(self.program, request, first_values)
 
-    def constants(self, request: Message, file: int) -> Message:
+    def constants(self, request: ConstantsRequest, file: int) -> Empty:
         """Writes the first values of some tensors that are not trained."""
         self.program.begin_call(0, self.program.seed)
         frozen = self.program.network.list_frozen()
         write_file(file, {name: frozen[name] for name in request["names"]})
         return {}
 
-    def bind(self, request: Message, parameters: int, gradient: int | None = None) -> Message:
+    def bind(self, request: BindRequest, parameters: int, gradient: int | None = None) -> Empty:
         """Maps the parameters, and the gradient of a program without its own optimizer."""
         program = self.program
         program.begin_call(0, program.seed)
@@ -65,16 +85,19 @@ class Lane:
         program.watch_compiler()
         return {}
 
-    def load(self, _: Message, state: int) -> Message:
+    def load(self, _: BindRequest, state: int) -> Empty:
         """Is bind for evaluate and export of a program with its own optimizer."""
         self.program.begin_call(0, self.program.seed)
         self.recipe.load_model(read_state(state))
         return {}
 
-    def read(self, request: Message, batch: int) -> Message:
-        return self.program.write_batch(request, batch)
+    def read(self, request: ShardRequest, batch: int) -> Empty:
+        self.program.write_batch(request, batch)
+        return {}
 
-    def gradient(self, request: Message, gradient: int = -1, batch: int | None = None) -> Message:
+    def gradient(
+        self, request: ShardRequest, gradient: int = -1, batch: int | None = None
+    ) -> ShardAnswer:
         if not self.program.has_recipe:
             return self.program.add_gradient(request)
         self.recipe.gradient.map_file(gradient)
@@ -86,40 +109,40 @@ class Lane:
         self.recipe.gradient.store()
         return result
 
-    def begin_sum(self, request: Message, gradient: int) -> Message:
+    def begin_sum(self, request: SumRequest, gradient: int) -> Empty:
         self.recipe.gradient.map_file(gradient)
         self.sum = WordSum(self.recipe.gradient, request)
         return {}
 
-    def take_sum(self, _: Message) -> Message:
+    def take_sum(self, _: Empty) -> SumAnswer:
         return self.sum.take()
 
-    def start(self, request: Message, *files: int) -> Message:
+    def start(self, request: StartRequest, *files: int) -> Published:
         """Makes this process hold the state. files has the lanes' memory, and a state, if any."""
         ctypes.CDLL(None).prctl(SET_NAME, request["name"].encode())
         memory = None if request["alone"] else files[0]
         self.program.begin_call(0, self.program.seed)
         state = read_state(files[-1] if request["restore"] else None)
-        self.keeper = self.recipe.open_keeper(request, memory, state)
+        self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.watch_compiler()
         return self.keeper.describe()
 
-    def update(self, request: Message, gradient: int) -> Message:
+    def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)
         self.program.begin_call(request["step"], request["seed"])
         return self.keeper.update(request)
 
-    def hash(self, _: Message) -> Message:
+    def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.combine(self.keeper.read_hashes())}
 
-    def dump(self, request: Message, file: int) -> Message:
+    def dump(self, request: DumpRequest, file: int) -> Empty:
         self.keeper.dump(file, request["whole"])
         return {}
 
-    def evaluate(self, request: Message) -> Message:
+    def evaluate(self, request: EvaluateRequest) -> Evaluated:
         return self.program.evaluate(request["step"])
 
-    def evaluate_here(self, request: Message) -> Message:
+    def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
         """Evaluates in the process that holds the state. spoiled says how that has changed it."""
         keeper = self.keeper
         before = keeper.survey_program().found
@@ -135,20 +158,20 @@ class Lane:
             return {"spoiled": describe_error(error, self.program.file)}
         return answer
 
-    def export(self, request: Message) -> Message:
+    def export(self, request: ExportRequest) -> Empty:
         self.program.begin_call(request["step"], self.program.seed)
         self.program.network.export(request["directory"])
         return {}
 
-    def embed_users(self, _: Message, histories: int, vectors: int) -> Message:
+    def embed_users(self, _: Empty, histories: int, vectors: int) -> Empty:
         """Writes the vectors of the users with these histories to a file."""
         return self._write_vectors("users", list(read_sequences(histories)), vectors)
 
-    def embed_items(self, request: Message, vectors: int) -> Message:
+    def embed_items(self, request: ItemsRequest, vectors: int) -> Empty:
         """Writes the vectors of some items to a file."""
         return self._write_vectors("items", numpy.arange(request["from"], request["to"]), vectors)
 
-    def _write_vectors(self, function: str, argument: Any, file: int) -> Message:
+    def _write_vectors(self, function: str, argument: Any, file: int) -> Empty:
         """Writes the vectors that a function of the program returns, with unit length."""
         seed_libraries(0)
         vectors = self.program.network.embed(function, argument)

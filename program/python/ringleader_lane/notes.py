@@ -5,36 +5,15 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
-from typing import TYPE_CHECKING, Any
 
-from .channel import Message
 from .errors import find_function
-
-if TYPE_CHECKING:
-    from .program import Program
-
-
-def watch_environment(withheld: list[str], file: str) -> set[str]:
-    """Returns a set that gets each withheld variable which code in the program's folder reads."""
-    folder, asked = os.path.dirname(file) + os.sep, set()
-
-    class Watched(type(os.environ)):  # type: ignore[misc]
-        def __getitem__(self, name: str) -> Any:
-            if name in withheld:
-                frame: Any = sys._getframe(1)
-                while frame.f_globals.get("__name__") in ("os", "collections.abc"):
-                    frame = frame.f_back
-                path = frame.f_code.co_filename
-                if path.startswith(folder) and "site-packages" not in path:
-                    asked.add(name)
-            return super().__getitem__(name)
-
-    if withheld:
-        os.environ.__class__ = Watched
-    return asked
+from .messages import ShardAnswer, ShardRequest
+from .program import Program
 
 
-def list_notes(program: Program, shards: list[Message], results: list[Message]) -> list[str]:
+def list_notes(
+    program: Program, shards: list[ShardRequest], results: list[ShardAnswer]
+) -> list[str]:
     """Returns sentences for the user. results are those of the first shards."""
     file, function = program.file, program.network.function
     notes = [
@@ -78,7 +57,7 @@ def list_hidden_neighbours(file: str) -> list[str]:
     return notes
 
 
-def is_mean(program: Program, shard: Message) -> bool:
+def is_mean(program: Program, shard: ShardRequest) -> bool:
     """Tells whether the losses of two halves of a shard add up to twice that of the whole.
 
     A program may work only with full batches, so an error proves nothing.

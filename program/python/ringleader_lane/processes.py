@@ -10,10 +10,10 @@ import importlib
 import os
 import signal
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, NoReturn, cast
 
-from .channel import Channel, Message
+from .channel import Channel
 from .errors import (
     DO_NOT_EXIT,
     USE_LESS_MEMORY,
@@ -24,6 +24,7 @@ from .errors import (
     print_trace,
 )
 from .forks import Heritage
+from .messages import Empty, Ended, Failure, LeftOpen, ModelRequest, Opened, OpenRequest, ProcessId
 from .program import Program
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
 
-Answer = Callable[[Message, list[int]], Message]
+Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
 
 
 def main() -> None:
@@ -43,46 +44,39 @@ def main() -> None:
     sys.path.pop(0)  # the place of this package
     os.dup2(2, 1)  # what the program prints goes to the worker's log
     opener = Opener(control)
-    serve(control, opener.answer, lambda: opener.file)
+    serve(control, functools.partial(getattr, opener), lambda: opener.file)
     opener.end_lanes()
 
 
 class Opener:
-    """Opens the program, and forks a copy of this process for each lane."""
+    """Opens the program, and forks a copy of this process for each lane. Methods are requests."""
 
     def __init__(self, control: Channel) -> None:
         self.control = control
         self.worker = os.getppid()
-        self.program: Program | None = None
+        self.program: Program
         self.file = ""
         self.lanes: set[int] = set()
 
-    def answer(self, request: Message, files: list[int]) -> Message:
-        match request["op"]:
-            case "open":
-                self.file = request["file"]
-                # serve notices the end of the worker, but not before the program is open.
-                end_with_parent(self.worker)
-                self.program = Program(request, files)
-                return {"examples": len(self.program.data)}
-            case "model":
-                assert self.program is not None
-                self.program.open_network(request["steps"])
-                importlib.import_module(".lane", __package__)  # once for all copies
-                self.heritage = Heritage(self.control.socket.fileno())
-                outlive_parent()
-                return {"threads": self.heritage.threads, "sockets": self.heritage.sockets}
-            case "forget":
-                assert self.program is not None
-                cast("ArrayProgram | TorchProgram", self.program.network).forget_parameters()
-                return {}
-            case "fork":
-                return {"pid": self.fork_lane(*files)}
-            case "wait":
-                return self.await_end(request["pid"])
-        raise ValueError(request["op"])
+    def open(self, request: OpenRequest, *files: int) -> Opened:
+        self.file = request["file"]
+        # serve notices the end of the worker, but not before the program is open.
+        end_with_parent(self.worker)
+        self.program = Program(request, files)
+        return {"examples": len(self.program.data)}
 
-    def fork_lane(self, socket: int, crashes: int) -> int:
+    def model(self, request: ModelRequest) -> LeftOpen:
+        self.program.open_network(request["steps"])
+        importlib.import_module(".lane", __package__)  # once for all copies
+        self.heritage = Heritage(self.control.socket.fileno())
+        outlive_parent()
+        return {"threads": self.heritage.threads, "sockets": self.heritage.sockets}
+
+    def forget(self, _: Empty) -> Empty:
+        cast("ArrayProgram | TorchProgram", self.program.network).forget_parameters()
+        return {}
+
+    def fork(self, _: Empty, socket: int, crashes: int) -> ProcessId:
         parent = os.getpid()
         sys.stdout.flush()
         gc.freeze()  # a lane need not look for garbage in what it shares with this process
@@ -93,15 +87,15 @@ class Opener:
         os.close(socket)
         os.close(crashes)
         self.lanes.add(pid)
-        return pid
+        return {"pid": pid}
 
-    def await_end(self, pid: int) -> Message:
+    def wait(self, request: ProcessId) -> Ended:
         """Says how a lane has ended."""
-        _, status = os.waitpid(pid, 0)
-        self.lanes.discard(pid)
+        _, status = os.waitpid(request["pid"], 0)
+        self.lanes.discard(request["pid"])
         code = os.waitstatus_to_exitcode(status)
         if code >= 0:
-            return {"how": f"exit status {code}; {DO_NOT_EXIT}"}
+            return {"how": f"exit status {code}; {DO_NOT_EXIT}", "signal": 0}
         how = f"signal {-code}: {signal.strsignal(-code)}"
         if code == -signal.SIGKILL:  # the kernel has sent it if no memory is left
             how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
@@ -114,7 +108,7 @@ class Opener:
 
 
 def run_lane(
-    program: Program | None, heritage: Heritage, socket: int, crashes: int, parent: int
+    program: Program, heritage: Heritage, socket: int, crashes: int, parent: int
 ) -> NoReturn:
     """Computes for the worker in a copy of the process that has opened the program."""
     os.setsid()  # a group for the processes that the program starts
@@ -125,18 +119,17 @@ def run_lane(
     trace_exits(crashes)
     from .lane import Lane  # it imports NumPy, which must come after the program's own imports
 
-    assert program is not None
     channel, lane = Channel(socket), Lane(program)
     program.tell = channel.send
     take_over = functools.cache(heritage.take_over)  # its error is the answer to the first request
 
-    def answer(request: Message, files: list[int]) -> Message:
+    def find_method(op: str) -> Method:
         take_over()
-        reply: Message = getattr(lane, request["op"])(request, *files)
-        return reply
+        method: Method = getattr(lane, op)
+        return method
 
     try:
-        serve(channel, answer, lambda: lane.program.file)
+        serve(channel, find_method, lambda: lane.program.file)
     finally:
         os._exit(0)
 
@@ -184,7 +177,7 @@ def keep_memory() -> None:
         mallopt(trim_threshold, (1 << 31) - 1)
 
 
-def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
+def serve(channel: Channel, find_method: Callable[[str], Method], file: Callable[[], str]) -> None:
     """Answers each request. A request that fails has an error as its answer."""
     own = os.getpid()
     while True:
@@ -193,15 +186,13 @@ def serve(channel: Channel, answer: Answer, file: Callable[[], str]) -> None:
             return
         broken = False
         try:
-            reply = answer(request, files)
+            reply = find_method(request["op"])(request, *files)
         except BaseException as error:  # SystemExit too
             if os.getpid() != own:
                 end_copy(error, file())
-            reply = {
-                "error": describe_error(error, file()),
-                "local": is_local(error),
-                "away": is_away(error),
-            }
+            reply = Failure(
+                error=describe_error(error, file()), local=is_local(error), away=is_away(error)
+            )
             print_trace(error, file())
             broken = breaks_gpu(error)
         if os.getpid() != own:

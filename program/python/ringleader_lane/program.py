@@ -10,18 +10,19 @@ import struct
 import sys
 import time
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import MODULE, ExampleError, Refused, refuse_global, refuse_state
 from .fingerprint import checksum
 from .forks import offer_to_children
 from .functions import Functions, Loss, read_number
+from .messages import Evaluated, Notice, OpenRequest, ShardAnswer, ShardRequest
 from .modules import Modules, add_to_path
-from .notes import watch_environment
 from .seeds import save_generators, seed_imports, seed_libraries
+from .withheld import watch_environment
 
 if TYPE_CHECKING:
     from .arrayrecipe import ArrayRecipe
@@ -41,9 +42,9 @@ PROGRESS_INTERVAL = 0.05  # seconds between two notices that examples arrive
 class Program:
     """What the worker asks of a program."""
 
-    def __init__(self, request: Message, files: list[int]) -> None:
+    def __init__(self, request: OpenRequest, files: Iterable[int]) -> None:
         """Opens the data set. files has the sequences of a data set of Ringleader, if it has one."""
-        self.tell: Callable[[Message], None] = lambda _: None  # sends a message before the answer
+        self.tell: Callable[[Notice], None] = lambda _: None  # sends a message before the answer
         self.next_notice = 0.0  # the time from which on the worker is told that examples arrive
         self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
         self.file: str = request["file"]
@@ -56,7 +57,7 @@ class Program:
         )
         self.sequences = [read_sequences(file) for file in files]
         self.data_digest = request.get("data", "")
-        if files:
+        if self.sequences:
             self.config = {"items": request["items"], **self.config}
         self.withheld = watch_environment(request["withheld"], self.file)
         offer_to_children(self.file, request["source"])
@@ -141,19 +142,18 @@ class Program:
             return self.functions.call("collate", examples)
         return self.network.collate(examples)
 
-    def read_batch(self, request: Message) -> Any:
+    def read_batch(self, request: ShardRequest) -> Any:
         # Data and model have numbers of their own, so that data may be read ahead.
         self.begin_call(request["step"], request["seed"] ^ 1)
         return self.collate(self.read_examples(request["indices"]))
 
-    def write_batch(self, request: Message, file: int) -> Message:
+    def write_batch(self, request: ShardRequest, file: int) -> None:
         """Reads a batch ahead, for another copy of this process."""
         with open(file, "wb") as out:
             pickle.dump(self.read_batch(request), out, pickle.HIGHEST_PROTOCOL)
         self.check_numbers()
-        return {}
 
-    def call_network(self, request: Message, file: int | None = None) -> tuple[Loss, Any]:
+    def call_network(self, request: ShardRequest, file: int | None = None) -> tuple[Loss, Any]:
         """Returns the loss of a shard, and the gradients of a program that computes them itself.
 
         file has the batch, if write_batch has read it.
@@ -162,11 +162,11 @@ class Program:
         self.begin_call(request["step"], request["seed"])
         return self.network.call(batch)
 
-    def compute_loss(self, request: Message) -> Loss:
+    def compute_loss(self, request: ShardRequest) -> Loss:
         loss = self.call_network(request)[0]
         return loss._replace(total=read_number(loss.total, "the loss", self.network.function))
 
-    def add_gradient(self, request: Message, file: int | None = None) -> Message:
+    def add_gradient(self, request: ShardRequest, file: int | None = None) -> ShardAnswer:
         """Adds the gradient of some examples to the worker's memory."""
         network, repeated = self.network, request["repeated"]
         network.begin_shard(request)
@@ -179,7 +179,7 @@ class Program:
             network.abandon_shard()
             raise
         self.check_numbers()
-        result: Message = {
+        result: ShardAnswer = {
             "loss": float_bits(read_number(loss.total, "the loss", network.function)),
             "count": len(request["indices"]) if loss.divisor is None else self.check_count(loss),
         }
@@ -227,7 +227,7 @@ class Program:
             if old is not value and old != value and not name.startswith("__"):
                 raise refuse_global(self.network.function, name)
 
-    def evaluate(self, step: int) -> Message:
+    def evaluate(self, step: int) -> Evaluated:
         """Returns the numbers of the program's evaluate."""
         self.begin_call(step, self.seed)
         # With other numbers than dataset had, a random split would hold out trained examples.

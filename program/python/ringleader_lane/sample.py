@@ -6,13 +6,11 @@ import contextlib
 import hashlib
 import math
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .fingerprint import add_value
+from .program import Program
 from .seeds import seed_libraries
-
-if TYPE_CHECKING:
-    from .program import Program
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
 MAX_EXAMPLES, MAX_BYTES, MAX_SECONDS = 1 << 16, 64 << 20, 5.0

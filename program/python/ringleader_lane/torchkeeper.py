@@ -10,10 +10,11 @@ from typing import Any
 import numpy
 import torch
 
-from .channel import Message, map_memory
+from .channel import map_memory
 from .errors import Refused
 from .hidden import Survey
 from .keeper import Keeper, State
+from .messages import KeeperOptions, Settings, ShardExtra
 from .tensorfile import Stored
 from .torchparts import Parts, TensorTable
 from .torchrecipe import TorchRecipe, is_like
@@ -36,9 +37,9 @@ class TorchKeeper(Keeper):
     """On a CPU the stored tensors lie in their slots, so an update in place also publishes them."""
 
     def __init__(
-        self, recipe: TorchRecipe, request: Message, memory: int | None, state: State
+        self, recipe: TorchRecipe, options: KeeperOptions, memory: int | None, state: State
     ) -> None:
-        super().__init__(recipe.functions, request)
+        super().__init__(recipe.functions, options)
         self.recipe, self.network, self.device = recipe, recipe.network, recipe.device
         if memory is not None:
             os.ftruncate(memory, max(recipe.place_slots()[1], mmap.PAGESIZE))
@@ -98,7 +99,7 @@ class TorchKeeper(Keeper):
                 replace_tensor(self.network, name, slot.copy_(first))
                 self.at_home.add(name)
 
-    def publish(self, function: str) -> Message:
+    def publish(self, function: str) -> Settings:
         self.tensors = self.check_form(function)
         settings = read_settings(self.network)
         self.summed.update(settings["trained"])
@@ -159,7 +160,7 @@ class TorchKeeper(Keeper):
             slots[name].copy_(self.tensors[name].detach())
         self.hashes.update(self.hash_tensors({name: slots[name] for name in away}))
 
-    def take_gradient(self, shards: list[Message]) -> None:
+    def take_gradient(self, shards: list[ShardExtra]) -> None:
         if not self.recipe.slots:  # loss has run in this process, or not, if its shards were empty
             self.undo_modes()
         self.tensors = list_tensors(self.network)[0]
@@ -175,11 +176,11 @@ class TorchKeeper(Keeper):
         for name in {name for shard in shards for name in shard["buffers"]}:
             self.take_buffer(name, shards)
 
-    def take_buffer(self, name: str, shards: list[Message]) -> None:
+    def take_buffer(self, name: str, shards: list[ShardExtra]) -> None:
         """Gives a buffer the value of the lowest shard, or a running statistic the mean of all."""
         buffer = self.tensors[name].detach()
 
-        def read(shard: Message) -> torch.Tensor:
+        def read(shard: ShardExtra) -> torch.Tensor:
             text = shard["buffers"].get(name)
             if text is None:
                 return buffer.to(CPU)
@@ -187,7 +188,7 @@ class TorchKeeper(Keeper):
             return torch.frombuffer(data, dtype=buffer.dtype).view(buffer.shape)
 
         if name in self.recipe.running:
-            total = sum(read(shard).double() * shard["examples"] for shard in shards)
+            total: Any = sum(read(shard).double() * shard["examples"] for shard in shards)
             buffer.copy_(total / sum(shard["examples"] for shard in shards))
         else:
             buffer.copy_(read(shards[0]))

@@ -23,7 +23,7 @@ torch.set_num_interop_threads(1)
 # That function imports the compiler, which takes a second.
 torch.set_deterministic_debug_mode("error")
 # Filling new memory would cost time in each operator.
-torch.utils.deterministic.fill_uninitialized_memory = False
+torch.utils.deterministic.fill_uninitialized_memory = False  # type: ignore[attr-defined]
 
 
 class TorchModel:
@@ -52,7 +52,8 @@ class TorchModel:
             layer.eval()
         # with the function that each is about
         self.notes = note_woken(self.network, resting) if was_training else []
-        self.parameters = {n: p for n, p in self.network.named_parameters() if p.requires_grad}
+        named = self.network.named_parameters()
+        self.parameters: dict[str, torch.Tensor] = {n: p for n, p in named if p.requires_grad}
         for name, p in self.parameters.items():
             if torch.nn.parameter.is_lazy(p):
                 raise Refused(
@@ -172,7 +173,7 @@ class TorchModel:
             return self.functions.call(function, self.network, argument).detach().cpu().numpy()
 
 
-class DrawOnHost(torch.overrides.TorchFunctionMode):  # type: ignore[misc]
+class DrawOnHost(torch.overrides.TorchFunctionMode):
     """Draws random numbers on the CPU, as dataset did, so that evaluate gets the same split."""
 
     DRAWS = (torch.rand, torch.randn, torch.randint, torch.randperm)

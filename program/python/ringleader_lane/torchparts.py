@@ -9,7 +9,7 @@ import numpy
 import torch
 
 from .errors import Refused, is_local
-from .keeper import ArrayTable
+from .keeper import ArrayTable, Place
 from .tensorfile import Stored, load_array, store_array
 from .torchtensors import can_store, dense_strides, load_tensor, store_tensor
 from .trees import refuse_value
@@ -143,17 +143,17 @@ class TensorTable(ArrayTable):
         super().__init__(stored)
         self.device = device
 
-    def store(self, path: str, array: Any) -> tuple[Stored, dict[str, Any]]:
+    def store(self, path: str, array: Any) -> tuple[Stored, Place]:
         if isinstance(array, numpy.ndarray):
             return store_array(array), {"numpy": True}
         if not isinstance(array, torch.Tensor) or not can_store(array):
             raise refuse_value(path, f"a {type(array).__name__} of {array.dtype}")
-        place: dict[str, Any] = {"gpu": True} if array.device.type != "cpu" else {}
+        place: Place = {"gpu": True} if array.device.type != "cpu" else {}
         if not array.is_contiguous():
             place["strides"] = dense_strides(array)
         return store_tensor(array), place
 
-    def load(self, stored: Stored, place: dict[str, Any]) -> Any:
+    def load(self, stored: Stored, place: Place) -> Any:
         if "numpy" in place:
             return load_array(stored)
         t = load_tensor(stored)

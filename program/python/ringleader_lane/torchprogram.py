@@ -8,11 +8,11 @@ from typing import Any
 
 import torch
 
-from .channel import Message
 from .errors import advise_step
 from .fingerprint import checksum
 from .functions import Functions, Loss
 from .memory import drop_writes, release_memory
+from .messages import BindRequest, ShardExtra, ShardRequest
 from .spans import Spans
 from .torchmodel import TorchModel
 from .torchtensors import CPU, cut_vector, wrap_memory
@@ -68,7 +68,7 @@ class TorchProgram(TorchModel):
         buffers = {n: b for n, b in self.network.named_buffers() if n not in self.statistics}
         return {**frozen, **buffers}
 
-    def bind(self, request: Message, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
+    def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
         self.move_network()
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
@@ -107,7 +107,7 @@ class TorchProgram(TorchModel):
         for name in self.statistics:
             self.network.get_buffer(name).copy_(self.state[name])
 
-    def begin_shard(self, request: Message) -> None:
+    def begin_shard(self, request: ShardRequest) -> None:
         """Prepares parameters and gradient.
 
         load: the worker has changed the parameters. clear: the gradient in its memory is not 0.
@@ -129,7 +129,9 @@ class TorchProgram(TorchModel):
         if self.device == CPU:
             self.spans = Spans(self.parameters, sizes, tell)
 
-    def add_gradient(self, loss: Loss, _: None, early: bool, again: Callable[[], Any]) -> Message:
+    def add_gradient(
+        self, loss: Loss, _: None, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
         """Adds the gradient to the worker's memory. again calls loss with the same examples."""
         self.run_backward(loss.total, early)
         self.check_tensors(again)

@@ -5,14 +5,15 @@ from __future__ import annotations
 import base64
 import mmap
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
-from .channel import Message
 from .errors import Refused
 from .functions import Functions, Loss
+from .keeper import State
 from .memory import drop_writes
+from .messages import Settings, ShardExtra, ShardRequest
 from .spans import Spans
 from .torchgradient import TorchGradient
 from .torchmodel import TorchModel
@@ -30,10 +31,6 @@ from .torchtensors import (
     wrap_memory,
 )
 from .torchwatch import Watch
-
-if TYPE_CHECKING:
-    from .keeper import State
-    from .torchkeeper import TorchKeeper
 
 SLOT_ALIGNMENT = 64  # bytes, as PyTorch allocates: the bits of a product may depend on it
 
@@ -67,7 +64,7 @@ class TorchRecipe(TorchModel):
         }
         self.slots: Tensors = {}
         self.careful = False
-        self.settings: Message = {}  # see torchsettings.py
+        self.settings: Settings = {}
         self.gradient = TorchGradient(self.device)
         self.watch: Watch | None = None  # None: the next shard prepares the model
         self.hooks: tuple[list[int], Callable[[int], None]] | None = None  # for Spans
@@ -78,11 +75,6 @@ class TorchRecipe(TorchModel):
 
     def constants(self) -> dict[str, Any]:
         return list_tensors(self.network)[1]
-
-    def open_keeper(self, request: Message, memory: int | None, state: State) -> TorchKeeper:
-        from .torchkeeper import TorchKeeper
-
-        return TorchKeeper(self, request, memory, state)
 
     def place_slots(self) -> tuple[dict[str, int], int]:
         """Returns the offset of each slot and the size of the memory, in bytes."""
@@ -113,7 +105,7 @@ class TorchRecipe(TorchModel):
     def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
         self.hooks = sizes, tell
 
-    def follow_settings(self, settings: Message) -> None:
+    def follow_settings(self, settings: Settings) -> None:
         self.settings, self.watch = settings, None
 
     def prepare_model(self) -> Watch:
@@ -148,7 +140,7 @@ class TorchRecipe(TorchModel):
             apply_settings(self.network, self.settings)
         return watch
 
-    def begin_shard(self, request: Message) -> None:
+    def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the model and the gradient; see TorchProgram.begin_shard."""
         is_new, self.lowest = self.watch is None, request["lowest"]
         if self.watch is None:
@@ -170,12 +162,14 @@ class TorchRecipe(TorchModel):
         for name in names:
             self.watch.held[name].copy_(self.pristine[name])
 
-    def add_gradient(self, loss: Loss, _: None, early: bool, again: Callable[[], Any]) -> Message:
+    def add_gradient(
+        self, loss: Loss, _: None, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
         """Adds the gradient. Returns which parameters have one, and the buffers' new values."""
         versions = [g._version for g in self.gradients.values()]
         self.run_backward(loss.total, early)
         touched = (g._version != v for g, v in zip(self.gradients.values(), versions, strict=True))
-        extra: Message = {"touched": "".join("1" if t else "0" for t in touched), "buffers": {}}
+        extra: ShardExtra = {"touched": "".join("1" if t else "0" for t in touched), "buffers": {}}
         for name, (p, flag) in self.flags.items():
             if p.requires_grad != flag or (p.grad is not None and name not in self.parameters):
                 p.requires_grad_(flag)
@@ -186,8 +180,7 @@ class TorchRecipe(TorchModel):
         assert self.watch is not None
         for name, now in self.watch.find_changes().items():
             held = self.watch.held.get(name)
-            fits = now is not None and held is not None and is_like(now, held)
-            if not fits or name not in self.pristine:
+            if now is None or held is None or not is_like(now, held) or name not in self.pristine:
                 raise self.refuse_change(self.explain_change(name), name, again)
             if self.lowest or name in self.running:
                 extra["buffers"][name] = base64.b64encode(store_tensor(now).read()).decode()

@@ -1,14 +1,4 @@
-"""What the state of a torch.nn.Module has beside its tensors.
-
-Settings are JSON with these lists of names:
-
-- stored: the tensors in the state. The others are large, and have their first values.
-- summed: the parameters in the gradient: all that have required one in some step.
-- trained: the parameters that require a gradient now.
-- resting: the layers in eval mode.
-
-Their field extra has get_extra_state() of the layers that define it.
-"""
+"""Reads and sets what the state of a torch.nn.Module has beside its tensors."""
 
 from __future__ import annotations
 
@@ -18,7 +8,7 @@ from typing import Any
 import numpy
 import torch
 
-from .channel import Message
+from .messages import Settings
 from .tensorfile import Stored
 from .torchtensors import load_tensor, store_tensor
 from .trees import decode_tree, encode_tree
@@ -28,7 +18,7 @@ def has_extra_state(layer: torch.nn.Module) -> bool:
     return type(layer).get_extra_state is not torch.nn.Module.get_extra_state
 
 
-def read_settings(network: torch.nn.Module) -> Message:
+def read_settings(network: torch.nn.Module) -> Settings:
     """Returns the settings but for stored and summed."""
     return {
         "trained": [name for name, p in network.named_parameters() if p.requires_grad],
@@ -43,7 +33,7 @@ def read_extra(network: torch.nn.Module) -> Any:
     return encode_tree(extra, "get_extra_state()", put_inline)
 
 
-def apply_settings(network: torch.nn.Module, settings: Message) -> None:
+def apply_settings(network: torch.nn.Module, settings: Settings) -> None:
     trained, resting = set(settings["trained"]), set(settings["resting"])
     for name, p in network.named_parameters():
         p.requires_grad_(name in trained)

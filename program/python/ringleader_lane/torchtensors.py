@@ -53,10 +53,12 @@ def replace_tensor(network: torch.nn.Module, name: str, value: torch.Tensor) -> 
     """Gives a parameter or a buffer other memory."""
     prefix, _, key = name.rpartition(".")
     layer = network.get_submodule(prefix)
-    if key in layer._buffers and layer._buffers[key].grad_fn is not None:
+    old = layer._buffers[key] if key in layer._buffers else layer._parameters[key]
+    assert old is not None
+    if key in layer._buffers and old.grad_fn is not None:
         layer._buffers[key] = value  # .data would keep the graph
     else:
-        (layer._buffers if key in layer._buffers else layer._parameters)[key].data = value
+        old.data = value
 
 
 def dense_strides(t: torch.Tensor) -> tuple[int, ...]:

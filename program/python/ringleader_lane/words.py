@@ -7,11 +7,11 @@ whose results IEEE 754 fixes are used, so the words are those that the worker wo
 from __future__ import annotations
 
 import base64
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol
 
 import numpy
 
-from .channel import Message
+from .messages import SumAnswer, SumRequest, Unfit
 
 BLOCK = 256  # elements that share an exponent
 ALIGNMENT = 16  # elements; fast kernels want tensors at multiples of 64 bytes
@@ -49,21 +49,25 @@ class Kernel(Protocol):
 class WordSum:
     """The sum over the shards of one pass."""
 
-    def __init__(self, kernel: Kernel, request: Message) -> None:
+    def __init__(self, kernel: Kernel, request: SumRequest) -> None:
         exponents = numpy.frombuffer(base64.b64decode(request["exponents"]), numpy.int8)
         self.kernel, self.fraction = kernel, request["fraction"]
         self.scales = numpy.ldexp(1.0, self.fraction - exponents.astype(int))
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks, for the worker
         kernel.begin(self.scales.astype(numpy.float32), 2.0**self.fraction - 0.5)
 
-    def add_gradient(self) -> Message:
+    def add_gradient(self) -> Unfit:
         """Adds a shard. Returns the first element that is NaN, and the first that is too large."""
         blocks, largest = self.kernel.add()
         if not len(blocks):
             return {}
         limits = 2.0 ** (2 * self.fraction - 1) / self.scales[blocks]  # of exact.SplitOutlier
-        found = {}
-        for kind, bad in (("nan", numpy.isnan(largest)), ("overflow", largest >= limits)):
+        found: Unfit = {}
+        kinds: dict[Literal["nan", "overflow"], Any] = {
+            "nan": numpy.isnan(largest),
+            "overflow": largest >= limits,
+        }
+        for kind, bad in kinds.items():
             if bad.any():
                 first = bad.argmax()
                 row = abs(self.kernel.read_blocks(blocks[first : first + 1])[0])
@@ -73,7 +77,7 @@ class WordSum:
             self.outgrown.append((blocks, self.kernel.read_blocks(blocks)))
         return found
 
-    def take(self) -> Message:
+    def take(self) -> SumAnswer:
         largest, total = self.kernel.take()
         return {
             "largest": base64.b64encode(largest.tobytes()).decode(),

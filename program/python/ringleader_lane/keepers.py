@@ -1,0 +1,24 @@
+"""Chooses the keeper for a program's library. Only that library is imported."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .arraykeeper import ArrayKeeper
+from .arrayrecipe import ArrayRecipe
+from .keeper import Keeper, State
+from .messages import KeeperOptions
+
+if TYPE_CHECKING:
+    from .torchrecipe import TorchRecipe
+
+
+def open_keeper(
+    recipe: ArrayRecipe | TorchRecipe, options: KeeperOptions, memory: int | None, state: State
+) -> Keeper:
+    """memory is the file in which the lanes read the model; None: there are no lanes."""
+    if isinstance(recipe, ArrayRecipe):
+        return ArrayKeeper(recipe, options, memory, state)
+    from .torchkeeper import TorchKeeper
+
+    return TorchKeeper(recipe, options, memory, state)

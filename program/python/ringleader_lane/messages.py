@@ -1,0 +1,272 @@
+"""The JSON that a worker and its Python processes exchange. The Go package program is the peer.
+
+Each request also has "op", the name of the method that answers it. A class with total=False has
+the fields that only some messages have.
+"""
+
+from __future__ import annotations
+
+from typing import Any, TypedDict
+
+
+class Empty(TypedDict):
+    """A request without arguments, or an answer without a result."""
+
+
+class Failure(TypedDict):
+    """The answer to any request that has raised an error."""
+
+    error: str
+    local: bool  # another machine may not have this error
+    away: bool  # the data is temporarily unavailable
+
+
+class Notice(TypedDict, total=False):
+    """Comes before an answer, and has one of these fields."""
+
+    span: int  # of the gradient, which is complete
+    compiling: bool
+    reading: bool  # an example has arrived
+
+
+# The process that opens the program.
+
+
+class _OpenOptions(TypedDict, total=False):
+    data: str  # the digest of a data set of Ringleader
+    items: int  # the size of its catalogue
+
+
+class OpenRequest(_OpenOptions):
+    file: str
+    source: str
+    config: Any
+    seed: int
+    device: str  # as PyTorch names it
+    recipe: bool  # the program has its own optimizer
+    withheld: list[str]  # names of environment variables
+    project: str  # its folder; empty: none
+    files: dict[str, str]  # see modules.Modules
+
+
+class Opened(TypedDict):
+    examples: int
+
+
+class ModelRequest(TypedDict):
+    steps: int  # of the job
+
+
+class LeftOpen(TypedDict):
+    """What the program has started before the first fork."""
+
+    threads: list[str]
+    sockets: int
+
+
+class ProcessId(TypedDict):
+    pid: int
+
+
+class Ended(TypedDict):
+    how: str
+    signal: int  # 0: none
+
+
+# Shards.
+
+
+class Settings(TypedDict, total=False):
+    """What the state of a torch.nn.Module has beside its tensors. Array programs have none."""
+
+    trained: list[str]  # the parameters that require a gradient now
+    resting: list[str]  # the layers in eval mode
+    extra: Any  # get_extra_state() of the layers that define it, as an encoded tree
+    stored: list[str]  # the tensors in the state; the others are large, and have their first values
+    summed: list[str]  # the parameters in the gradient: all that have required one in some step
+
+
+class _TensorOptions(TypedDict, total=False):
+    statistic: bool  # a running statistic
+
+
+class Tensor(_TensorOptions):
+    name: str
+    shape: list[int]
+
+
+class BindRequest(TypedDict, total=False):
+    careful: bool  # writes to the parameters go to private pages
+    extras: bool  # the worker takes extras from shards
+    spans: list[int] | None  # see spans.Spans
+    tensors: list[Tensor]  # only with a built-in optimizer
+
+
+class ShardRequest(TypedDict):
+    """See shardRequest in lane.go."""
+
+    step: int
+    seed: int
+    indices: list[int]
+    load: bool
+    clear: bool
+    early: bool
+    repeated: bool
+    want: int | None
+    lowest: bool
+    settings: Settings | None
+    summed: bool
+
+
+class ShardExtra(TypedDict, total=False):
+    """What a shard gives the update beside its gradient. The worker passes it on as text."""
+
+    examples: int
+    touched: str  # for each summed parameter, 1 if it has a gradient, else 0
+    buffers: dict[str, str]  # new values, in base64
+    sums: dict[str, int]  # bits of float64
+
+
+class Unfit(TypedDict, total=False):
+    """The first elements of a gradient that cannot be summed."""
+
+    nan: int
+    overflow: int
+
+
+class _ShardOptions(Unfit, total=False):
+    extra: str  # a ShardExtra
+    checksum: int
+
+
+class ShardAnswer(_ShardOptions):
+    loss: int  # bits of a float64
+    count: int
+
+
+class SumRequest(TypedDict):
+    exponents: str  # an int8 for each block, in base64
+    fraction: int  # bits
+
+
+class SumAnswer(TypedDict):
+    """See training.Sum. The texts are float32 in base64."""
+
+    largest: str
+    total: int
+    blocks: list[int]
+    elements: str
+
+
+# The inspection.
+
+
+class InspectRequest(TypedDict):
+    shards: list[ShardRequest]
+    advise: bool  # the answer must have notes, modules and a sample
+    sample: int  # examples to hash; 0: as many as the limits allow
+    batch: int  # examples of a shard
+
+
+class Constant(TypedDict, total=False):
+    """See checkpoints.Constant."""
+
+    name: str
+    dtype: str
+    shape: list[int]
+    sha256: str
+
+
+class Description(TypedDict, total=False):
+    """See Description in program.go."""
+
+    tensors: list[Tensor]
+    fingerprint: str
+    versions: str
+    gradient: str
+    evaluates: bool
+    embeds: bool
+    exports: bool
+    statistics: bool
+    extras: bool
+    constants: list[Constant]
+    aliases: dict[str, str]
+    model: list[Constant]
+    summed: list[Tensor]
+    notes: list[str]
+    sample: str
+    modules: dict[str, str]
+
+
+class ConstantsRequest(TypedDict):
+    names: list[str]
+
+
+# The process that holds the state of a program with its own optimizer.
+
+
+class KeeperOptions(TypedDict):
+    job: str  # its digest
+    constants: dict[str, str]  # SHA-256 of large frozen tensors
+
+
+class StartRequest(KeeperOptions):
+    name: str  # of the process
+    alone: bool  # it computes the shards too
+    restore: bool  # a state comes with the request
+
+
+class Proof(TypedDict):
+    """Hashes by which a new process shows that it has repeated an update."""
+
+    state: dict[str, str]
+    attributes: dict[str, str]
+
+
+class UpdateRequest(TypedDict):
+    """See updateRequest in keeper.go."""
+
+    step: int
+    seed: int
+    shards: list[ShardExtra]
+    check: bool
+    want: Proof | None
+
+
+class Published(TypedDict, total=False):
+    """See published in keeper.go."""
+
+    hash: int
+    summed: list[Tensor]
+    settings: Settings
+    rate: float
+    proof: Proof
+
+
+class DumpRequest(TypedDict):
+    whole: bool  # with the optimizer
+
+
+# Uses of a trained model.
+
+
+class EvaluateRequest(TypedDict):
+    step: int
+
+
+class Metric(TypedDict):
+    name: str
+    bits: int  # of a float64
+
+
+class Evaluated(TypedDict, total=False):
+    numbers: list[Metric]
+    spoiled: str  # an error that says how evaluate has changed the state of its process
+
+
+class ExportRequest(TypedDict):
+    step: int
+    directory: str
+
+
+ItemsRequest = TypedDict("ItemsRequest", {"from": int, "to": int})
