@@ -87,7 +87,7 @@ const chunkElements = 1 << 16
 
 func newLoader(ctx context.Context, store Store, dir string, m *Manifest, keep bool) *loader {
 	st := &State{Job: m.Job, Step: m.Step}
-	if hasTree(m.Files) {
+	if hasFile(m.Files, TreeName) {
 		st.Own = &OwnState{}
 	}
 	return &loader{
@@ -140,6 +140,9 @@ func (l *loader) readFile(file string) (err error) {
 func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 	if f.Name == TreeName {
 		return l.readTree(r)
+	}
+	if f.Name == PositionsName {
+		return l.readPositions(r)
 	}
 	model := strings.HasPrefix(f.Name, "model-")
 	if !model && !strings.HasPrefix(f.Name, "optimizer-") {

@@ -25,12 +25,15 @@ const ManifestVersion = 2
 const (
 	inputsVersion = 3 // the manifest has Inputs
 	ownVersion    = 4 // the state is an OwnState
+	streamVersion = 5 // the state has Positions
 )
 
 // versionOf returns the lowest version that can have these inputs and files.
 func versionOf(inputs json.RawMessage, files []FileInfo) int {
 	switch {
-	case hasTree(files):
+	case hasFile(files, PositionsName):
+		return streamVersion
+	case hasFile(files, TreeName):
 		return ownVersion
 	case len(inputs) > 0:
 		return inputsVersion
@@ -38,8 +41,8 @@ func versionOf(inputs json.RawMessage, files []FileInfo) int {
 	return ManifestVersion
 }
 
-func hasTree(files []FileInfo) bool {
-	return slices.ContainsFunc(files, func(f FileInfo) bool { return f.Name == TreeName })
+func hasFile(files []FileInfo, name string) bool {
+	return slices.ContainsFunc(files, func(f FileInfo) bool { return f.Name == name })
 }
 
 // ErrVersion means that a newer or older program wrote the checkpoint. The checkpoint is not
@@ -192,9 +195,9 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err := json.Unmarshal(b, &v); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
-	if v.Version < ManifestVersion || v.Version > ownVersion {
+	if v.Version < ManifestVersion || v.Version > streamVersion {
 		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d to %d; ringleader %q wrote it",
-			ErrVersion, v.Version, ManifestVersion, ownVersion, v.Volatile.Program)
+			ErrVersion, v.Version, ManifestVersion, streamVersion, v.Volatile.Program)
 	}
 	var j manifestJSON
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -253,8 +256,10 @@ func partNames(files []FileInfo) (names []string) {
 			names = append(names, name(i, n))
 		}
 	}
-	if hasTree(files) {
-		names = append(names, TreeName)
+	for _, name := range []string{TreeName, PositionsName} {
+		if hasFile(files, name) {
+			names = append(names, name)
+		}
 	}
 	return names
 }

@@ -23,6 +23,8 @@ const (
 	IndexName    = "index.json"
 	JobName      = "job.json"
 	TreeName     = "state.json" // only with an OwnState
+	// only with Positions
+	PositionsName = "positions.json"
 )
 
 // torchMetadata is the metadata of each file of tensors. PyTorch's loaders need it.
@@ -96,6 +98,9 @@ func planParts(st *State, spec []byte, maxPart int64) ([]*Part, error) {
 	parts = append(parts, optimizer...)
 	if st.Own != nil {
 		parts = append(parts, textPart(TreeName, []byte(st.Own.Tree)))
+	}
+	if text := st.Scalars.Positions; text != "" {
+		parts = append(parts, textPart(PositionsName, []byte(text)))
 	}
 	indexPart := textPart(IndexName, index)
 	indexPart.frozen = st.Frozen

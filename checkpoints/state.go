@@ -54,4 +54,5 @@ type Scalars struct {
 	Ledger     uint64 // sum over trained (user, step) of H(user, step) mod 2^64
 	Users      uint64 // user visits trained so far
 	Tokens     uint64
+	Positions  Positions // empty unless the job reads a stream
 }

@@ -83,5 +83,6 @@ func (w What) Decisive() What {
 	w.Data, w.Model.Preset, w.Start.From = "", "", ""
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
+	w.Program.Stream, w.Program.ShuffleBlock = p.Stream, p.ShuffleBlock
 	return w
 }

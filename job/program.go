@@ -12,9 +12,13 @@ type Program struct {
 	File string `yaml:"file" json:"file"` // a Python file; its place is not part of the digest
 	// values for the functions of the file, under names that the program chooses
 	Config Values `yaml:"config" json:"config,omitempty"`
-	// shard or all: the examples among which an epoch's order is random. Empty means shard, but
-	// submitting a network with running statistics fills in all.
+	// dataset returns parts, such as files, and read(part) yields their examples
+	Stream bool `yaml:"stream" json:"stream,omitzero"`
+	// shard, all, blocks or none: the order of the examples. Empty means shard, or blocks for a
+	// stream. Submitting a network with running statistics and without a stream fills in all.
 	Shuffle string `yaml:"shuffle" json:"shuffle,omitzero"`
+	// the neighbouring examples that make a block; 0: the default of a stream
+	ShuffleBlock int `yaml:"shuffle_block" json:"shuffle_block,omitzero"`
 	// every batch has examples_per_shard examples: an epoch leaves out those that fill no step
 	DropLast bool `yaml:"drop_last" json:"drop_last,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
@@ -27,7 +31,7 @@ type Program struct {
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
-	Examples int    `yaml:"examples" json:"examples"` // length of the program's data set
+	Examples int    `yaml:"examples" json:"examples"` // length of the data set, or parts of the stream
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
@@ -44,9 +48,15 @@ type Program struct {
 	Packages string `yaml:"packages" json:"packages,omitzero"`
 }
 
-// ShuffleAll is the value of what.program.shuffle with which each batch is a random sample of the
-// whole data set.
-const ShuffleAll = "all"
+// Values of what.program.shuffle.
+const (
+	ShuffleAll    = "all"    // each batch is a random sample of the whole data set
+	ShuffleBlocks = "blocks" // blocks come in random order, and a few of them are mixed at a time
+	ShuffleNone   = "none"   // each step has the next examples
+)
+
+// maxShuffleBlock bounds the memory for the order of the open blocks.
+const maxShuffleBlock = 1 << 24
 
 // NoPrograms is why a worker refuses a job with a program.
 const NoPrograms = "this worker runs no programs; start it with --allow-programs"
@@ -88,9 +98,7 @@ func (c *checker) checkProgram(w *What) {
 	if len(p.Config) > maxSource {
 		c.addError("what.program.config", "has %d bytes; want at most %d", len(p.Config), maxSource)
 	}
-	if p.Shuffle != "" {
-		c.checkChoice("what.program.shuffle", p.Shuffle, "shard", ShuffleAll)
-	}
+	c.checkOrder(w)
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
 	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {
 		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
@@ -102,6 +110,32 @@ func (c *checker) checkProgram(w *What) {
 	if w.Precision != "float32" {
 		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products",
 			clipText(w.Precision))
+	}
+}
+
+// checkOrder checks the fields that decide the order of a program's examples.
+func (c *checker) checkOrder(w *What) {
+	p := &w.Program
+	switch {
+	case p.Shuffle == "":
+	case p.Stream:
+		c.checkChoice("what.program.shuffle", p.Shuffle, ShuffleBlocks, ShuffleNone)
+	default:
+		c.checkChoice("what.program.shuffle", p.Shuffle, "shard", ShuffleAll, ShuffleBlocks, ShuffleNone)
+	}
+	switch hasBlocks := p.Shuffle == ShuffleBlocks || p.Stream && p.Shuffle == ""; {
+	case p.ShuffleBlock != 0 && !hasBlocks:
+		c.addError("what.program.shuffle_block", "is %d without what.program.shuffle blocks; want both, or no value", p.ShuffleBlock)
+	case p.ShuffleBlock != 0:
+		c.checkInt("what.program.shuffle_block", int64(p.ShuffleBlock), 1, maxShuffleBlock)
+	case hasBlocks && !p.Stream:
+		c.addError("what.program.shuffle_block", "is missing; want the examples that are read together, such as the rows of a row group")
+	}
+	if p.Stream && w.Epochs != 0 {
+		c.addError("what.epochs", "is %d with what.program.stream; want what.steps, because a stream has no length", w.Epochs)
+	}
+	if p.Stream && p.DropLast {
+		c.addError("what.program.drop_last", "is true with what.program.stream; want false: each batch of a stream is full")
 	}
 }
 

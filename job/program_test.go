@@ -57,11 +57,39 @@ func TestProjectOfJob(t *testing.T) {
 	}
 }
 
+// TestOrderOfExamples: each order has a digest of its own, or an error.
+func TestOrderOfExamples(t *testing.T) {
+	seen := map[string]string{}
+	for order, want := range map[string]string{
+		"": "", "shuffle: none": "", "shuffle: blocks, shuffle_block: 2": "", "shuffle: blocks, shuffle_block: 3": "",
+		"stream: true": "", "stream: true, shuffle: none": "", "stream: true, shuffle_block: 2": "",
+		"shuffle: blocks, shuffle_block: -1":            "what.program.shuffle_block is -1; want 1",
+		"stream: true, shuffle: all":                    `what.program.shuffle is "all"; allowed: blocks, none`,
+		"stream: true, shuffle: none, shuffle_block: 2": "what.program.shuffle_block is 2 without",
+		"stream: true, drop_last: true":                 "what.program.drop_last is true with what.program.stream",
+	} {
+		s, err := job.Parse([]byte("what: {steps: 1, program: {file: a.py, "+order+"}}"), "/jobs")
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s:\n got  %v\n want %s", order, err, want)
+		}
+		if other, ok := seen[s.What.Digest().String()]; ok && err == nil {
+			t.Errorf("%s and %s have one digest", order, other)
+		}
+		seen[s.What.Digest().String()] = order
+	}
+	_, err := job.Parse([]byte("what: {epochs: 2, program: {file: a.py, stream: true}}"), "/jobs")
+	if err == nil || !strings.Contains(err.Error(), "what.epochs is 2 with what.program.stream") {
+		t.Errorf("epochs of a stream: %v", err)
+	}
+}
+
 func TestProgramJobRefuses(t *testing.T) {
 	for _, c := range []struct{ set, want string }{
 		{"what.program.file=train", `what.program.file is "/jobs/train"; want a Python file`},
 		{"what.model.width=64", "what.program is given with values in what.task, model, loss, negatives or ranker"},
 		{"what.precision=bfloat16", `what.precision is "bfloat16"; want float32`},
+		{"what.program.shuffle=blocks", `what.program.shuffle_block is missing`},
+		{"what.program.shuffle_block=8", `what.program.shuffle_block is 8 without what.program.shuffle blocks`},
 		{"what.program.config=7", `what.program.config is "7"; want names and values`},
 		{"what.program.config.rate=.nan", `what.program.config has the number .nan; want a finite one`},
 		{"what.program.project=other", `what.program.project is "/jobs/other"; want a folder that contains "/jobs/train.py"`},

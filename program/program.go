@@ -152,6 +152,9 @@ const openLimit = time.Minute
 // program are an *Error: it also refuses a program whose gradients depend on more than their
 // arguments.
 func Open(ctx context.Context, o Options) (*Program, error) {
+	if o.What.Program.Stream {
+		return nil, &Error{Text: "what.program.stream is true; want false: this build reads no streams"}
+	}
 	p := &Program{options: o}
 	err := p.setUpProject(ctx)
 	if err == nil && o.Data != nil {
@@ -211,7 +214,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	}
 	d.Examples = opened.Examples
 	what := o.What
-	what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
+	if what.Program.Shuffle == job.ShuffleAll {
+		what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
+	}
 	sampler := NewSampler(what, d.Examples)
 	sampler.heartbeat = o.Heartbeat
 	if sampler.stepsOfEpoch() == 0 {

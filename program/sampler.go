@@ -16,11 +16,14 @@ import (
 // By default a shard has neighbouring examples, in random order, so that a worker reads only a part
 // of the data. All shards begin an epoch at the same step, so its last step may have fewer
 // examples. With job.ShuffleAll an epoch has one random order, which is cut into batches whose
-// sizes differ by at most 1. With DropLast an epoch ends before the first step that is not full.
+// sizes differ by at most 1, and so has job.ShuffleBlocks: see blockOrder. With job.ShuffleNone
+// each batch has the next examples. With DropLast an epoch ends before the first step that is not
+// full.
 type Sampler struct {
 	what     job.What
 	examples int
 	shards   []shardOrder
+	blocks   blockOrder
 
 	heartbeat *atomic.Uint64 // advanced while an order is drawn; may be nil
 }
@@ -57,13 +60,16 @@ func (s *Sampler) stepsOfEpoch() int64 {
 // order of the examples from..to-1. Orders are numbered like shards.
 func (s *Sampler) findPlaces(step ringleader.Step, shard ringleader.Shard) (order, from, to, first, end int) {
 	k, size := int(int64(step)%s.stepsOfEpoch()), s.what.UsersPerShard
-	if s.what.Program.Shuffle != job.ShuffleAll {
-		from, to = int(shard)*s.examples/s.what.Shards, (int(shard)+1)*s.examples/s.what.Shards
-		return int(shard), from, to, k * size, min((k+1)*size, to-from)
-	}
 	b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
-	trained := min(s.examples, batches*size)
-	return 0, 0, s.examples, b * trained / batches, (b + 1) * trained / batches
+	switch s.what.Program.Shuffle {
+	case job.ShuffleNone:
+		return 0, 0, s.examples, b * size, min((b+1)*size, s.examples)
+	case job.ShuffleAll, job.ShuffleBlocks:
+		trained := min(s.examples, batches*size)
+		return 0, 0, s.examples, b * trained / batches, (b + 1) * trained / batches
+	}
+	from, to = int(shard)*s.examples/s.what.Shards, (int(shard)+1)*s.examples/s.what.Shards
+	return int(shard), from, to, k * size, min((k+1)*size, to-from)
 }
 
 // isLowest tells whether all shards before one have no examples at a step.
@@ -84,7 +90,12 @@ func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard r
 		return nil, nil
 	}
 	epoch, o, orders := int64(step)/s.stepsOfEpoch(), &s.shards[order], len(s.shards)
-	if s.what.Program.Shuffle == job.ShuffleAll {
+	switch s.what.Program.Shuffle {
+	case job.ShuffleNone:
+		return listRange(first, end), nil
+	case job.ShuffleBlocks:
+		return s.drawFromBlocks(ctx, epoch, first, end)
+	case job.ShuffleAll:
 		orders = 1
 	}
 	o.mu.Lock()
@@ -104,6 +115,15 @@ func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard r
 		indices = append(indices, from+int(i))
 	}
 	return indices, nil
+}
+
+// listRange returns the numbers first..end-1.
+func listRange(first, end int) []int {
+	list := make([]int, end-first)
+	for i := range list {
+		list[i] = first + i
+	}
+	return list
 }
 
 // A sampler keeps only the first places of an order: placesAhead times those that the epoch has

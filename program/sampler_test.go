@@ -15,8 +15,46 @@ import (
 // TestEachExampleOnceAnEpoch also covers more shards than examples, and epochs whose last step is
 // small.
 func TestEachExampleOnceAnEpoch(t *testing.T) {
-	for _, shuffle := range []string{"shard", job.ShuffleAll} {
+	for _, shuffle := range []string{"shard", job.ShuffleAll, job.ShuffleNone} {
 		t.Run(shuffle, func(t *testing.T) { checkEpochs(t, job.Program{Shuffle: shuffle}) })
+	}
+	for _, block := range []int{1, 2, 3, 7, 25, 1000} {
+		checkEpochs(t, job.Program{Shuffle: job.ShuffleBlocks, ShuffleBlock: block})
+	}
+}
+
+func TestShuffleNone(t *testing.T) {
+	s := NewSampler(job.What{Shards: 2, UsersPerShard: 3, Epochs: 2, Program: job.Program{Shuffle: job.ShuffleNone}}, 8)
+	for batch, want := range [][]int{{0, 1, 2}, {3, 4, 5}, {6, 7}, nil, {0, 1, 2}} {
+		if got := indicesOf(t, s, ringleader.Step(batch/2), ringleader.Shard(batch%2)); !slices.Equal(got, want) {
+			t.Errorf("batch %d has the examples %v, want %v", batch, got, want)
+		}
+	}
+}
+
+// TestShuffleBlocks: a reader with a cache of openBlocks blocks loads each block once, and batches
+// mix blocks that are no neighbours.
+func TestShuffleBlocks(t *testing.T) {
+	const block, blocks = 100, 41
+	what := job.What{Seed: 5, Shards: 3, UsersPerShard: 30, Epochs: 1, Program: job.Program{Shuffle: job.ShuffleBlocks, ShuffleBlock: block}}
+	s := NewSampler(what, block*blocks-37)
+	var cache []int // the last one was used last
+	loads, mixed := 0, 0
+	for batch := range int(s.Steps()) * what.Shards {
+		indices := indicesOf(t, s, ringleader.Step(batch/what.Shards), ringleader.Shard(batch%what.Shards))
+		if slices.Max(indices)-slices.Min(indices) > openBlocks*block {
+			mixed++
+		}
+		for _, i := range indices {
+			if !slices.Contains(cache, i/block) {
+				loads++
+			}
+			cache = append(slices.DeleteFunc(cache, func(b int) bool { return b == i/block }), i/block)
+			cache = cache[max(0, len(cache)-openBlocks):]
+		}
+	}
+	if loads != blocks || mixed < 120 {
+		t.Errorf("%d loads of %d blocks, and %d mixed batches", loads, blocks, mixed)
 	}
 }
 
@@ -88,8 +126,8 @@ func checkEpochs(t *testing.T, p job.Program) {
 				}
 			}
 		}
-		if c.examples > 10 && slices.Equal(epochs[0], epochs[1]) {
-			t.Errorf("%+v: two epochs have one order", c)
+		if c.examples > 10 && slices.Equal(epochs[0], epochs[1]) != (p.Shuffle == job.ShuffleNone) {
+			t.Errorf("%+v: two epochs have the orders %v", c, epochs[:2])
 		}
 		if got, err := s.Audit(t.Context(), s.Steps()); err != nil || got != ledger {
 			t.Errorf("%+v: audit %x, %v; want %x", c, got, err, ledger)

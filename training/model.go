@@ -40,6 +40,9 @@ type Model struct {
 	// Figures, if it is not nil, returns further points of the curves for a step, by name. It gets
 	// Result.Extra by shard, and the sum of the counts. Only then do extras reach other workers.
 	Figures func(extras []string, count int64) map[string]float64
+	// Seek, if it is not nil, makes Result.Position part of the state. The trainer calls it before
+	// the gradients of a step, with the position of each shard. The first positions are zero.
+	Seek func(positions []checkpoints.Position)
 
 	// The settings of the job that decide how much memory the state needs, and how much a lane
 	// needs for a shard. Errors name them when a device has too little memory.

@@ -81,6 +81,8 @@ type Result struct {
 	Tokens   int    // for the speed in reports
 	Ledger   uint64 // of the visited examples and the step, mod 2^64: tells which were trained when
 	Extra    string // any bytes, for Model.Figures and Model.Keeper
+	// Position is where the shard goes on in the next step, if the model has Seek.
+	Position checkpoints.Position
 }
 
 // Evaluation is the score of a state.

@@ -3436,6 +3436,7 @@ type StateHeader struct {
 	// follow in the place of words.
 	PackedBytes   uint64 `protobuf:"varint,9,opt,name=packed_bytes,json=packedBytes,proto3" json:"packed_bytes,omitempty"`
 	Exponents     uint64 `protobuf:"varint,10,opt,name=exponents,proto3" json:"exponents,omitempty"`
+	Positions     string `protobuf:"bytes,11,opt,name=positions,proto3" json:"positions,omitempty"` // of the shards in a stream, as checkpoints.Positions; empty: no stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3538,6 +3539,13 @@ func (x *StateHeader) GetExponents() uint64 {
 		return x.Exponents
 	}
 	return 0
+}
+
+func (x *StateHeader) GetPositions() string {
+	if x != nil {
+		return x.Positions
+	}
+	return ""
 }
 
 var File_rpcpb_rpc_proto protoreflect.FileDescriptor
@@ -3836,7 +3844,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\"X\n" +
 	"\x12FetchStateResponse\x126\n" +
-	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xa2\x02\n" +
+	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xc0\x02\n" +
 	"\vStateHeader\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1f\n" +
@@ -3852,7 +3860,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"parameters\x12!\n" +
 	"\fpacked_bytes\x18\t \x01(\x04R\vpackedBytes\x12\x1c\n" +
 	"\texponents\x18\n" +
-	" \x01(\x04R\texponents*t\n" +
+	" \x01(\x04R\texponents\x12\x1c\n" +
+	"\tpositions\x18\v \x01(\tR\tpositions*t\n" +
 	"\n" +
 	"LeftReason\x12\x1b\n" +
 	"\x17LEFT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +

@@ -8,7 +8,8 @@ import (
 // Numbers of the sums that carry no gradient. Numbers from FirstFreeBucket on are free for sums of
 // the engine's user.
 const (
-	lengthsBucket = 1<<30 + iota - 5
+	positionsBucket = 1<<30 + iota - 6
+	lengthsBucket
 	extrasBucket
 	statisticsBucket
 	failureBucket

@@ -59,6 +59,7 @@ type Engine struct {
 	keepHashes  bool                       // see Work.KeepHashes
 	shardHashes []int64                    // of the gradients computed in this step, by shard
 	extras      []string                   // training.Result.Extra of this pass, by shard
+	positions   []checkpoints.Position     // training.Result.Position of this pass, by shard
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
 }
 
@@ -86,6 +87,7 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
 		size: m.Size(), step: NoState, bucketSize: bucketSize, heartbeat: cfg.Heartbeat,
 		shardHashes: make([]int64, cfg.What.Shards), extras: make([]string, cfg.What.Shards),
+		positions:  make([]checkpoints.Position, cfg.What.Shards),
 		statistics: statistics{tensors: training.Statistics(m.Tensors)},
 	}
 	defer func() {

@@ -42,6 +42,7 @@ func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []
 			} else {
 				recordShard(tr, s, res)
 				e.shardHashes[s], e.extras[s] = int64(res.hash), res.Extra
+				e.positions[s] = res.Position
 			}
 			mu.Unlock()
 		}

@@ -73,6 +73,9 @@ func (e *Engine) sumGradients(
 	e.exponents.beginPass(e.lanes, wide)
 	e.sum.beginPass(len(e.lanesFor(work.Shards)))
 	e.statistics.beginPass()
+	if err := e.seekPositions(); err != nil {
+		return nil, err
+	}
 	if err := e.computeWhileSumming(ctx, group, tr, work.Shards); err != nil {
 		return nil, err
 	}
@@ -93,6 +96,9 @@ func (e *Engine) sumGradients(
 		return nil, err
 	}
 	if err := e.gatherExtras(ctx, group); err != nil {
+		return nil, err
+	}
+	if err := e.gatherPositions(ctx, group); err != nil {
 		return nil, err
 	}
 	if err := SumTrailer(ctx, group, e.step, trailerBucket, tr); err != nil {
