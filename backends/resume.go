@@ -57,6 +57,13 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
 			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}
+		notes, err := o.checkForkInputs(ctx, spec.What, c)
+		if err != nil {
+			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
+		}
+		for _, note := range notes {
+			fmt.Fprintln(warn, "ringleader: note:", note)
+		}
 	}
 	switch {
 	case last > 0 && c.Manifest.Step > last:

@@ -11,6 +11,47 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
+// Rows says how the reader of a checkpoint finds the row of an action type, a surface or an
+// interest in the model's tables.
+type Rows int
+
+const (
+	RowsByName Rows = iota // see Adapt
+	MoreRows               // by its number; new names may follow the old ones
+	SameRows               // by its number, like a fork, which also takes the optimizer's rows
+)
+
+// ErrRows is the cause if a reader would take the row of another name, or find none.
+var ErrRows = errors.New("the model's tables have other rows")
+
+// FitInputs is Adapt for any way to find rows. Only RowsByName changes the parameters.
+func FitInputs(
+	w job.What, params []checkpoints.Tensor, was, now *dataset.Inputs, rows Rows,
+) (fitted []checkpoints.Tensor, notes []string, err error) {
+	if rows == RowsByName || w.HasProgram() {
+		return Adapt(w, params, was, now)
+	}
+	if notes, err = compareInputs(w, was, now); err != nil {
+		return nil, nil, err
+	}
+	for _, v := range listVocabularies(w, was, now) {
+		if slices.Equal(v.was, v.now) || rows == MoreRows && beginsWith(v.now, v.was) {
+			continue
+		}
+		var added string
+		if _, unknown := v.findRows(); len(unknown) > 0 {
+			added = " (new: " + listNames(unknown) + ")"
+		}
+		return nil, nil, fmt.Errorf("%w: it was trained on the %s %s, and the data set has %s%s",
+			ErrRows, v.noun, listNames(v.was), listNames(v.now), added)
+	}
+	return params, notes, nil
+}
+
+func beginsWith(names, first []string) bool {
+	return len(first) <= len(names) && slices.Equal(first, names[:len(first)])
+}
+
 // Adapt returns the parameters of a model that was trained on one data set, for reading another.
 // Tables get the rows of the new vocabularies by name, and a new name gets the mean of the old
 // rows. The other tensors share the memory of params. notes name the differences. If the model
@@ -27,7 +68,7 @@ func Adapt(
 		return nil, nil, err
 	}
 	adapted = slices.Clone(params)
-	for _, v := range listVocabularies(was, now) {
+	for _, v := range listVocabularies(w, was, now) {
 		i := slices.IndexFunc(adapted, func(t checkpoints.Tensor) bool { return t.Name == v.tensor })
 		if i < 0 || slices.Equal(v.was, v.now) {
 			continue
@@ -48,12 +89,16 @@ func Adapt(
 // compareNumbers notes that the numbers which a program reads may have another meaning now.
 func compareNumbers(was, now *dataset.Inputs) (notes []string) {
 	if was.Origin != now.Origin {
-		notes = append(notes, "the program was trained on another import, which may number the items in another way; "+
-			"`ringleader data add` keeps their numbers")
+		notes = append(notes, "the program was trained on another import, which may have other item vectors "+
+			"and number the items in another way; `ringleader data add` keeps both")
 	}
-	if n := len(was.Types); n > len(now.Types) || !slices.Equal(was.Types, now.Types[:n]) {
-		notes = append(notes, fmt.Sprintf("the program was trained with the action types %s, and reads %s by their numbers",
-			listNames(was.Types), listNames(now.Types)))
+	for _, v := range []vocabulary{
+		{noun: "action types", was: was.Types, now: now.Types}, {noun: "surfaces", was: was.Surfaces, now: now.Surfaces},
+	} {
+		if !beginsWith(v.now, v.was) {
+			notes = append(notes, fmt.Sprintf("the program was trained with the %s %s, and reads %s by their numbers",
+				v.noun, listNames(v.was), listNames(v.now)))
+		}
 	}
 	return notes
 }
@@ -103,7 +148,8 @@ type vocabulary struct {
 	was, now     []string
 }
 
-func listVocabularies(was, now *dataset.Inputs) []vocabulary {
+// listVocabularies returns the vocabularies that have a table in the model of a job.
+func listVocabularies(w job.What, was, now *dataset.Inputs) (list []vocabulary) {
 	if was.Ranker != nil && now.Ranker != nil {
 		return []vocabulary{
 			{"tower.action.weight", "action types", was.Types, now.Types},
@@ -111,27 +157,44 @@ func listVocabularies(was, now *dataset.Inputs) []vocabulary {
 			{"interest.weight", "interests", was.Ranker.Interests, now.Ranker.Interests},
 		}
 	}
-	return []vocabulary{
-		{"embeddings.action.weight", "action types", was.Types, now.Types},
-		{"embeddings.surface.weight", "surfaces", was.Surfaces, now.Surfaces},
+	if !w.Model.Drop.Action {
+		list = append(list, vocabulary{"embeddings.action.weight", "action types", was.Types, now.Types})
 	}
+	if !w.Model.Drop.Surface {
+		list = append(list, vocabulary{"embeddings.surface.weight", "surfaces", was.Surfaces, now.Surfaces})
+	}
+	return list
+}
+
+// findRows returns the old row of each present name, or -1, and the names that had none.
+func (v *vocabulary) findRows() (rows []int, unknown []string) {
+	old := make(map[string]int, len(v.was))
+	for r, name := range v.was {
+		old[name] = r
+	}
+	for _, name := range v.now {
+		r, ok := old[name]
+		if !ok {
+			r, unknown = -1, append(unknown, name)
+		}
+		rows = append(rows, r)
+	}
+	return rows, unknown
 }
 
 // mapRows returns the table with a row for each present name, and the names that had none.
 func (v *vocabulary) mapRows(table checkpoints.Tensor) (_ checkpoints.Tensor, unknown []string) {
 	cols := table.Shape[1]
-	rows, mean := make(map[string][]float32, len(v.was)), make([]float32, cols)
-	for r, name := range v.was {
-		rows[name] = table.Data[r*cols:][:cols]
-		for c, x := range rows[name] {
-			mean[c] += x / float32(len(v.was))
-		}
+	mean := make([]float32, cols)
+	for i, x := range table.Data {
+		mean[i%cols] += x / float32(len(v.was))
 	}
 	mapped := checkpoints.Tensor{Name: table.Name, Shape: []int{len(v.now), cols}}
-	for _, name := range v.now {
-		row, ok := rows[name]
-		if !ok {
-			row, unknown = mean, append(unknown, name)
+	rows, unknown := v.findRows()
+	for _, r := range rows {
+		row := mean
+		if r >= 0 {
+			row = table.Data[r*cols:][:cols]
 		}
 		mapped.Data = append(mapped.Data, row...)
 	}

@@ -63,7 +63,7 @@ func hasMoreRows(shape, than []int) bool {
 
 func isVocabulary(tensor string) bool {
 	none := &dataset.Inputs{}
-	return slices.ContainsFunc(listVocabularies(none, none), func(v vocabulary) bool { return v.tensor == tensor })
+	return slices.ContainsFunc(listVocabularies(job.What{}, none, none), func(v vocabulary) bool { return v.tensor == tensor })
 }
 
 // Overwrite copies the weights into the job's flat vector of parameters. New rows stay as they are.

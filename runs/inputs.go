@@ -37,18 +37,12 @@ func fitToData(
 	if err != nil {
 		return nil, backends.WithStoreCode(err)
 	}
-	was, err := findInputs(ctx, opener, c)
-	var notes []string
-	switch {
-	case err != nil:
-	case was != nil:
-		f.trainedUntilMS = was.CutMS
-		f.params, notes, err = model.Adapt(what, f.params, was, now)
-	case !what.HasProgram():
+	fit, err := opener.CheckInputs(ctx, c, what, now, model.RowsByName)
+	was, notes := fit.Was, fit.Notes
+	if was != nil {
+		f.params, f.trainedUntilMS = fit.Params, was.CutMS
+	} else if err == nil && !what.HasProgram() {
 		err = compareShapes(c, m)
-		if now.Origin != what.DataDigest {
-			notes = []string{backends.UnknownInputs}
-		}
 	}
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("data set %s: %w", m.Name, err))
@@ -60,14 +54,6 @@ func fitToData(
 		fmt.Fprintln(warn, "ringleader: note:", note)
 	}
 	return f, nil
-}
-
-// findInputs returns what the model of a checkpoint has read, or nil if that is not known.
-func findInputs(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (*dataset.Inputs, error) {
-	if c.Manifest == nil || len(c.Manifest.Inputs) == 0 {
-		return opener.RecoverInputs(ctx, c.Job.What), nil
-	}
-	return dataset.ParseInputs(c.Manifest.Inputs)
 }
 
 // compareShapes is all that can be checked of a checkpoint without inputs.
