@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/parquet-go/parquet-go"
 )
 
 // GrowthDir has the files that Growth lists.
@@ -126,6 +128,21 @@ func (l *Log) takeVectors(v Vectors) error {
 func (d *Dataset) EachUser(ctx context.Context, use func(Sequence) error) error {
 	for _, f := range d.files {
 		if err := eachUserOf(ctx, d.src, f, &d.meta, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EachUserID is like EachUser, but does not decode the actions.
+func (d *Dataset) EachUserID(ctx context.Context, use func(id string) error) error {
+	for _, f := range d.files {
+		t, err := fetchTable(ctx, d.src, f)
+		if err != nil {
+			return err
+		}
+		put := func(_ int, v *parquet.Value) error { return use(string(v.ByteArray())) }
+		if _, err := t.readColumn(ctx, column{"user", plainColumn, textKind, put}); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,13 @@ func StoreTerms(ctx context.Context, opener backends.Opener, o TermsOptions, war
 	if err != nil {
 		return nil, err
 	}
-	if t.Days, err = scoreNewDays(ctx, opener, previous, o.Data, t.Days, warn); err != nil {
+	t.Days, err = scoreNewDays(ctx, opener, previous, o.Data, t.Days, warn)
+	switch {
+	case errors.Is(err, errNoNewDay) && o.Previous == "" && previous != c: // a day without actions
+		fmt.Fprintln(warn, "ringleader: note:", err)
+	case errors.Is(err, errNoNewDay):
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("%w: want an earlier model as --previous", err))
+	case err != nil:
 		return nil, err
 	}
 	t.Terms = evaluation.BestTerms(t.Days)
@@ -110,6 +116,8 @@ func StoreTerms(ctx context.Context, opener backends.Opener, o TermsOptions, war
 	defer store.Close()
 	return &t, backends.WithStoreCode(checkpoints.WriteObject(ctx, store, termsName(c), text, false))
 }
+
+var errNoNewDay = errors.New("no later action")
 
 // scoreNewDays adds the days of a data set that follow both a model's training and the scored days.
 func scoreNewDays(
@@ -131,8 +139,8 @@ func scoreNewDays(
 		fromMS = max(fromMS, days[n-1].UntilMS)
 	}
 	if fromMS >= data.asOfMS && len(days) == 0 {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("%s was trained up to %s, and data set %s has no later action: "+
-			"want an earlier model as --previous", c.URL, time.UnixMilli(f.trainedUntilMS).UTC().Format(time.RFC3339), m.Name))
+		return nil, fmt.Errorf("%s was trained up to %s, and data set %s has %w",
+			c.URL, time.UnixMilli(f.trainedUntilMS).UTC().Format(time.RFC3339), m.Name, errNoNewDay)
 	} else if fromMS >= data.asOfMS {
 		return days, nil
 	}

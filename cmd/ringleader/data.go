@@ -53,8 +53,8 @@ The same files and options always give the same bytes.`,
 			if err := completeOptions(cmd, &o, args, sqlFile); err != nil {
 				return err
 			}
-			if cmd.Flags().Changed("eval-days") && o.EvalDays == 0 {
-				o.Log("note: --eval-days 0 is the default window; --cut end trains up to the last action")
+			if o.Requests == "" && (len(o.Labels) > 0 || o.RankCut != "" || o.RankUntil != "") {
+				return exitcode.With(exitcode.Usage, errors.New("--labels, --rank-cut and --rank-until: want --requests with them"))
 			}
 			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
 				o := o
@@ -74,9 +74,9 @@ The same files and options always give the same bytes.`,
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time (default: half of the time up to --rank-until)")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
-	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated (default: 14, or a quarter of a log of less than 56 days)")
+	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or a quarter of a log of less than 56 days)")
 	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
-	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose")
+	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose; 0 keeps all items of SOURCE, --items and --vectors")
 	return cmd
 }
 
@@ -115,6 +115,14 @@ func completeOptions(cmd *cobra.Command, o *importer.Options, sources []string, 
 			return exitcode.With(exitcode.Input, fmt.Errorf("--sql: want a file with a query: %w", err))
 		}
 		o.SQL = string(text)
+	}
+	// In the options, 0 stands for a flag that is not given.
+	o.AllItems = cmd.Flags().Changed("min-item-users") && o.MinItemUsers == 0
+	if cmd.Flags().Changed("eval-days") && o.EvalDays == 0 {
+		if o.Cut = cmp.Or(o.Cut, importer.CutAtEnd); o.Cut != importer.CutAtEnd {
+			return exitcode.With(exitcode.Usage, fmt.Errorf("--eval-days 0 with --cut %s: want days to evaluate after the cut, "+
+				"or --where in place of --cut to leave out later actions", o.Cut))
+		}
 	}
 	o.Sources, o.Now = sources, time.Now()
 	o.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }

@@ -26,7 +26,8 @@ replaces its option from now on. Data sets of earlier versions and of "data comp
 store none, so give the flags of the import again.
 
 Rows that DATA has already count once, and rows of earlier days find their place. The
-cut of NEW is its last action, so a job trains on everything.
+cut of NEW is its last action, so a job trains on everything. A SOURCE without rows is
+a day without actions.
 
 With --items or --vectors, all items of that file enter the catalogue, and can be
 recommended before their first action.`,
@@ -58,9 +59,9 @@ recommended before their first action.`,
 	}
 	addLogFlags(cmd, &o.Options, &sqlFile)
 	f := cmd.Flags()
-	f.Float64Var(&o.KeepDays, "keep-days", 0, "N: drop the actions that are N days older than the last one (default: keep all)")
+	f.Float64Var(&o.KeepDays, "keep-days", 0, "N: drop the actions that are N days older than the last one; 0 keeps all (default: 0)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: the last action, or --eval-days before it)")
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
-	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until so many users have chosen it (default: as in the import)")
+	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until so many users have chosen it; 0 takes all items (default: as in the import)")
 	return cmd
 }

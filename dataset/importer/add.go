@@ -1,13 +1,10 @@
 package importer
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -66,21 +63,15 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 type addition struct {
 	AddOptions // with the stored options and the defaults
 	old        *dataset.Meta
-	options    stored   // for the new data set
-	listed     []string // tables whose items all enter the catalogue
+	options    stored // for the new data set
+	listed     string // query for the items that need no action to enter the catalogue
 }
 
 func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
-	a := &addition{old: old}
-	if o.Items != "" {
-		a.listed = append(a.listed, "described")
-	}
-	if o.Vectors != "" {
-		if standin.Made(old) {
-			return nil, errors.New("vectors: the import has computed the vectors of this data set, " +
-				"and yours are of another space: want none, or a new import")
-		}
-		a.listed = append(a.listed, "vectors")
+	a := &addition{old: old, listed: listedSQL(o.Items != "", o.Vectors != "")}
+	if o.Vectors != "" && standin.Made(old) {
+		return nil, errors.New("vectors: the import has computed the vectors of this data set, " +
+			"and yours are of another space: want none, or a new import")
 	}
 	for _, p := range listPositive(old) {
 		if o.Positive != nil && !slices.Contains(o.Positive, p) {
@@ -93,6 +84,9 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	}
 	strict := o.Positive != nil
 	had.fillIn(&o.Options)
+	if o.AllItems { // also those of the stored files
+		a.listed = listedSQL(o.Items != "", o.Vectors != "")
+	}
 	a.options = storedOf(&o.Options)
 	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
@@ -148,33 +142,34 @@ func (a *addition) chooseCut(g *growth, firstMS, lastMS int64) (cutMS int64, err
 func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error {
 	o := &a.Options
 	db.adding, db.timeFormat = true, cmp.Or(o.TimeFormat, a.options.FoundFormat)
-	if err := a.readActions(ctx, db); err != nil {
+	hasRows, err := a.readActions(ctx, db)
+	if err != nil {
 		if a.old.Growth == nil {
 			err = fmt.Errorf("%w; the data set does not store the options of its import, so give them again", err)
 		}
 		return err
 	}
-	if err := db.listItems(ctx, g); err != nil {
+	if err := db.listNames(ctx, g); err != nil {
 		return err
 	}
-	if err := db.describeAlike(ctx, o, "item"); err != nil {
+	if err := db.describeAlike(ctx, o, "user", "item", "type", "surface"); err != nil {
 		return err
 	}
-	if len(o.Sources) == 0 && o.Items == "" { // the texts would come from the sources
+	if !hasRows && o.Items == "" { // the texts would come from the sources
 		o.ItemText, o.Interest = nil, ""
 	}
-	if err := db.loadTexts(ctx, o); err != nil {
+	if err := db.loadItemFiles(ctx, o); err != nil {
 		return err
 	}
-	if o.Vectors != "" {
-		if err := db.loadVectors(ctx, o); err != nil {
-			return err
-		}
+	listed, err := db.queryTexts(ctx, a.listed)
+	if err != nil {
+		return err
 	}
-	ids := "SELECT id FROM items"
-	for _, table := range a.listed {
-		ids += " UNION SELECT id FROM " + table + " WHERE NOT " + missingSQL("id")
+	g.pool.listed = make(map[string]bool, len(listed))
+	for _, id := range listed {
+		g.pool.listed[id] = true
 	}
+	ids := "SELECT id FROM items UNION " + a.listed
 	day, err := db.readPool(ctx, a.old, "actions", ids)
 	if err != nil {
 		return err
@@ -191,15 +186,29 @@ func (a *addition) readLogs(ctx context.Context, db *database, g *growth) error 
 	return nil
 }
 
-// readActions creates the table actions, and checks that it continues the old data set.
-func (a *addition) readActions(ctx context.Context, db *database) error {
+// readActions creates the table actions, which is empty after a day without actions.
+func (a *addition) readActions(ctx context.Context, db *database) (hasRows bool, err error) {
+	if o := &a.Options; len(o.Sources) > 0 {
+		err := db.readSources(ctx, o)
+		if err == nil {
+			return true, a.checkActions(ctx, db)
+		}
+		// An empty file says nothing about the other sources of a query.
+		isEmpty := errors.Is(err, errNoRows) || errors.Is(err, errEmptyFile) && (o.SQL == "" || len(o.Sources) == 1)
+		if !isEmpty {
+			return false, err
+		}
+		if len(db.skipped) > 0 {
+			return false, fmt.Errorf("%w; left out: %s", err, db.describeSkipped())
+		}
+		db.decide(o, "rows", "0 read: the sources are empty, or no row satisfies the condition")
+	}
+	return false, db.exec(ctx, "CREATE OR REPLACE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)")
+}
+
+// checkActions checks that the table actions continues the old data set.
+func (a *addition) checkActions(ctx context.Context, db *database) error {
 	o, old := &a.Options, a.old
-	if len(o.Sources) == 0 {
-		return db.exec(ctx, "CREATE TABLE actions(u VARCHAR, t BIGINT, i VARCHAR, a VARCHAR, s VARCHAR, d FLOAT)")
-	}
-	if err := db.readSources(ctx, o); err != nil {
-		return err
-	}
 	a.options.FoundFormat = db.timeFormat
 	if o.Action == "" && !slices.Contains(old.Types, onlyType) {
 		return fmt.Errorf("action: the data set has the types %q: want a column with them in the new rows too", old.Types)
@@ -246,25 +255,4 @@ func (a *addition) compareTimes(ctx context.Context, db *database) error {
 	}
 	db.decide(&a.Options, "pause", "%s: is this date right?", pause)
 	return nil
-}
-
-// listItems creates the table items(id, settled) with the items of a growth and of the table
-// actions, so that the tables of texts and vectors can be joined with them.
-func (db *database) listItems(ctx context.Context, g *growth) error {
-	path := filepath.Join(db.dir, "items.jsonl")
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriter(f)
-	lines := json.NewEncoder(w)
-	for i := 0; err == nil && i < len(g.pool.items); i++ {
-		err = lines.Encode(map[string]any{"id": g.pool.items[i].ID, "settled": g.space.isSettled(i)})
-	}
-	if err := errors.Join(err, w.Flush(), f.Close()); err != nil {
-		return err
-	}
-	return db.exec(ctx, `CREATE TABLE items AS SELECT id, bool_or(settled) AS settled FROM (
-		FROM read_json(`+quoteText(escapePattern(path))+`, format = 'newline_delimited', hive_partitioning = false, columns = {id: 'VARCHAR', settled: 'BOOLEAN'})
-		UNION ALL SELECT i, false FROM actions) GROUP BY id`)
 }

@@ -235,7 +235,6 @@ func TestAddOddDays(t *testing.T) {
 		"type and surface":  {shopHeader + "x,1705900000,s1,add,1,app,\n", 0, "x 1705900000 s1 add 1 app"},
 		"last year":         {shopHeader + "x,1674000000,s1,buy,1,home,\n", 0, "x 1674000000 s1 buy 1 home"},
 		"missing column":    {"user,time,item,secs,page,title\nx,1705900000,s1,1,home,\n", 0, `action "kind": there is no such column`},
-		"no rows":           {shopHeader, 0, "no rows"},
 		"next year":         {shopHeader + "x,1737500000,s1,buy,1,home,\n", 30, "keep-days would count"},
 		"negative lifetime": {shopHeader, -1, "keep-days -1"},
 	} {

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"fmt"
+	"strings"
 )
 
 // alikeSQL returns an expression with the same value for ids that people take for the same one,
@@ -13,23 +14,51 @@ func alikeSQL(id string) string {
 		regexp_replace(lower(nfc_normalize(%[1]s)), '[\pZ\s\pC]+', '', 'g'))`, id)
 }
 
+// Whole numbers as spreadsheets format them: 1,234,567 and 12,34,567, also with the separators of
+// other countries, and with decimals that are 0.
+const (
+	zeroDecimals    = `[.,]00?`
+	formattedNumber = `-?(\d{1,3}(,\d\d)*([,.'’\pZ]\d{3})+(` + zeroDecimals + `)?|\d+,00?)`
+)
+
+// alikeGroupsSQL returns a query for the first and the last id, a and b, of each group of ids that
+// are alike. A formatted number is in two groups, because 1.500 may be 1.5 or 1500.
+func alikeGroupsSQL(table, known string) string {
+	plain := fmt.Sprintf(`regexp_replace(regexp_replace(id, '%s$', ''), '[^-0-9]', '', 'g')`, zeroDecimals)
+	return fmt.Sprintf(`SELECT DISTINCT min(id) AS a, max(id) AS b FROM (
+			SELECT id, %[2]s AS known, id AS plain FROM %[1]s UNION ALL
+			SELECT id, %[2]s, %[3]s FROM %[1]s WHERE id < 'A' AND regexp_full_match(id, %[4]s))
+		GROUP BY %[5]s HAVING min(id) <> max(id) AND NOT bool_and(known)`,
+		table, known, plain, quoteText(formattedNumber), alikeSQL("plain"))
+}
+
 // describeAlike reports different ids that are alike. These ids stay as they are. Ids of the kind
-// user are in the table users.
+// user are in the table users. An addition reports only groups with a new id, see listNames.
 func (db *database) describeAlike(ctx context.Context, o *Options, kinds ...string) error {
-	var groups string
+	groups, known := "", "false"
+	if db.adding {
+		known = "known"
+	}
 	for i, kind := range kinds {
 		if i > 0 {
 			groups += " UNION ALL "
 		}
-		groups += fmt.Sprintf("SELECT '%[1]s' AS kind, min(id) AS a, max(id) AS b FROM %[1]ss GROUP BY %[2]s HAVING count(*) > 1", kind, alikeSQL("id"))
+		groups += fmt.Sprintf("SELECT '%s' AS kind, a, b FROM (%s)", kind, alikeGroupsSQL(kind+"s", known))
 	}
 	var kind, a, b string
 	var n int64
-	query := "SELECT kind, count(*), min(a), min_by(b, a) FROM (" + groups + ") GROUP BY kind ORDER BY kind DESC"
+	query := "SELECT kind, count(*), min(a), min_by(b, (a, b)) FROM (" + groups + ") GROUP BY kind ORDER BY kind DESC"
 	return db.queryRows(ctx, query, []any{&kind, &n, &a, &b}, func() error {
-		db.decide(o, "alike", "%ss %q and %q may be the same one (groups of such %[1]ss: %[4]d); an expression such as lower(column) writes them in one way", kind, a, b, n)
+		db.decide(o, "alike", "%ss %q and %q may be the same one (groups of such %[1]ss: %[4]d); an expression such as %[5]s writes them in one way", kind, a, b, n, adviseAlike(a, b))
 		return nil
 	})
+}
+
+func adviseAlike(a, b string) string {
+	if strings.Contains(a, ",") != strings.Contains(b, ",") {
+		return "replace(column, ',', '')"
+	}
+	return "lower(column)"
 }
 
 // joinAlike gives the ids in a column of another table the spelling of the log, where only one id

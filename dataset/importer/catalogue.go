@@ -98,8 +98,18 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	if o.MinItemUsers > 1 {
 		chosen = fmt.Sprintf("actions %s GROUP BY i HAVING count(DISTINCT u) >= %d", where, o.MinItemUsers)
 	}
+	if o.AllItems {
+		chosen = "uses"
+	}
+	if err := db.exec(ctx, "CREATE TABLE items AS "+numberSQL("i", chosen)); err != nil {
+		return fmt.Errorf("make catalogue: %w", err)
+	}
+	if o.AllItems {
+		if err := db.addListedItems(ctx, o); err != nil {
+			return err
+		}
+	}
 	err := db.exec(ctx,
-		"CREATE TABLE items AS "+numberSQL("i", chosen),
 		"CREATE TABLE types AS "+numberSQL("a", "uses SEMI JOIN items ON items.id = i"),
 		"CREATE TABLE surfaces AS "+numberSQL("s", "uses SEMI JOIN items ON items.id = i"))
 	if err != nil {
@@ -132,6 +142,15 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 		return err
 	}
 	return db.describeLists(ctx, o)
+}
+
+// addListedItems adds the items of the files of texts and vectors to the table items.
+func (db *database) addListedItems(ctx context.Context, o *Options) error {
+	if err := db.loadItemFiles(ctx, o); err != nil {
+		return err
+	}
+	all := "(SELECT id FROM items UNION " + listedSQL(o.Items != "", o.Vectors != "") + ")"
+	return db.exec(ctx, "CREATE OR REPLACE TABLE items AS "+numberSQL("id", all))
 }
 
 // describeLists reports items that are probably lists, such as N12 N7 N31.

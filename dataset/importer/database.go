@@ -34,6 +34,8 @@ type database struct {
 	oddTimes       string   // accepted times that are probably errors
 	decisions      []string // for the user, see dataset.Meta.Import
 
+	hasTexts, hasVectors bool // the tables described and vectors exist
+
 	options stored // of an import
 	adding  bool   // the sources are added to a data set
 

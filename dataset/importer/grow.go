@@ -111,7 +111,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 func (g *growth) planMeta() (log, late *dataset.Log, err error) {
 	old := g.old.Meta()
 	positive := slices.Concat(g.options.Positive, listPositive(&old))
-	catalogue, outside := g.pool.split(old.Items, g.options.MinItemUsers, positive)
+	catalogue, outside := g.pool.split(old.Items, g.options.leastUsers(), positive)
 	firstMS, lastMS := old.FirstMS, old.LastMS
 	for _, a := range catalogue.actions {
 		firstMS, lastMS = min(firstMS, a.timeMS), max(lastMS, a.timeMS)
@@ -150,7 +150,7 @@ func (g *growth) planMeta() (log, late *dataset.Log, err error) {
 		g.say("surfaces", "new: %.500q", added)
 	}
 	if n := len(outside.actions); n > 0 {
-		g.say("waiting", "%d actions are on items that fewer than %d users chose", n, g.options.MinItemUsers)
+		g.say("waiting", "%d actions are on items without positive actions of at least %d users", n, g.options.leastUsers())
 	}
 	return log, outside.toLog(&old, nil, nil), nil
 }

@@ -87,6 +87,11 @@ func (db *database) readSources(ctx context.Context, o *Options) error {
 	if err := db.loadSources(ctx, o); err != nil {
 		return err
 	}
+	if db.adding && o.SQL == "" {
+		if err := db.requireRows(ctx, o); err != nil {
+			return err
+		}
+	}
 	var kind string
 	err := db.scanFiles(ctx, o, db.reads, func() (err error) {
 		kind, err = db.stageRows(ctx, o)
@@ -106,6 +111,19 @@ func (db *database) readSources(ctx context.Context, o *Options) error {
 		return err
 	}
 	return db.convertRows(ctx, o, db.timeFormat, kind)
+}
+
+// requireRows returns errNoRows for sources that have only the names of their columns. Expressions
+// would fail on these, because the types of columns come from their values.
+func (db *database) requireRows(ctx context.Context, o *Options) error {
+	var hasRows bool
+	if err := db.queryRow(ctx, "SELECT EXISTS (FROM src)", &hasRows); err != nil || hasRows {
+		return nil // the next query reports a damaged file
+	}
+	if _, _, err := db.bindColumn(ctx, "user", o.User, "src"); err != nil {
+		return err // the only line may be a row, and no line of names
+	}
+	return errNoRows
 }
 
 // writeFolder writes the files of the data set, and publishes them when they are complete.

@@ -23,8 +23,12 @@ func (db *database) readItems(ctx context.Context, o *Options) ([]item, error) {
 	return out, err
 }
 
-// loadTexts creates the table described, which is empty if the options name no texts.
+// loadTexts creates the table described, once. It is empty if the options name no texts.
 func (db *database) loadTexts(ctx context.Context, o *Options) error {
+	if db.hasTexts {
+		return nil
+	}
+	db.hasTexts = true
 	if o.Items != "" || len(o.ItemText) > 0 || o.Interest != "" {
 		return db.describeItems(ctx, o)
 	}
@@ -138,4 +142,24 @@ func (db *database) loadItemFile(ctx context.Context, name, source string, o *Op
 		}
 	}
 	return db.loadFiles(ctx, name, []string{source}, csv, o)
+}
+
+// loadItemFiles creates the table described, and the table vectors if the options name a file.
+func (db *database) loadItemFiles(ctx context.Context, o *Options) error {
+	if err := db.loadTexts(ctx, o); err != nil || o.Vectors == "" {
+		return err
+	}
+	return db.loadVectors(ctx, o)
+}
+
+// listedSQL returns a query for the ids in the table described, the table vectors, or both.
+func listedSQL(texts, vectors bool) string {
+	ids := "SELECT NULL::VARCHAR AS id"
+	if texts {
+		ids += " UNION SELECT id FROM described"
+	}
+	if vectors {
+		ids += " UNION SELECT id FROM vectors"
+	}
+	return "SELECT id FROM (" + ids + ") WHERE NOT " + missingSQL("id")
 }

@@ -32,8 +32,12 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall, skipBad boo
 	}
 	var text string
 	call := readCall{function: "read_json_objects", arguments: c.arguments, files: files}
-	if err := db.queryRow(ctx, "SELECT coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}') FROM "+call.sql(), &text); err != nil {
+	query := "SELECT if(count(*) = 0, '', coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}')) FROM " + call.sql()
+	if err := db.queryRow(ctx, query, &text); err != nil {
 		return db.nameBadLine(ctx, files, err)
+	}
+	if text == "" {
+		return fmt.Errorf("%s: %w", files[0].path, errEmptyFile)
 	}
 	var structure map[string]any
 	if err := json.Unmarshal([]byte(text), &structure); err != nil || len(structure) == 0 {

@@ -22,7 +22,8 @@ type pool struct {
 	items   []dataset.Item
 	number  map[string]int32
 	actions []action
-	changed bool // an item of the catalogue has another text or interest
+	listed  map[string]bool // ids of items that need no action to enter the catalogue
+	changed bool            // an item of the catalogue has another text or interest
 }
 
 func newPool(catalogue []dataset.Item) *pool {
@@ -77,8 +78,8 @@ func (p *pool) addItem(x dataset.Item, replace bool) int32 {
 }
 
 // split divides the pool. The first known items stay in the catalogue, and others follow them in
-// the order of their ids if at least minUsers users chose them. With a minimum of 1, all do. The
-// other items are late, unless they have no action.
+// the order of their ids if at least minUsers users chose them, as in an import. Being listed
+// counts like the choice of a first user. The other items are late, unless they have no action.
 func (p *pool) split(known, minUsers int, positive []string) (catalogue, late *pool) {
 	type choice struct {
 		item int32
@@ -88,7 +89,7 @@ func (p *pool) split(known, minUsers int, positive []string) (catalogue, late *p
 	for _, a := range p.actions {
 		used[a.item] = true
 		c := choice{a.item, a.user}
-		if minUsers > 1 && int(a.item) >= known && slices.Contains(positive, a.kind) && !seen[c] {
+		if int(a.item) >= known && slices.Contains(positive, a.kind) && !seen[c] {
 			seen[c] = true
 			users[a.item]++
 		}
@@ -96,7 +97,7 @@ func (p *pool) split(known, minUsers int, positive []string) (catalogue, late *p
 	catalogue, late = newPool(p.items[:known:known]), newPool(nil)
 	added := slices.SortedFunc(slices.Values(p.items[known:]), func(a, b dataset.Item) int { return cmp.Compare(a.ID, b.ID) })
 	for _, x := range added {
-		if n := p.number[x.ID]; minUsers <= 1 || users[n] >= minUsers {
+		if n := p.number[x.ID]; users[n] >= minUsers || minUsers == 1 && p.listed[x.ID] {
 			catalogue.addItem(x, false)
 		} else if used[n] {
 			late.addItem(x, false)

@@ -88,8 +88,11 @@ type Options struct {
 	// the catalogue has the items with positive actions of at least this number of users up to the
 	// cut; 0: 1
 	MinItemUsers int
-	AllowFuture  bool // accept times later than Now
-	Now          time.Time
+	// AllItems takes the place of MinItemUsers: the catalogue has every item of Sources, Items and
+	// Vectors, also without a positive action.
+	AllItems    bool
+	AllowFuture bool // accept times later than Now
+	Now         time.Time
 
 	Memory  string // limit of DuckDB's memory: "4GB"; empty: 80 % of the machine's
 	Threads int    // of DuckDB; 0: one for each core
@@ -129,7 +132,9 @@ func (o Options) withDefaults() (Options, error) {
 	o.User, o.Time, o.Item = cmp.Or(o.User, "user"), cmp.Or(o.Time, "time"), cmp.Or(o.Item, "item")
 	o.ItemID = cmp.Or(o.ItemID, o.Item)
 	o.Name = cmp.Or(o.Name, filepath.Base(o.Out))
-	o.MinItemUsers = max(o.MinItemUsers, 1)
+	if o.MinItemUsers = max(o.MinItemUsers, 1); o.AllItems {
+		o.MinItemUsers = 0
+	}
 	if o.Now.IsZero() {
 		o.Now = time.Now()
 	}

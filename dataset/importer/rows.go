@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -19,6 +20,8 @@ type fault struct {
 	source       string // column of the sources
 	want         string // advice
 }
+
+var errNoRows = errors.New("no rows to import: the sources are empty, or no row satisfies the condition")
 
 const wantValue = "leave such rows out with the option skip-bad, select rows with where, or give them a value with an expression"
 
@@ -117,7 +120,7 @@ func (db *database) removeFaults(ctx context.Context, o *Options, table string, 
 		return 0, nil, err
 	}
 	if read == 0 {
-		return 0, nil, fmt.Errorf("no rows to import: the sources are empty, or no row satisfies the condition")
+		return 0, nil, errNoRows
 	}
 	for i, f := range faults {
 		n := found[i+1]

@@ -3,12 +3,15 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 )
+
+var errEmptyFile = errors.New("the file is empty")
 
 // readCall is a call of a DuckDB function that reads files of the same kind.
 type readCall struct {
@@ -111,7 +114,7 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 		}
 	}
 	if len(calls) == 0 {
-		return nil, fmt.Errorf("%s: the file is empty", sources[0])
+		return nil, fmt.Errorf("%s: %w", sources[0], errEmptyFile)
 	}
 	return calls, nil
 }

@@ -30,6 +30,7 @@ type stored struct {
 	Interest     string   `json:"interest,omitempty"`
 	Vectors      string   `json:"vectors,omitempty"`
 	MinItemUsers int      `json:"min_item_users,omitempty"`
+	AllItems     bool     `json:"all_items,omitempty"`
 	AllowFuture  bool     `json:"allow_future,omitempty"`
 	// FoundFormat is the format of times that the import has found. The dates of one day often fit
 	// several.
@@ -43,7 +44,7 @@ func storedOf(o *Options) stored {
 		CSV: o.CSV, ItemsCSV: o.ItemsCSV, SkipBad: o.SkipBad, User: o.User, Time: o.Time, Item: o.Item,
 		TimeFormat: o.TimeFormat, Action: o.Action, Duration: o.Duration, Surface: o.Surface, Where: o.Where, SQL: o.SQL,
 		Positive: o.Positive, Items: o.Items, ItemID: o.ItemID, ItemText: o.ItemText, Interest: o.Interest,
-		Vectors: o.Vectors, MinItemUsers: o.MinItemUsers, AllowFuture: o.AllowFuture,
+		Vectors: o.Vectors, MinItemUsers: o.MinItemUsers, AllItems: o.AllItems, AllowFuture: o.AllowFuture,
 	}
 }
 
@@ -88,5 +89,15 @@ func (s *stored) fillIn(o *Options) {
 		o.ItemText = s.ItemText
 	}
 	o.SkipBad, o.AllowFuture = o.SkipBad || s.SkipBad, o.AllowFuture || s.AllowFuture
-	o.MinItemUsers = cmp.Or(o.MinItemUsers, s.MinItemUsers)
+	if o.MinItemUsers == 0 && !o.AllItems {
+		o.MinItemUsers, o.AllItems = s.MinItemUsers, s.AllItems
+	}
+}
+
+// leastUsers returns how many users must choose an item before it enters the catalogue.
+func (s *stored) leastUsers() int {
+	if s.AllItems {
+		return 0
+	}
+	return max(s.MinItemUsers, 1)
 }

@@ -19,8 +19,12 @@ func (db *database) ownVectors(ctx context.Context, o *Options, items int) (v da
 	return v, "from a file", nil
 }
 
-// loadVectors creates the table vectors(id, v) from the user's file.
+// loadVectors creates the table vectors(id, v) from the user's file, once.
 func (db *database) loadVectors(ctx context.Context, o *Options) error {
+	if db.hasVectors {
+		return nil
+	}
+	db.hasVectors = true
 	reads, err := db.loadItemFile(ctx, "vector_rows", o.Vectors, o)
 	if err != nil {
 		return fmt.Errorf("vectors: %w", err)
