@@ -26,6 +26,7 @@ var packageLevels = map[string]int{
 	"device/cuda/blaslt": 1, // a library's calls
 
 	"curves":                   2,
+	"internal/claim":           2, // reads stores
 	"runlog":                   2,
 	"training":                 2, // the contract between the trainer and its sources
 	"scoring":                  2,

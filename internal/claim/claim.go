@@ -1,0 +1,58 @@
+// Package claim decides who may use a store.
+//
+// A store has a claim: a small file that names its owner. The claim outlives the coordinators'
+// record of the job, and travels with a copy of the store. Workers write it, and workers and
+// coordinators apply the same rules to it: see Guard.
+package claim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+)
+
+// FileName is the name of the claim in the root of a store.
+const FileName = "claim.json"
+
+// maxSize bounds the file, which has one line for each ancestor.
+const maxSize = 1 << 20
+
+// Holder is a person, and the queue in which that person's job ran.
+type Holder struct {
+	Owner string `json:"owner"`
+	Queue string `json:"queue,omitempty"`
+}
+
+// Claim is the content of FileName. Later versions may add fields.
+type Claim struct {
+	Holder
+	Job string `json:"job"` // id of the owner's newest job in the store
+	// Ancestors are the other holders whose checkpoints the store's jobs have begun with.
+	Ancestors []Holder `json:"ancestors,omitempty"`
+}
+
+// Read returns the claim of a store. The error wraps checkpoints.ErrNotExist if the store has no
+// claim, and checkpoints.ErrCorrupt if the claim is damaged.
+func Read(ctx context.Context, store checkpoints.Store) (Claim, error) {
+	text, err := checkpoints.ReadObject(ctx, store, FileName, maxSize)
+	if err != nil {
+		return Claim{}, err
+	}
+	var c Claim
+	if err := json.Unmarshal(text, &c); err != nil || c.Job == "" {
+		return Claim{}, fmt.Errorf("read %s: %w: want a JSON object with owner and job", FileName, checkpoints.ErrCorrupt)
+	}
+	return c, nil
+}
+
+// Write stores a claim. With ifAbsent, a claim that is there stays, and the error wraps
+// checkpoints.ErrExist.
+func Write(ctx context.Context, store checkpoints.Store, c Claim, ifAbsent bool) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return checkpoints.WriteObject(ctx, store, FileName, append(text, '\n'), ifAbsent)
+}
