@@ -30,7 +30,7 @@ type Config struct {
 	// AccessKey, SecretKey and SessionToken are the credentials. If AccessKey is empty, the
 	// credentials come from the first of: the environment variables of AWS and of MinIO, AWS's
 	// shared files (including single sign-on and credential processes), the role of the machine or
-	// pod.
+	// pod. A source that is configured and fails is an error.
 	AccessKey, SecretKey, SessionToken string
 
 	// objects up to this size are sent in one request, larger ones in parts of this size
@@ -41,7 +41,8 @@ type Config struct {
 	Stall    time.Duration // an attempt fails when no byte moved in either direction for this long
 	Attempts int           // per request
 
-	role profile // whose role gives the credentials if AccessKey is empty; zero: none
+	profile  profile // gives the credentials if AccessKey is empty; zero: that of this process
+	caBundle string  // a file with the certificates of further authorities; empty: none
 }
 
 // DefaultConfig returns the default sizes and timeouts; the caller adds the bucket.
@@ -54,10 +55,11 @@ const minPart = 5 << 20
 
 // FromURL returns the configuration for s3://BUCKET/PREFIX. The prefix is taken as it is written:
 // "%", "?" and "#" have no meaning. getenv (os.Getenv) reads the standard variables of AWS:
-// AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, AWS_REGION or AWS_DEFAULT_REGION, AWS_ACCESS_KEY_ID with
-// AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN. Endpoint and region may also come from the profile
-// in AWS's configuration file. If the profile has a role_arn, the store assumes that role; a
-// credential_source reads the environment of the process, not getenv.
+// AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, AWS_REGION or AWS_DEFAULT_REGION, AWS_CA_BUNDLE, the
+// keys of AWS or of MinIO, and the names of the profile and its files. Endpoint, region and bundle
+// may also come from the profile. If the profile has a role_arn, the store assumes that role. A
+// credential_source, a web identity and the role of the machine read the environment of the
+// process, not getenv.
 func FromURL(address string, getenv func(string) string) (Config, error) {
 	rest, ok := strings.CutPrefix(address, "s3://")
 	bucket, prefix, _ := strings.Cut(rest, "/")
@@ -66,16 +68,9 @@ func FromURL(address string, getenv func(string) string) (Config, error) {
 		return Config{}, fmt.Errorf(
 			"parse store URL: want s3://BUCKET or s3://BUCKET/PREFIX, with a valid name of a bucket")
 	}
-	variable := getenv
-	getenv = func(name string) string {
-		return strings.TrimSpace(variable(name)) // values from files often end with a newline
-	}
 	c := DefaultConfig()
 	c.Bucket, c.Prefix = bucket, strings.Trim(prefix, "/")
-	if id, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY"); id != "" && secret != "" {
-		c.AccessKey, c.SecretKey, c.SessionToken = id, secret, getenv("AWS_SESSION_TOKEN")
-	}
-	if err := c.applyProfile(getenv); err != nil {
+	if err := c.applyEnvironment(getenv); err != nil {
 		return Config{}, err
 	}
 	return c, c.Validate()
@@ -121,9 +116,9 @@ func (c Config) serverAddress() (host string, secure bool, err error) {
 
 // clientOptions returns the options of the client. Trailing headers stay off, since not every
 // server supports them, and every request has its hash in front.
-func (c Config) clientOptions(transport http.RoundTripper, secure bool) *minio.Options {
+func (c Config) clientOptions(transport http.RoundTripper, secure bool, found *credentials.Credentials) *minio.Options {
 	o := &minio.Options{
-		Creds:      c.findCredentials(),
+		Creds:      found,
 		Secure:     secure,
 		Transport:  transport,
 		Region:     c.Region,
@@ -133,23 +128,4 @@ func (c Config) clientOptions(transport http.RoundTripper, secure bool) *minio.O
 		o.BucketLookup, o.Region = minio.BucketLookupPath, cmp.Or(c.Region, "us-east-1")
 	}
 	return o
-}
-
-// roleTimeout bounds the request for the machine's role, which hangs on machines without a metadata
-// service.
-const roleTimeout = 3 * time.Second
-
-func (c Config) findCredentials() *credentials.Credentials {
-	if c.AccessKey != "" {
-		return credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken)
-	}
-	if c.role != (profile{}) {
-		return credentials.New(&roleProvider{config: c, now: time.Now})
-	}
-	return credentials.NewChainCredentials([]credentials.Provider{
-		&credentials.EnvAWS{},
-		&credentials.EnvMinio{},
-		&credentials.FileAWSCredentials{},
-		&credentials.IAM{Client: &http.Client{Timeout: roleTimeout}},
-	})
 }

@@ -132,7 +132,7 @@ func TestCredentialsOfEnvironment(t *testing.T) {
 	c := config("http://localhost:9000")
 	c.AccessKey, c.SecretKey = "", ""
 	open(t, c)
-	v, err := c.findCredentials().GetWithContext(nil)
+	v, err := findKeys(t, c)
 	if err != nil || v.AccessKeyID != "id-of-env" {
 		t.Errorf("found %q, %v", v.AccessKeyID, err)
 	}

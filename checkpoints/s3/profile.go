@@ -8,19 +8,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
 // profile names a profile in AWS's shared files.
 type profile struct {
-	name            string
+	name            string // empty: "default", which need not exist
 	configFile      string // empty: none
 	credentialsFile string // empty: none
 	stsEndpoint     string // that gives out the profile's role; empty: Amazon's
+	hasRole         bool
 }
+
+func (p profile) nameOrDefault() string { return cmp.Or(p.name, "default") }
 
 // findProfile returns the profile AWS_PROFILE (default: "default") in the files AWS_CONFIG_FILE
 // (default: ~/.aws/config) and AWS_SHARED_CREDENTIALS_FILE (default: ~/.aws/credentials).
@@ -32,7 +36,7 @@ func findProfile(getenv func(string) string) profile {
 		return getenv(variable)
 	}
 	return profile{
-		name:       cmp.Or(getenv("AWS_PROFILE"), "default"),
+		name:       cmp.Or(getenv("AWS_PROFILE"), getenv("AWS_DEFAULT_PROFILE")),
 		configFile: findFile("AWS_CONFIG_FILE", "config"), credentialsFile: findFile("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
 	}
 }
@@ -45,33 +49,65 @@ func (p profile) readSettings() (awsconfig.SharedConfig, error) {
 			return awsconfig.SharedConfig{}, fmt.Errorf("read AWS's configuration file: %w", err)
 		}
 	}
-	settings, err := awsconfig.LoadSharedConfigProfile(context.Background(), p.name, func(o *awsconfig.LoadSharedConfigOptions) {
+	settings, err := awsconfig.LoadSharedConfigProfile(context.Background(), p.nameOrDefault(), func(o *awsconfig.LoadSharedConfigOptions) {
 		o.ConfigFiles, o.CredentialsFiles = []string{p.configFile}, []string{p.credentialsFile}
 	})
 	// A missing source_profile is a fault, and its error wraps this one.
 	if _, missing := err.(awsconfig.SharedConfigProfileNotExistError); err != nil && !missing {
-		return settings, fmt.Errorf("AWS profile %q: %w", p.name, err)
+		return settings, fmt.Errorf("AWS profile %q: %w", p.nameOrDefault(), err)
 	}
 	return settings, nil
 }
 
-// applyProfile sets endpoint, region and role. The environment precedes the profile.
-func (c *Config) applyProfile(getenv func(string) string) error {
+// applyEnvironment sets endpoint, region, bundle, and keys or profile. The variables precede the
+// profile.
+func (c *Config) applyEnvironment(variable func(string) string) error {
+	getenv := func(name string) string {
+		return strings.TrimSpace(variable(name)) // values from files often end with a newline
+	}
+	if err := c.applyKeys(getenv); err != nil {
+		return err
+	}
+	hasKeys := c.AccessKey != "" || getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != ""
 	p := findProfile(getenv)
-	hasKeys := slices.ContainsFunc(credentialVariables, func(name string) bool { return getenv(name) != "" })
 	settings, err := p.readSettings()
 	c.Region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), settings.Region)
 	c.Endpoint, p.stsEndpoint = findEndpoint("S3", getenv, settings), findEndpoint("STS", getenv, settings)
+	c.caBundle = cmp.Or(getenv("AWS_CA_BUNDLE"), settings.CustomCABundle)
 	// A faulty profile does no harm if the environment has keys and an endpoint.
 	if err != nil && (!hasKeys || c.Endpoint == "") {
 		return err
 	}
 	// Credentials of the environment precede the profile, unless they are the source of its role.
-	if settings.RoleARN == "" || hasKeys && settings.CredentialSource != "Environment" {
+	if hasKeys && (settings.RoleARN == "" || settings.CredentialSource != "Environment") {
+		c.profile = profile{stsEndpoint: p.stsEndpoint}
 		return nil
 	}
-	c.role, c.AccessKey, c.SecretKey, c.SessionToken = p, "", "", ""
-	return checkRole(settings)
+	p.hasRole = settings.RoleARN != ""
+	c.profile, c.AccessKey, c.SecretKey, c.SessionToken = p, "", "", ""
+	if p.hasRole {
+		return checkRole(settings)
+	}
+	return nil
+}
+
+// applyKeys sets the first pair of keys that the variables have.
+func (c *Config) applyKeys(getenv func(string) string) error {
+	id := cmp.Or(getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_ACCESS_KEY"))
+	for _, keys := range [][3]string{
+		{id, cmp.Or(getenv("AWS_SECRET_ACCESS_KEY"), getenv("AWS_SECRET_KEY")), getenv("AWS_SESSION_TOKEN")},
+		{getenv("MINIO_ROOT_USER"), getenv("MINIO_ROOT_PASSWORD")},
+		{getenv("MINIO_ACCESS_KEY"), getenv("MINIO_SECRET_KEY")},
+	} {
+		if keys[0] != "" && keys[1] != "" {
+			c.AccessKey, c.SecretKey, c.SessionToken = keys[0], keys[1], keys[2]
+			return nil
+		}
+	}
+	if id != "" { // AWS's package would go on to the next source
+		return fmt.Errorf("%w: AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY; want both or neither", checkpoints.ErrDenied)
+	}
+	return nil
 }
 
 // findEndpoint returns the URL of a service, or "" for Amazon's.
@@ -83,9 +119,6 @@ func findEndpoint(service string, getenv func(string) string, settings awsconfig
 	ofService, _, _ := settings.GetServiceBaseEndpoint(context.Background(), service) // no error
 	return cmp.Or(chosen, ofService, settings.BaseEndpoint)
 }
-
-// credentialVariables are the variables that give credentials.
-var credentialVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_WEB_IDENTITY_TOKEN_FILE", "MINIO_ROOT_USER", "MINIO_ACCESS_KEY"}
 
 // checkRole refuses a role that a daemon cannot assume. For a role without a source, AWS's package
 // would ask the machine's metadata service, which the profile does not say.

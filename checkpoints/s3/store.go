@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
@@ -34,7 +33,7 @@ var (
 )
 
 // Open finds the credentials (ErrDenied if there are none) and returns a store. It does not contact
-// the server, except to assume a role: a missing bucket is an error of the first operation.
+// the server, except to get a session: a missing bucket is an error of the first operation.
 func Open(ctx context.Context, c Config) (*Store, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -43,19 +42,16 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := newTransport(c.Stall)
-	options := c.clientOptions(transport, secure)
-	found, err := options.Creds.GetWithContext(&credentials.CredContext{
-		Context: ctx, Client: &http.Client{Timeout: roleTimeout},
-	})
-	if err != nil { // only a role fails, and its errors have a kind
+	trust, err := c.readAuthorities()
+	if err != nil {
+		return nil, fmt.Errorf("open s3://%s: %w: %w", c.Bucket, checkpoints.ErrRefused, err)
+	}
+	found, err := c.findCredentials(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("open s3://%s: %w", c.Bucket, err)
 	}
-	if found.AccessKeyID == "" {
-		return nil, fmt.Errorf("open s3://%s: %w: no credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set, the shared credentials file has none, "+
-			"and this machine has no role", c.Bucket, checkpoints.ErrDenied)
-	}
-	client, err := minio.New(host, options)
+	transport := newTransport(c.Stall, trust)
+	client, err := minio.New(host, c.clientOptions(transport, secure, found))
 	if err != nil {
 		return nil, fmt.Errorf("open s3://%s: %w", c.Bucket, wrapError(err))
 	}

@@ -2,14 +2,19 @@ package s3
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"time"
 )
 
 // newTransport returns a transport whose connections fail when no byte moves for the duration
 // stall. This bounds every attempt, however large the object is.
-func newTransport(stall time.Duration) *http.Transport {
+func newTransport(stall time.Duration, trust *tls.Config) *http.Transport {
 	dialer := net.Dialer{Timeout: min(stall, 10*time.Second)}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
@@ -20,11 +25,32 @@ func newTransport(stall time.Duration) *http.Transport {
 			}
 			return &stallConn{c, stall}, nil
 		},
+		TLSClientConfig:     trust,
 		TLSHandshakeTimeout: stall,
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     stall / 2,
 		DisableCompression:  true, // objects arrive as they were stored
 	}
+}
+
+// readAuthorities returns settings that trust the bundle and the system's authorities, or nil if
+// the store needs no bundle.
+func (c Config) readAuthorities() (*tls.Config, error) {
+	if c.caBundle == "" || strings.HasPrefix(c.Endpoint, "http://") && c.AccessKey != "" {
+		return nil, nil
+	}
+	bundle, err := os.ReadFile(c.caBundle)
+	if err != nil {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle: %w", err)
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	if !roots.AppendCertsFromPEM(bundle) {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle: %s has no certificate; want a PEM file", c.caBundle)
+	}
+	return &tls.Config{RootCAs: roots}, nil
 }
 
 // stallConn sets a new deadline for every read and write.

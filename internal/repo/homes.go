@@ -25,7 +25,8 @@ var moduleHomes = map[string][]string{
 	"github.com/anishathalye/porcupine": {"coordinator"}, // for tests of linearizability
 	"github.com/minio/minio-go/v7":      {"checkpoints/s3"},
 	"github.com/johannesboyne/gofakes3": {"checkpoints/s3"},
-	"github.com/aws/aws-sdk-go-v2":      {"checkpoints/s3"}, // profiles and their roles
+	"github.com/aws/aws-sdk-go-v2":      {"checkpoints/s3"}, // credentials
+	"github.com/aws/smithy-go":          {"checkpoints/s3"}, // the logger of AWS's package
 	"github.com/parquet-go/parquet-go":  {"dataset", "dataset/synth", "dataset/importer", "serving", "internal/parquetfile"},
 	"github.com/duckdb/duckdb-go/v2":    {"dataset/importer"},
 	"github.com/klauspost/compress":     {"dataset/importer"}, // gzip, zstd

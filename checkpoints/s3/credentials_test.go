@@ -30,7 +30,7 @@ type awsFiles struct {
 // newAWSFiles also clears the variables of AWS in this process, which AWS's package reads.
 func newAWSFiles(t *testing.T, endpoint string) awsFiles {
 	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "AWS_") {
+		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
 			t.Setenv(name, "")
 		}
 	}
@@ -64,6 +64,14 @@ func (f awsFiles) mustRead() Config {
 	}
 	c.Attempts = 1
 	return c
+}
+
+func findKeys(t *testing.T, c Config) (credentials.Value, error) {
+	found, err := c.findCredentials(t.Context())
+	if err != nil {
+		return credentials.Value{}, err
+	}
+	return found.GetWithContext(nil)
 }
 
 // serveSTS imitates STS. A session lasts an hour, and its key says who has asked for it.
@@ -117,7 +125,7 @@ func TestSourcesOfRoles(t *testing.T) {
 			if _, err := f.read(); err == nil || !strings.Contains(err.Error(), test.fault) || !strings.Contains(err.Error(), `"batch"`) {
 				t.Errorf("%q: %v; want an error with the profile and %q", test.settings, err, test.fault)
 			}
-		} else if v, err := f.mustRead().findCredentials().GetWithContext(nil); err != nil || v.AccessKeyID != test.key {
+		} else if v, err := findKeys(t, f.mustRead()); err != nil || v.AccessKeyID != test.key {
 			t.Errorf("%q: key %q, %v; want %q", test.settings, v.AccessKeyID, err, test.key)
 		}
 	}
@@ -131,7 +139,7 @@ func TestRenewal(t *testing.T) {
 	f.write("AWS_CONFIG_FILE", "[profile batch]\n"+roleARN+"source_profile = base\n")
 	var passed time.Duration
 	f.writeKeys("first", "secret")
-	found := credentials.New(&roleProvider{config: f.mustRead(), now: func() time.Time { return time.Now().Add(passed) }})
+	found := credentials.New(&sessionProvider{config: f.mustRead(), now: func() time.Time { return time.Now().Add(passed) }})
 	for _, step := range []struct {
 		minute    time.Duration
 		key, want string
@@ -159,10 +167,10 @@ func TestRoleOfMinIO(t *testing.T) {
 	f.writeKeys(s.AccessKey, s.SecretKey)
 	c := f.mustRead()
 	// MinIO is ready for objects before it is ready for sessions.
-	v, err := c.findCredentials().GetWithContext(nil)
+	v, err := findKeys(t, c)
 	for limit := time.Now().Add(time.Minute); err != nil && time.Now().Before(limit); {
 		<-time.After(100 * time.Millisecond)
-		v, err = c.findCredentials().GetWithContext(nil)
+		v, err = findKeys(t, c)
 	}
 	if err != nil || v.AccessKeyID == s.AccessKey || v.SessionToken == "" {
 		t.Fatalf("key %q, %v; want that of a session", v.AccessKeyID, err)
