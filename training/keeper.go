@@ -31,12 +31,23 @@ type Keeper interface {
 	BeginEvaluation(ctx context.Context) (func(context.Context) (Evaluation, error), error)
 }
 
+// TableKeeper is the Keeper of a model with tables: parameters of which a shard touches only some
+// rows. Their gradients are gathered, not summed, and Hash and Kept.Hash leave their values out.
+type TableKeeper interface {
+	Keeper
+	// TakeRows takes Result.Rows by shard, for the Update from this step. With compare, it returns
+	// a hash of the present values of these rows, and of a slice of the tables that rotates with
+	// the step.
+	TakeRows(ctx context.Context, step ringleader.Step, rows []string, compare bool) (uint64, error)
+}
+
 // Update is the step that a Keeper applies.
 type Update struct {
 	Step   ringleader.Step // from which it leads to the next
 	Device device.Device
 	Grad   device.F32 // mean gradient, in memory of device.AllocShared; the keeper may change it
 	Extras []string   // Result.Extra, by shard
+	Count  int64      // by which Grad was divided, and by which the keeper divides rows
 }
 
 // Kept describes the state that a Keeper has written.
@@ -49,4 +60,6 @@ type Kept struct {
 	// LearningRate is that of the update, for the curves, if HasRate is set.
 	LearningRate float64
 	HasRate      bool
+	// RowsNorm is the norm of the mean gradient of the tables in the update.
+	RowsNorm float64
 }

@@ -35,6 +35,15 @@ type Model struct {
 	Keeper Keeper
 	// OneLane says that gradients are computed one after the other, on the device's first lane.
 	OneLane bool
+	// SteadyLanes says that a lane gets the same shards in each pass, while the worker's stay.
+	SteadyLanes bool
+	// Tables says that shards have Result.Rows. It needs a TableKeeper.
+	Tables bool
+	// Trained is the number of trained parameters, if tables have some that Tensors lack; else 0.
+	Trained int
+	// Joint says that the loss sees the examples of all shards. It needs a Keeper, SteadyLanes, and
+	// Gradients that implement Encoder.
+	Joint bool
 	// Frozen is what checkpoints have beside Tensors; nil: nothing.
 	Frozen *checkpoints.Frozen
 	// Figures, if it is not nil, returns further points of the curves for a step, by name. It gets

@@ -83,6 +83,7 @@ type Result struct {
 	Extra    string // any bytes, for Model.Figures and Model.Keeper
 	// Position is where the shard goes on in the next step, if the model has Seek.
 	Position checkpoints.Position
+	Rows     string // the gradients of tables, as any bytes for a TableKeeper
 }
 
 // Evaluation is the score of a state.

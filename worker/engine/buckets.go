@@ -19,6 +19,13 @@ const (
 	FirstFreeBucket
 )
 
+// Numbers of the operations that only models with tables or a joint loss have. A gather takes two.
+const (
+	encodedBucket = positionsBucket - 5
+	resultsBucket = positionsBucket - 3
+	jointBucket   = positionsBucket - 1
+)
+
 // BucketElements returns how many of a gradient's n elements are summed over members at a time, if
 // an element travels as wordBytes bytes. Buckets are small enough that the first travel while the
 // last are computed, and large enough (2 MiB) to use the whole bandwidth. Buckets are whole blocks

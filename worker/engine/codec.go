@@ -40,15 +40,15 @@ func (e *Engine) openSum() (*gradientSum, error) {
 	switch r := e.what.Reduction; r {
 	case "exact64":
 		w := &words[int64]{}
-		return openGradientSum(e, w, fixedPoint{w, exact.Limit(e.what.Shards)})
+		return openGradientSum(e, w, fixedPoint{w, exact.Limit(e.terms())})
 	case "exact32":
 		w := &words[int32]{}
 		return openGradientSum(e, w, &blockFloat[int32]{w, e.exponents,
-			exact.Fraction(32, e.what.Shards), device.Lane.ToBlocks32, device.Lane.FromBlocks32})
+			exact.Fraction(32, e.terms()), device.Lane.ToBlocks32, device.Lane.FromBlocks32})
 	case "exact16":
 		w := &words[int16]{}
 		return openGradientSum(e, w, &blockFloat[int16]{w, e.exponents,
-			exact.Fraction(16, e.what.Shards), device.Lane.ToBlocks16, device.Lane.FromBlocks16})
+			exact.Fraction(16, e.terms()), device.Lane.ToBlocks16, device.Lane.FromBlocks16})
 	default:
 		return nil, &training.JobError{Err: fmt.Errorf("what.reduction is %q: this program does not know it", r)}
 	}

@@ -60,6 +60,7 @@ type Engine struct {
 	shardHashes []int64                    // of the gradients computed in this step, by shard
 	extras      []string                   // training.Result.Extra of this pass, by shard
 	positions   []checkpoints.Position     // training.Result.Position of this pass, by shard
+	parcels     []parcel                   // of this pass: the extras by shard, then the rows
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
 }
 
@@ -86,10 +87,10 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	e := &Engine{
 		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
 		size: m.Size(), step: NoState, bucketSize: bucketSize, heartbeat: cfg.Heartbeat,
-		shardHashes: make([]int64, cfg.What.Shards), extras: make([]string, cfg.What.Shards),
 		positions:  make([]checkpoints.Position, cfg.What.Shards),
 		statistics: statistics{tensors: training.Statistics(m.Tensors)},
 	}
+	e.shardHashes, e.extras = make([]int64, e.terms()), make([]string, e.terms())
 	defer func() {
 		if err != nil {
 			e.Close()
@@ -247,8 +248,8 @@ func (e *Engine) DeviceError() error {
 	return nil
 }
 
-// Size returns the number of parameters that are summed.
-func (e *Engine) Size() int { return e.size }
+// Size returns the number of parameters that are trained.
+func (e *Engine) Size() int { return max(e.size, e.model.Trained) }
 
 // Steps returns the number of steps of the whole job.
 func (e *Engine) Steps() ringleader.Step { return e.model.Steps }

@@ -54,7 +54,7 @@ func (e *Engine) openExponents() (*exponents, error) {
 		return nil, nil
 	}
 	if e.model.Outliers {
-		x.outliers = newOutliers(exact.Fraction(wordBits, e.what.Shards), e.dev.Lanes())
+		x.outliers = newOutliers(exact.Fraction(wordBits, e.terms()), e.dev.Lanes())
 	}
 	n := exact.Blocks(e.size)
 	x.state, x.next, x.lowest = exact.FirstExponents(n), make([]int8, n), slices.Repeat([]int8{exact.MinExponent}, n)

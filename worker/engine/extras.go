@@ -10,9 +10,26 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
-// gatherExtras gives all members the training.Result.Extra of all shards. This all-gather is two
-// sums, of the lengths and of the bytes, in which only the owner of a shard has words other than 0.
-func (e *Engine) gatherExtras(ctx context.Context, group *allreduce.Group) error {
+// gatherResults gives all members the extras and the rows of all shards. It returns a hash of the
+// tables, which members compare as a part of their digests.
+func (e *Engine) gatherResults(ctx context.Context, group *allreduce.Group) (tables uint64, err error) {
+	if !e.model.Tables && !e.model.Joint {
+		return 0, e.sumExtras(ctx, group)
+	}
+	data, failed, err := gatherParcels(ctx, group, e.step, resultsBucket, e.parcels)
+	if err != nil {
+		return 0, fmt.Errorf("gather extras and rows of the shards: %w", err)
+	}
+	rows := data[copy(e.extras, data):]
+	if failed || !e.model.Tables { // a keeper may have ended with a shard that has failed
+		return 0, nil
+	}
+	return e.giveRows(rows, group.Size() > 1)
+}
+
+// sumExtras gathers the extras of a job that workers of earlier versions may train too, which know
+// only sums: of the lengths and of the bytes. Only the owner of a shard has words other than 0.
+func (e *Engine) sumExtras(ctx context.Context, group *allreduce.Group) error {
 	if e.model.Figures == nil || group.Size() == 1 {
 		return nil
 	}

@@ -33,5 +33,5 @@ func (e *Engine) shareFailure(ctx context.Context, group *allreduce.Group, s rin
 		binary.LittleEndian.PutUint64(text[8*i:], uint64(w))
 	}
 	text = bytes.ToValidUTF8(bytes.TrimRight(text, "\x00"), nil) // the end may be cut
-	return &training.JobError{Err: fmt.Errorf("step %d, shard %d: %s", e.step+1, s, text)}
+	return &training.JobError{Err: fmt.Errorf("step %d, %s: %s", e.step+1, e.nameShard(s), text)}
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"fmt"
+	"math"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -45,14 +47,15 @@ func (e *Engine) restoreKept(st *checkpoints.State) error {
 
 // updateKept has the keeper apply the mean gradient. The caller holds mu.
 func (e *Engine) updateKept(tr *exact.Trailer) (norm float64, err error) {
-	grad := e.lanes[0].grad
-	norm = e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
+	grad, count := e.lanes[0].grad, max(tr.ValidUsers(), 1)
+	norm = e.sum.writeGradient(grad, count)
 	if err := e.syncLanes(); err != nil {
 		return norm, fmt.Errorf("update: %w", err)
 	}
 	written, err := e.kept.keeper.Update(context.Background(),
-		training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras})
+		training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras, Count: count})
 	if err == nil {
+		norm = math.Hypot(norm, written.RowsNorm)
 		e.finishStep(tr)
 		err = e.followKeeper(written)
 	}
@@ -62,12 +65,29 @@ func (e *Engine) updateKept(tr *exact.Trailer) (norm float64, err error) {
 	return norm, err
 }
 
+// giveRows calls TakeRows of the keeper.
+func (e *Engine) giveRows(rows []string, compare bool) (hash uint64, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if hash, err = e.kept.keeper.(training.TableKeeper).TakeRows(context.Background(), e.step, rows, compare); err != nil {
+		e.step = NoState
+	}
+	return hash, err
+}
+
+// largeDump is the number of parameters from which on a dump is worth a collection of garbage.
+// Without one, the heap would grow to twice the dump's size.
+const largeDump = 1 << 24
+
 // followKeeper records what the keeper has written. If the gradient has other tensors from now on,
 // it reserves sums and lanes anew, and the exponents begin as in the first step.
 func (e *Engine) followKeeper(written training.Kept) (err error) {
-	e.kept.written, e.kept.dump = written, nil
+	hadDump := e.kept.dump != nil
+	if e.kept.written, e.kept.dump = written, nil; hadDump && e.Size() >= largeDump {
+		debug.FreeOSMemory()
+	}
 	if e.sum != nil && slices.EqualFunc(written.Tensors, e.model.Tensors, func(a, b training.Tensor) bool {
-		return a.Name == b.Name
+		return a.Name == b.Name && a.Len() == b.Len()
 	}) {
 		return nil
 	}

@@ -73,19 +73,13 @@ func (l *lane) release(dev device.Device) {
 // addShard adds one shard's gradient for the coming update to the lane's sum. If the shard is the
 // lane's last, its finished buckets are released for summing while the rest is computed.
 func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLast func() bool) (shardResult, error) {
-	e.sum.beginShard(l)
-	var res shardResult
-	var err error
-	res.Result, err = l.gradients.Gradient(ctx, e.step, s, func(span int) {
+	res, err := l.computeShard(ctx, e, s, func(span int) {
 		if span+1 < e.sum.spans() && isLast() { // the last span still has the statistics
 			e.sum.addEarly(l, span+1)
 		}
 	})
 	if err != nil {
-		return res, adviseOnMemory(fmt.Errorf("shard %d: %w", s, err), e.model.ShardSettings)
-	}
-	if e.keepHashes {
-		res.hash = l.hashShard(res.Result)
+		return res, err
 	}
 	if err := e.statistics.takeShard(l, res.Examples); err != nil {
 		return res, err
@@ -95,6 +89,18 @@ func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLa
 		l.findNonFinite(e, &res)
 	}
 	return res, l.ops.Sync()
+}
+
+// computeShard makes a shard's gradient the lane's.
+func (l *lane) computeShard(ctx context.Context, e *Engine, s ringleader.Shard, final training.Final) (res shardResult, err error) {
+	e.sum.beginShard(l)
+	if res.Result, err = l.gradients.Gradient(ctx, e.step, s, final); err != nil {
+		return res, adviseOnMemory(fmt.Errorf("%s: %w", e.nameShard(s), err), e.model.ShardSettings)
+	}
+	if e.keepHashes {
+		res.hash = l.hashShard(res.Result)
+	}
+	return res, nil
 }
 
 // recomputeShard returns the hash of a shard's gradient, and adds the gradient to no sum.
@@ -114,6 +120,11 @@ func (l *lane) recomputeShard(ctx context.Context, e *Engine, s ringleader.Shard
 
 // hashShard hashes the gradient on the lane and the numbers that came with it.
 func (l *lane) hashShard(res training.Result) uint64 {
+	return l.ops.Hash(l.grad, 0) + hashResult(res, uint64(l.grad.N))
+}
+
+// hashResult hashes a result as words from the index first on.
+func hashResult(res training.Result, first uint64) uint64 {
 	loss := math.Float64bits(res.Loss)
 	rest := []uint32{
 		uint32(loss), uint32(loss >> 32), uint32(res.Ledger), uint32(res.Ledger >> 32), uint32(res.Count),
@@ -122,5 +133,8 @@ func (l *lane) hashShard(res training.Result) uint64 {
 	if res.Extra != "" {
 		rest = append(rest, crc32.ChecksumIEEE([]byte(res.Extra)))
 	}
-	return l.ops.Hash(l.grad, 0) + exact.HashWords(rest, uint64(l.grad.N))
+	if res.Rows != "" {
+		rest = append(rest, checksum(res.Rows))
+	}
+	return exact.HashWords(rest, first)
 }

@@ -80,16 +80,25 @@ func (e *Engine) lanesFor(shards []ringleader.Shard) []*lane {
 // shards were computed.
 func (e *Engine) spreadShards(ctx context.Context, shards []ringleader.Shard, compute func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error) error {
 	lanes, going := errgroup.WithContext(ctx)
-	var next atomic.Int64
-	mine := func(yield func(ringleader.Shard) bool) {
-		for going.Err() == nil {
-			if i := int(next.Add(1)) - 1; i >= len(shards) || !yield(shards[i]) {
-				return
+	working := e.lanesFor(shards)
+	next, stride := new(atomic.Int64), int64(1) // the place in shards that is taken next
+	if e.model.SteadyLanes {
+		stride = int64(len(working))
+	}
+	for _, l := range working {
+		next := next
+		if e.model.SteadyLanes {
+			next = new(atomic.Int64)
+			next.Store(int64(l.index))
+		}
+		mine := func(yield func(ringleader.Shard) bool) {
+			for going.Err() == nil {
+				if i := int(next.Add(stride) - stride); i >= len(shards) || !yield(shards[i]) {
+					return
+				}
 			}
 		}
-	}
-	isLast := func() bool { return int(next.Load()) >= len(shards) }
-	for _, l := range e.lanesFor(shards) {
+		isLast := func() bool { return int(next.Load()) >= len(shards) }
 		if r, ok := l.gradients.(training.Reloader); ok {
 			r.Reload()
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/training"
@@ -42,7 +43,7 @@ func (l *lane) findTensor(tensors []training.Tensor, wanted func(i int, v float3
 
 // describeNonFinite says in which shards a value was found, and in which tensor first. All members
 // say the same, since all read the same trailer.
-func describeNonFinite(value string, found []exact.Bad, tensors []training.Tensor) string {
+func describeNonFinite(value string, found []exact.Bad, tensors []training.Tensor, nameShard func(ringleader.Shard) string) string {
 	first := found[0]
 	var where []string
 	if first.Loss {
@@ -53,7 +54,7 @@ func describeNonFinite(value string, found []exact.Bad, tensors []training.Tenso
 		where = append(where, "the gradient")
 		tensor = ", first in tensor " + tensorName(tensors, first.Tensor)
 	}
-	text := fmt.Sprintf("%s in %s of shard %d%s", value, strings.Join(where, " and "), first.Shard, tensor)
+	text := fmt.Sprintf("%s in %s of %s%s", value, strings.Join(where, " and "), nameShard(first.Shard), tensor)
 	if n := len(found) - 1; n > 0 {
 		text += fmt.Sprintf(" (and in %d more shards)", n)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -43,7 +44,7 @@ func TestDescribeNonFinite(t *testing.T) {
 		"NaN in the loss and the gradient of shard 0, first in tensor a (and in 2 more shards)": {{Shard: 0, Loss: true, Tensor: 0}, {Shard: 4, Tensor: 2}, {Shard: 5, Tensor: 2}},
 		"NaN in the gradient of shard 3, first in tensor 7 of 3":                                {{Shard: 3, Tensor: 7}},
 	} {
-		if got := describeNonFinite("NaN", found, threeTensors); got != want {
+		if got := describeNonFinite("NaN", found, threeTensors, (&Engine{what: job.What{Shards: 100}}).nameShard); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

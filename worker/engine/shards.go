@@ -11,46 +11,68 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// computeShards adds the gradients of the shards to the lanes' sums, and writes the results of the
-// shards to the trailer. When ctx ends, it leaves shards unfinished.
-func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []ringleader.Shard) error {
-	var mu sync.Mutex // of tr, e.shardHashes, e.extras and e.failures
+// forgetShards drops the results of the pass before.
+func (e *Engine) forgetShards() {
 	clear(e.shardHashes)
 	clear(e.extras)
-	e.failures = map[ringleader.Shard]error{}
+	e.failures, e.parcels = map[ringleader.Shard]error{}, make([]parcel, 2*e.terms())
+}
+
+// computeShards adds the gradients of the shards to the lanes' sums, and writes the results of the
+// shards to the trailer. When ctx ends, it leaves shards unfinished. joint may be nil.
+func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass) error {
+	var mu sync.Mutex // of tr, and of what forgetShards drops
 	return e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error {
 		defer e.sum.finishLane(l)
 		summer, err := e.beginSummer(ctx, l)
 		if err != nil {
 			return err
 		}
-		for s := range mine {
-			var res shardResult
+		add := func(s ringleader.Shard) (res shardResult, err error) {
 			if summer != nil {
 				res, err = e.addToSummer(ctx, summer, s)
 			} else {
 				res, err = l.addShard(ctx, e, s, isLast)
 			}
-			failed := training.IsJobError(err)
-			if err != nil && !failed {
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				e.recordResult(tr, s, res)
+			} else if training.IsJobError(err) {
+				e.recordFailure(tr, s, err)
+			}
+			return res, err
+		}
+		if err := e.awaitJoint(ctx, l, joint, add); err != nil {
+			return err
+		}
+		for s := range mine {
+			if joint != nil && joint.failed {
+				break
+			}
+			if _, err := add(s); err != nil && !training.IsJobError(err) {
 				return err
 			}
-			mu.Lock()
-			if failed {
-				tr.MarkFailed(s)
-				e.failures[s] = err
-			} else {
-				recordShard(tr, s, res)
-				e.shardHashes[s], e.extras[s] = int64(res.hash), res.Extra
-				e.positions[s] = res.Position
-			}
-			mu.Unlock()
 		}
 		if summer != nil {
 			return e.takeFromSummer(ctx, l, summer)
 		}
 		return nil
 	})
+}
+
+func (e *Engine) recordFailure(tr *exact.Trailer, s ringleader.Shard, err error) {
+	tr.MarkFailed(s)
+	e.failures[s], e.parcels[s] = err, failedParcel
+}
+
+func (e *Engine) recordResult(tr *exact.Trailer, s ringleader.Shard, res shardResult) {
+	recordShard(tr, s, res)
+	e.shardHashes[s], e.extras[s] = int64(res.hash), res.Extra
+	e.parcels[s], e.parcels[e.terms()+int(s)] = newParcel(res.Extra), newParcel(res.Rows)
+	if s != e.jointShard() {
+		e.positions[s] = res.Position
+	}
 }
 
 func recordShard(tr *exact.Trailer, s ringleader.Shard, res shardResult) {
@@ -69,12 +91,12 @@ func recordShard(tr *exact.Trailer, s ringleader.Shard, res shardResult) {
 
 // ShardHashes returns the hashes of the gradients that this member has computed in the present
 // step, by shard; 0 for the other shards.
-func (e *Engine) ShardHashes() []int64 { return slices.Clone(e.shardHashes) }
+func (e *Engine) ShardHashes() []int64 { return slices.Clone(e.shardHashes[:e.what.Shards]) }
 
 // RecomputeShards computes shards once more, for the state before the update, and returns their
 // hashes as ShardHashes does.
 func (e *Engine) RecomputeShards(ctx context.Context, shards []ringleader.Shard) ([]int64, error) {
-	hashes := make([]int64, len(e.shardHashes))
+	hashes := make([]int64, e.what.Shards)
 	return hashes, e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], _ func() bool) error {
 		for s := range mine {
 			hash, err := l.recomputeShard(ctx, e, s)

@@ -38,9 +38,11 @@ type Result struct {
 //
 //  1. compute the gradients of this member's shards, and sum finished buckets meanwhile
 //  2. hash the state that the gradients were computed from
-//  3. sum the gradients and the trailer over the members
+//  3. sum the gradients and the trailer over the members, and gather the rows of tables
 //  4. check the sums; repeat from 1 with larger exponents if a gradient did not fit
 //  5. apply the mean gradient
+//
+// With a joint loss, 1 begins with the encoders and a gather of their values: see joint.go.
 //
 // After an error in 1 to 4 the state is unchanged, unless a training.Keeper has lost it.
 func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (Result, error) {
@@ -68,7 +70,7 @@ var errTooNarrow = errors.New("a gradient is too large for the exponents of its 
 func (e *Engine) sumGradients(
 	ctx context.Context, group *allreduce.Group, work *Work, wide bool,
 ) (*exact.Trailer, error) {
-	tr := exact.NewTrailer(group.Size(), e.what.Shards, (e.size+e.bucketSize-1)/e.bucketSize)
+	tr := exact.NewTrailer(group.Size(), e.terms(), (e.size+e.bucketSize-1)/e.bucketSize)
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
 	e.sum.beginPass(len(e.lanesFor(work.Shards)))
@@ -76,13 +78,18 @@ func (e *Engine) sumGradients(
 	if err := e.seekPositions(); err != nil {
 		return nil, err
 	}
-	if err := e.computeWhileSumming(ctx, group, tr, work.Shards); err != nil {
+	e.forgetShards()
+	joint, err := e.encodeShards(ctx, group, tr, work.Shards)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.computeWhileSumming(ctx, group, tr, work.Shards, joint); err != nil {
 		return nil, err
 	}
 	for _, f := range work.Flags() {
 		tr.Raise(f)
 	}
-	tr.SetDigest(group.Rank(), e.digestForPass(wide))
+	digest := e.digestForPass(wide)
 	if err := e.CheckMemory(); err != nil {
 		return nil, err
 	}
@@ -95,12 +102,14 @@ func (e *Engine) sumGradients(
 	if err := e.statistics.sumOverMembers(ctx, group, e.step); err != nil {
 		return nil, err
 	}
-	if err := e.gatherExtras(ctx, group); err != nil {
+	tables, err := e.gatherResults(ctx, group)
+	if err != nil {
 		return nil, err
 	}
 	if err := e.gatherPositions(ctx, group); err != nil {
 		return nil, err
 	}
+	tr.SetDigest(group.Rank(), digest+ringleader.Digest(tables))
 	if err := SumTrailer(ctx, group, e.step, trailerBucket, tr); err != nil {
 		return nil, err
 	}
@@ -111,6 +120,9 @@ func (e *Engine) sumGradients(
 		if err := work.Agree(ctx, tr); err != nil {
 			return nil, err
 		}
+	}
+	if err := e.compareJoint(ctx, group, joint); err != nil {
+		return nil, err
 	}
 	// These checks come last: a fault in a member's memory may be the reason for a failure or NaN.
 	if s, failed := tr.Failed(); failed {
@@ -135,7 +147,7 @@ func SumTrailer(
 // computeWhileSumming computes the shards, and sums finished buckets over members at the same time.
 // It stops early if the group ends.
 func (e *Engine) computeWhileSumming(
-	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard,
+	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass,
 ) error {
 	ctx, end := WhileGroupLives(ctx, group)
 	early := make(chan error, 1)
@@ -147,7 +159,10 @@ func (e *Engine) computeWhileSumming(
 		early <- e.sum.sumEarly(ctx, group)
 	}()
 	began := time.Now()
-	err := e.computeShards(ctx, tr, shards)
+	if joint != nil {
+		began = began.Add(-joint.encoding)
+	}
+	err := e.computeShards(ctx, tr, shards, joint)
 	tr.SetPace(group.Rank(), time.Since(began)/time.Duration(max(len(shards), 1)))
 	if err != nil {
 		err = end(err)

@@ -27,7 +27,7 @@ func (e *Engine) beginSummer(ctx context.Context, l *lane) (training.Summer, err
 func (e *Engine) addToSummer(ctx context.Context, summer training.Summer, s ringleader.Shard) (shardResult, error) {
 	res, unfit, err := summer.AddShard(ctx, e.step, s)
 	if err != nil {
-		return shardResult{}, fmt.Errorf("shard %d: %w", s, err)
+		return shardResult{}, fmt.Errorf("%s: %w", e.nameShard(s), err)
 	}
 	tensorAt := func(element int) int { // -1 for -1
 		return sort.Search(len(e.model.Tensors), func(i int) bool { return e.model.Tensors[i].Offset > element }) - 1

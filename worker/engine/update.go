@@ -14,7 +14,7 @@ import (
 func (e *Engine) checkFinite(tr *exact.Trailer) error {
 	tensors := e.model.Tensors
 	if found := tr.NaN(); len(found) > 0 {
-		return &training.JobError{Err: fmt.Errorf("step %d: %s", e.step+1, describeNonFinite("NaN", found, tensors))}
+		return &training.JobError{Err: fmt.Errorf("step %d: %s", e.step+1, describeNonFinite("NaN", found, tensors, e.nameShard))}
 	}
 	found := tr.Overflow()
 	if len(found) == 0 {
@@ -32,7 +32,7 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 		advice += ", or, in the first steps, " + e.model.EarlyOverflow
 	}
 	return &training.JobError{
-		Err: fmt.Errorf("step %d: %s; %s", e.step+1, describeNonFinite(value, found, tensors), advice),
+		Err: fmt.Errorf("step %d: %s; %s", e.step+1, describeNonFinite(value, found, tensors, e.nameShard), advice),
 	}
 }
 
