@@ -28,6 +28,8 @@ var questions = []question{
 	{"job show finished --json", stableInJob},
 	{"job show failed --json", stableInJob},
 	{"job show waiting --json", stableInJob},
+	{"job show project --json", stableInJob},
+	{"job list --sweep tune --json", stableInJob},
 	{"job watch finished --json", stableInJob},
 	{"GET /v1/jobs", stableInJob},
 	{"GET /v1/jobs/failed", stableInJob},
@@ -38,8 +40,8 @@ var questions = []question{
 	{"GET /v1/openapi.json", ""},
 }
 
-// askAll returns the answers to all questions, which are JSON.
-func (s *site) askAll() map[string]json.RawMessage {
+// askAll returns the answers to questions, which are JSON.
+func (s *site) askAll(questions []question) map[string]json.RawMessage {
 	s.Helper()
 	answers := map[string]json.RawMessage{}
 	for _, q := range questions {

@@ -1,7 +1,8 @@
 // Package releases opens files that earlier versions of the program wrote: data sets, checkpoints,
 // embeddings, keys, and the log of a coordinator. testdata has an archive for each version, which
 // is named after its commit. Since c3b923f1, an archive also has the answers of the version's
-// commands and HTTP API, which later answers may only extend.
+// commands and HTTP API, which later answers may only extend. Since 8589448a, it also has own
+// optimizers, a day of the daily loop, a project and a sweep.
 //
 // testdata also has the Go packages and the protocols of the last release, with which make lint
 // compares those of today.

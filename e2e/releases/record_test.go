@@ -24,6 +24,10 @@ type record struct {
 	Answers      map[string]json.RawMessage
 	Metrics      []string
 	TokenExpires time.Time
+
+	// Since 8589448a:
+	TorchClass string // like Class, for the runs of ownOptimizers
+	NextDay    string // see addNextDay
 }
 
 // halfway is a step in the middle of an epoch.
@@ -36,9 +40,14 @@ var planeJobs = map[string]struct{ optimizer, shuffle string }{
 	"lion":  {`{name: lion, lr: 0.03, schedule: constant, clip: 0}`, "all"},
 }
 
+// ownOptimizers names the programs that bring their optimizer.
+var ownOptimizers = []string{"scheduled", "tree"}
+
 const jobFile = `what: {program: %s, optimizer: %s, shards: 2, examples_per_shard: 3, steps: 30}
 how: {checkpoint: {every: 10}, deadlines: {hang: 1m, assemble: 2m}}
 `
+
+const submitSweep = "job submit study/job.yaml --key tune --sweep what.seed=1,2 --set how.where.rack=new"
 
 // TestRecord writes testdata/VERSION.tar.gz, with the runs, the cluster and the answers of a
 // release. See the package comment.
@@ -49,7 +58,7 @@ func TestRecord(t *testing.T) {
 	python, dir := pythontest.NumPy(t), t.TempDir()
 	s := newSite(t, *released, dir, python)
 	r := record{Class: s.describeClass(python), Digests: map[string]string{}}
-	for _, name := range []string{"plane.py", "normalized.py"} {
+	for _, name := range []string{"plane.py", "normalized.py", "scheduled.py", "tree.py"} {
 		source, err := os.ReadFile(filepath.Join("testdata", name))
 		noError(t, err)
 		s.writeFile(name, string(source))
@@ -58,7 +67,13 @@ func TestRecord(t *testing.T) {
 		program := fmt.Sprintf("{file: %s/plane.py, config: {points: 35}, shuffle: %s}", here, j.shuffle)
 		s.recordRuns(&r, name, fmt.Sprintf(jobFile, program, j.optimizer))
 	}
-	newSite(t, *released, dir, pythontest.Torch(t)).recordRuns(&r, "normalized", fmt.Sprintf(jobFile, "{file: "+here+"/normalized.py}", "{}"))
+	torch := newSite(t, *released, dir, pythontest.Torch(t))
+	r.TorchClass = torch.describeTorchClass(pythontest.Torch(t))
+	torch.recordRuns(&r, "normalized", fmt.Sprintf(jobFile, "{file: "+here+"/normalized.py}", "{}"))
+	for _, name := range ownOptimizers {
+		torch.recordRuns(&r, name, fmt.Sprintf(jobFile, "{file: "+here+"/"+name+".py}", "{name: program}"))
+	}
+	s.recordDailyLoop(&r)
 	s.recordCluster(&r)
 
 	// The answers come from a restarted coordinator on a copy, as they will in later versions.
@@ -66,14 +81,14 @@ func TestRecord(t *testing.T) {
 	noError(t, os.CopyFS(copied, os.DirFS(dir)))
 	again := newSite(t, *released, copied, python)
 	again.startCoordinator()
-	r.Answers, r.Metrics = again.askAll(), again.listMetrics()
+	r.Answers, r.Metrics = again.askAll(questions), again.listMetrics()
 	text, err := json.Marshal(r)
 	noError(t, err)
 	s.writeFile("record.json", string(text))
 
 	archive := filepath.Join("testdata", strings.Fields(s.runCommand("version"))[1]+".tar.gz")
 	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
-		"--exclude=report.html", "--exclude=*.log", "-czf", archive, ".").CombinedOutput()
+		"--exclude=report.html", "--exclude=*.log", "--exclude=cache", "-czf", archive, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("tar: %v\n%s", err, out)
 	}
@@ -89,7 +104,8 @@ func (s *site) recordRuns(r *record, name, job string) {
 }
 
 // recordCluster leaves a queue and three copies of the job adamw: one has succeeded, one has failed
-// halfway, and one came over HTTP and waits for a label. The processes are killed.
+// halfway, and one came over HTTP and waits for a label. A job with a project has succeeded, and a
+// sweep of it waits too. The processes are killed.
 func (s *site) recordCluster(r *record) {
 	s.writeFile("token", s.runCommand("token new"))
 	const validity = 2 * 365 * 24 * time.Hour
@@ -101,6 +117,13 @@ func (s *site) recordCluster(r *record) {
 	stopWorker := s.startWorker("")
 	s.runCommand("job submit adamw.yaml --key finished --token-file team.token --set how.time_limit=2h")
 	s.awaitEnd("finished", "succeeded")
+	noError(s.T, os.Mkdir(filepath.Join(s.dir, "study"), 0o755))
+	s.writeFile("study/plane.py", s.readFile("plane.py"))
+	s.writeFile("study/train.py", "from plane import dataset, gradient, init\n")
+	s.writeFile("study/job.yaml", fmt.Sprintf(jobFile, "{file: train.py, project: ., config: {points: 35}, shuffle: shard}", "{lr: 0.05}"))
+	s.runCommand("job submit study/job.yaml --key project --token-file team.token")
+	s.awaitEnd("project", "succeeded")
+	s.runCommand(submitSweep)
 	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
 	stopWorker()
 	defer s.startWorker("--label mode=failing", fmt.Sprint("FAIL_AT=", halfway))()

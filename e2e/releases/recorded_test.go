@@ -14,7 +14,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1"}
+var recorded = []string{"c3b923f1", "8589448a"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -41,8 +41,21 @@ func TestRecordedVersions(t *testing.T) {
 			}
 		})
 		t.Run(version+"/PyTorch", func(t *testing.T) {
-			s, _ := open(t, pythontest.Torch(t))
-			s.resumeRun("normalized", "normalized-half") // its bits depend on the processor
+			s, r := open(t, pythontest.Torch(t))
+			sameClass := r.TorchClass == s.describeTorchClass(pythontest.Torch(t))
+			for _, name := range append([]string{"normalized"}, ownOptimizers...) {
+				if r.Digests[name] == "" {
+					continue // the program is newer than the release
+				}
+				if rest := s.resumeRun(name, name+"-half"); sameClass {
+					s.checkDigest(rest, r.Digests[name])
+				}
+			}
+		})
+		t.Run(version+"/daily loop", func(t *testing.T) {
+			if s, r := open(t, python); r.NextDay != "" {
+				s.continueDailyLoop(r, s.describeClass(python) == r.Class)
+			}
 		})
 		t.Run(version+"/cluster", func(t *testing.T) {
 			s, r := open(t, python)
@@ -79,13 +92,10 @@ func (s *site) resumeRun(name, from string) (dir string) {
 }
 
 func (s *site) checkAnswers(r *record) {
-	answers := s.askAll()
-	for _, q := range questions {
-		former, asked := r.Answers[q.ask]
-		if !asked {
-			continue // the question is newer than the release
-		}
-		if lost := q.findLost(s.T, former, answers[q.ask]); len(lost) > 0 {
+	asked := slices.DeleteFunc(slices.Clone(questions), func(q question) bool { return r.Answers[q.ask] == nil })
+	answers := s.askAll(asked)
+	for _, q := range asked {
+		if lost := q.findLost(s.T, r.Answers[q.ask], answers[q.ask]); len(lost) > 0 {
 			s.Errorf("the answer to %q has lost:\n%s", q.ask, strings.Join(lost, "\n"))
 		}
 	}
@@ -114,5 +124,24 @@ func (s *site) finishJobs(r *record, sameClass bool) {
 		s.checkDigest(s.awaitEnd("failed", "succeeded"), want)
 	} else {
 		s.checkDigest(s.resumeRun("adamw", s.awaitEnd("failed", "failed")), want)
+	}
+	if r.Answers["job show project --json"] != nil {
+		s.finishProject(r, sameClass)
+	}
+}
+
+// finishProject forks the job with a project as its owner, and repeats and finishes its sweep.
+func (s *site) finishProject(r *record, sameClass bool) {
+	if time.Now().Before(r.TokenExpires) {
+		s.runCommand("job submit study/job.yaml --key longer --resume project --fork --set what.steps=34 --wait --token-file team.token")
+	}
+	if !sameClass {
+		return // the jobs of the sweep were opened with the release's NumPy
+	}
+	s.runCommand(submitSweep, "--wait")
+	var jobs []struct{ State string }
+	noError(s.T, json.Unmarshal([]byte(s.runCommand("job list --sweep tune --json")), &jobs))
+	if len(jobs) != 2 || jobs[0].State != "succeeded" || jobs[1].State != "succeeded" {
+		s.Errorf("the repeated sweep has the jobs %+v, want two that have succeeded", jobs)
 	}
 }

@@ -156,6 +156,17 @@ func (s *site) describeClass(python string) string {
 	return class + string(versions)
 }
 
+// describeTorchClass is describeClass for programs with PyTorch or JAX, whose bits depend on the
+// model of the processor too.
+func (s *site) describeTorchClass(python string) string {
+	s.Helper()
+	const script = `from importlib.metadata import version
+print(*map(version, ["torch", "jax", "optax"]), {line for line in open("/proc/cpuinfo") if line.startswith("model name")})`
+	versions, err := exec.CommandContext(s.Context(), python, "-c", script).Output()
+	noError(s.T, err)
+	return s.describeClass(python) + string(versions)
+}
+
 func (s *site) readFile(name string) string {
 	s.Helper()
 	text, err := os.ReadFile(filepath.Join(s.dir, name))

@@ -1,0 +1,61 @@
+package releases
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+const shopJob = `what:
+  data: ` + here + `/day0
+  steps: 20
+  shards: 2
+  users_per_shard: 4
+  model: {preset: tiny, window: 16, init: normal, layers: 1, width: 16, dim: 16, item_hidden: 16}
+  negatives: {in_batch: 16, random: 16}
+how: {checkpoint: {every: 0, keep: 1}, deadlines: {hang: 1m}}
+`
+
+// writeShopLog writes an action for each of the hours from..to-1. Later hours have more items.
+func (s *site) writeShopLog(name string, from, to int) {
+	var text strings.Builder
+	text.WriteString("user,time,item\n")
+	for hour := from; hour < to; hour++ {
+		fmt.Fprintf(&text, "u%d,%d,i%d\n", hour%37, 1704067200+hour*3600, (hour*hour/7+hour%37)%(20+hour/50))
+	}
+	s.writeFile(name, text.String())
+}
+
+// recordDailyLoop leaves an import, a data set with an added day, and a warm start on it with its
+// terms. The log of the next day is there to add.
+func (s *site) recordDailyLoop(r *record) {
+	s.writeShopLog("day0.csv", 0, 1200)
+	s.writeShopLog("day1.csv", 1200, 1320)
+	s.writeShopLog("day2.csv", 1320, 1440)
+	s.runCommand("data import day0.csv --out day0 --cut end")
+	s.runCommand("data add day0 day1.csv --out day1")
+	s.writeFile("cold.yaml", shopJob)
+	s.runCommand("local --job cold.yaml --dir " + here + "/cold")
+	s.recordRuns(r, "warm", strings.Replace(shopJob, "/day0", "/day1\n  start: {from: "+here+"/cold}", 1))
+	s.runCommand("checkpoint choose-terms warm --data day1")
+	r.NextDay = s.addNextDay(s.TempDir())
+}
+
+// addNextDay returns the size of the data set that it writes.
+func (s *site) addNextDay(out string) string {
+	return regexp.MustCompile(`\d+ users, \d+ items, \d+ actions`).FindString(s.runCommand("data add day1 day2.csv --out", out))
+}
+
+// continueDailyLoop resumes the warm start of a release, and goes through the next day.
+func (s *site) continueDailyLoop(r *record, sameClass bool) {
+	s.runCommand("data check day1")
+	if rest := s.resumeRun("warm", "warm-half"); sameClass {
+		s.checkDigest(rest, r.Digests["warm"])
+	}
+	if got := s.addNextDay("day2"); got != r.NextDay {
+		s.Errorf("the next day has %q, had %q", got, r.NextDay)
+	}
+	s.runCommand("local --job cold.yaml --set what.data=day2 --start-from warm --dir next")
+	s.runCommand("checkpoint choose-terms next --data day2")
+	s.runCommand("embed --checkpoint warm --data day1 --out vectors")
+}
