@@ -54,7 +54,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if spec.How.Evaluate.Every > 0 && !p.Evaluates && (data == nil || !p.Embeds) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: %s has no function evaluate; want 0", spec.How.Evaluate.Every, w.Program.File))
 	}
-	if w.Program.Shuffle == "" && p.Statistics {
+	if w.Program.Shuffle == "" && p.Statistics && !w.Program.Stream {
 		w.Program.Shuffle = job.ShuffleAll // neighbouring examples often have the same class
 	}
 	if w.Program.Files == "" {

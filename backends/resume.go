@@ -39,6 +39,9 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		fmt.Fprintf(warn, "ringleader: note: an earlier version of ringleader wrote %s. It chose the users of each step in another way, and the job continues in the present way\n", c.URL)
 		fork = true
 	}
+	if err := o.compareStream(ctx, spec.What, c); err != nil {
+		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
+	}
 	last := spec.LastStep()
 	if c.Manifest.Job != digest && !fork {
 		needs := "--fork, and a how.store or --dir without checkpoints"

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -16,7 +17,6 @@ import (
 type gpuLane struct {
 	keeper  *keeper
 	grad    *os.File
-	readers *readers
 	failure error // that ends the job; Reload forgets it
 }
 
@@ -45,7 +45,7 @@ func (l *gpuLane) computeShard(
 	indices, err := p.sampler.drawIndices(ctx, step, s)
 	if err == nil && len(indices) > 0 {
 		if err = l.failure; err == nil { // only the first failure is shown
-			err = l.askKeeper(ctx, s, p.askForShard(step, s, indices), summed, &answer)
+			err = l.askKeeper(ctx, p.askForShard(step, s, indices), summed, &answer)
 		}
 		if err = k.source.explainFailure(err, step, s); training.IsJobError(err) {
 			l.failure = err
@@ -54,17 +54,12 @@ func (l *gpuLane) computeShard(
 	return answer.result(indices, step), training.Unfit{NaN: answer.NaN, Overflow: answer.Overflow}, err
 }
 
-func (l *gpuLane) askKeeper(
-	ctx context.Context, s ringleader.Shard, request shardRequest, summed bool, answer *shardAnswer,
-) error {
-	k, files := l.keeper, []*os.File{l.grad}
-	if batch := l.readers.takeBatch(ctx, ringleader.Step(request.Step), s); batch != nil {
-		defer batch.Close()
-		files = append(files, batch)
-	}
-	if err := ctx.Err(); err != nil {
+func (l *gpuLane) askKeeper(ctx context.Context, request shardRequest, summed bool, answer *shardAnswer) error {
+	batch, err := l.keeper.source.readers.takeBatch(ctx, request)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
+	k, files := l.keeper, append([]*os.File{l.grad}, batch...)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	request.Summed = summed
@@ -124,4 +119,4 @@ func (l *gpuLane) TakeSum(ctx context.Context) (training.Sum, error) {
 func (l *gpuLane) Reload() { l.failure = nil }
 
 // Close implements training.Gradients.
-func (l *gpuLane) Close() { l.readers.close() }
+func (l *gpuLane) Close() {}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -23,6 +24,7 @@ type Lane struct {
 	params, grad *os.File
 	keeper       *keeper   // that publishes the parameters; nil: the worker does
 	settings     *settings // of the keeper, which the process has
+	readers      *readers  // nil: the process reads the batches
 	process      *process  // nil: none
 	early        func(span int)
 	patience     patience // of the present request
@@ -45,6 +47,8 @@ type Gradient struct {
 	Loss  uint64 `json:"loss"`  // bits of a float64: the sum over the examples
 	Count int    `json:"count"` // by which the update divides
 	Extra string `json:"extra"` // JSON with named sums, and with what the program's update needs
+	// where the shard of a stream goes on; zero without a stream
+	Position checkpoints.Position `json:"position"`
 }
 
 // shardRequest asks for the gradient of a shard.
@@ -56,6 +60,9 @@ type shardRequest struct {
 	Load    bool   `json:"load"`  // the parameters have changed since the last request
 	Clear   bool   `json:"clear"` // the gradient has what a dead process has added
 	Early   bool   `json:"early"` // the process tells which spans are complete
+
+	Shard    ringleader.Shard     `json:"shard"`
+	Position checkpoints.Position `json:"position"` // in a stream
 
 	Repeated bool    `json:"repeated"` // the answer must have a checksum
 	Want     *uint32 `json:"want"`     // the checksum of another process; nil: none
@@ -75,13 +82,13 @@ type shardAnswer struct {
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	seed := seedOf(w, uint64(step), uint64(s))
-	return shardRequest{Op: "gradient", Step: uint64(step), Seed: seed, Indices: indices}
+	return shardRequest{Op: "gradient", Step: uint64(step), Shard: s, Seed: seed, Indices: indices}
 }
 
 // askForShard is newShardRequest for a shard of the training.
 func (p *Program) askForShard(step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	request := newShardRequest(&p.options.What, step, s, indices)
-	request.Lowest = p.sampler.isLowest(step, s)
+	request.Lowest, request.Position = p.sampler.isLowest(step, s), p.findPosition(s)
 	request.Repeated = request.Lowest && p.isChecked(step)
 	return request
 }
@@ -102,11 +109,15 @@ func (l *Lane) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int),
 ) (Gradient, error) {
 	request := l.program.askForShard(step, s, indices)
+	batch, err := l.readers.takeBatch(ctx, request)
+	if err != nil {
+		return Gradient{}, err
+	}
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
-		answer, err := l.computeShard(ctx, request)
+		answer, err := l.computeShard(ctx, request, batch...)
 		if err == nil {
 			l.program.recordShard(time.Since(began))
 			if answer.Checksum != nil {
@@ -132,14 +143,14 @@ func (l *Lane) Gradient(
 }
 
 // computeShard makes one attempt at a shard.
-func (l *Lane) computeShard(ctx context.Context, request shardRequest) (answer shardAnswer, err error) {
+func (l *Lane) computeShard(ctx context.Context, request shardRequest, batch ...*os.File) (answer shardAnswer, err error) {
 	if l.keeper == nil {
-		return answer, l.ask(ctx, request, &answer)
+		return answer, l.ask(ctx, request, &answer, batch...)
 	}
 	if now := l.keeper.settings.Load(); l.process == nil || now != l.settings {
 		l.settings, request.Settings = now, now.text
 	}
-	return answer, l.ask(ctx, request, &answer, l.grad)
+	return answer, l.ask(ctx, request, &answer, append([]*os.File{l.grad}, batch...)...)
 }
 
 // ask sends a request to the lane's process, which it starts if there is none. After an error that

@@ -200,6 +200,9 @@ func (p *process) takeNotice(text []byte) bool {
 		p.early(*notice.Span)
 	}
 	p.starting = p.starting || notice.Compiling
+	if notice.Reading {
+		p.waited = 0 // a reader that skips to its position is in no endless loop
+	}
 	if notice.Reading && p.heartbeat != nil {
 		p.heartbeat.Add(1)
 	}

@@ -67,7 +67,7 @@ type Options struct {
 // Description is what the program is, once it is open.
 type Description struct {
 	Tensors  []Tensor `json:"tensors"` // what training changes, in order
-	Examples int      `json:"-"`       // length of the data set
+	Examples int      `json:"-"`       // length of the data set, or parts of the stream
 	// hash of the number of examples, some of them, the first parameters, and what stays constant
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes
@@ -86,6 +86,7 @@ type Description struct {
 	Model  []checkpoints.Constant `json:"model"`
 	Summed []Tensor               `json:"summed"`
 
+	Files      []string `json:"files"`  // that the program has read while it was opened
 	Notes      []string `json:"notes"`  // what the user should know
 	DataSample string   `json:"sample"` // see job.Program
 	// With Advise and without a project: the SHA-256 of the modules that it imports, by name.
@@ -108,6 +109,8 @@ type Program struct {
 	first   []byte // the first parameters, as float32; nil if released, or with its own optimizer
 	sampler *Sampler
 	steps   ringleader.Step // of the job
+	// of the shards in the present step; nil without a stream
+	positions atomic.Pointer[[]checkpoints.Position]
 
 	constants checkpoints.ConstantSource
 	small     atomic.Pointer[[]checkpoints.RawTensor] // the constants that each checkpoint has
@@ -152,9 +155,6 @@ const openLimit = time.Minute
 // program are an *Error: it also refuses a program whose gradients depend on more than their
 // arguments.
 func Open(ctx context.Context, o Options) (*Program, error) {
-	if o.What.Program.Stream {
-		return nil, &Error{Text: "what.program.stream is true; want false: this build reads no streams"}
-	}
 	p := &Program{options: o}
 	err := p.setUpProject(ctx)
 	if err == nil && o.Data != nil {
@@ -204,6 +204,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
 		"project": w.Project, "files": project.ReadHashes(w.Files),
 	}
+	if w.Stream {
+		request["stream"] = newStreamOptions(&o.What)
+	}
 	var files []*os.File
 	if s := o.sequences; s != nil {
 		request["data"], request["items"], files = s.digest, s.items, []*os.File{s.file}
@@ -219,15 +222,15 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	}
 	sampler := NewSampler(what, d.Examples)
 	sampler.heartbeat = o.Heartbeat
-	if sampler.stepsOfEpoch() == 0 {
-		return d, nil, &Error{Text: fmt.Sprintf("what.program.drop_last leaves no step: dataset has %d examples; "+
-			"want at least shards x examples_per_shard, which is %d", d.Examples, what.Shards*what.UsersPerShard)}
+	if err := checkLength(&what, d.Examples); err != nil {
+		return d, nil, err
 	}
 	var left struct { // open by the program
 		Threads []string
 		Sockets int
 	}
-	if err := p.call(ctx, map[string]any{"op": "model", "steps": sampler.Steps()}, &left); err != nil {
+	request = map[string]any{"op": "model", "steps": sampler.Steps(), "steps_per_epoch": sampler.stepsOfEpoch()}
+	if err := p.call(ctx, request, &left); err != nil {
 		return d, nil, err
 	}
 	p.threads = left.Threads

@@ -2,95 +2,207 @@ package program
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"os"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// readers read the batches of the next step while a GPU computes this one. They are processes that
-// never use the GPU. One goroutine calls the methods.
+// readers are processes that read the batches of the next step while this one is computed: for a
+// GPU, and for a stream. A shard keeps its reader, which has the shard's part open. So any lane may
+// compute the shard, also twice, and a lane that dies loses nothing.
 type readers struct {
 	program *Program
-	idle    chan *Lane
-	ahead   map[ringleader.Shard]*batch
 	ctx     context.Context // ends with close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	mu     sync.Mutex // of the fields below, and of reader.shards
+	pool   []*reader
+	shards map[ringleader.Shard]*shardBatches
+}
+
+// reader is one process of readers.
+type reader struct {
+	mu     sync.Mutex // held during a read
+	lane   Lane
+	shards []ringleader.Shard
+}
+
+// shardBatches belongs to the goroutine that computes the shard.
+type shardBatches struct {
+	reader    *reader
+	now, next *batch // nil: none
 }
 
 // batch is what collate returns for a shard, as a pickle between two copies of one process.
 type batch struct {
-	step ringleader.Step
-	done chan struct{}
-	file *os.File // set before done is closed; nil: it could not be read
+	step     ringleader.Step
+	position checkpoints.Position
+	dropped  atomic.Bool
+	done     chan struct{} // closed when the fields below are set
+
+	file *os.File
+	next checkpoints.Position
+	err  error
 }
 
+// readRequest asks a reader for a batch.
+type readRequest struct {
+	shardRequest
+	Shards []ringleader.Shard `json:"shards"` // all for which the process reads
+}
+
+// newReaders returns n readers. Each process starts with its first batch.
 func newReaders(p *Program, n int) *readers {
-	r := &readers{program: p, idle: make(chan *Lane, n), ahead: map[ringleader.Shard]*batch{}}
+	r := &readers{program: p, shards: map[ringleader.Shard]*shardBatches{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for range n {
-		r.idle <- &Lane{program: p}
+		r.pool = append(r.pool, &reader{lane: Lane{program: p}})
 	}
 	return r
 }
 
-// takeBatch returns the batch of a shard, which the caller closes, and begins to read that of the
-// next step. If it returns nil, the process that computes reads the batch, and meets its errors.
-func (r *readers) takeBatch(ctx context.Context, step ringleader.Step, s ringleader.Shard) (file *os.File) {
-	b := r.ahead[s]
-	if b != nil && b.step == step+1 {
-		return nil // the step takes a second pass
+// takeBatch returns the file with a request's batch, which is open until the next call for the
+// shard, and begins to read that of the next step. Without a file, the process that computes reads
+// the batch, and meets its errors. r may be nil.
+func (r *readers) takeBatch(ctx context.Context, request shardRequest) ([]*os.File, error) {
+	if r == nil {
+		return nil, nil
 	}
-	if b != nil {
-		select {
-		case <-b.done:
-		case <-ctx.Done():
-			return nil
-		}
-		if file = b.file; file != nil && b.step != step {
-			file.Close()
-			file = nil
+	step, s, b := ringleader.Step(request.Step), request.Shard, r.findShard(request.Shard)
+	for range 2 { // the batch is that of the last call, or the next one, or none of them
+		if !b.now.serves(step, request.Position) {
+			r.dropBatch(b.now)
+			b.now, b.next = b.next, nil
 		}
 	}
-	next := &batch{step: step + 1, done: make(chan struct{})}
-	r.ahead[s] = next
+	if b.now == nil {
+		b.now = r.beginBatch(b.reader, step, s, request.Position)
+	}
+	select {
+	case <-b.now.done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	switch {
+	case errors.As(b.now.err, new(awayError)):
+		return nil, b.now.err // a second wait would outlast the hang deadline
+	case b.now.err != nil:
+		return nil, nil
+	case b.next == nil && step+1 < r.program.steps:
+		b.next = r.beginBatch(b.reader, step+1, s, b.now.next)
+	}
+	return []*os.File{b.now.file}, nil
+}
+
+// serves tells whether b is the wanted batch, and has not failed. Its cause may be gone by now.
+func (b *batch) serves(step ringleader.Step, position checkpoints.Position) bool {
+	if b == nil || b.step != step || b.position != position {
+		return false
+	}
+	select {
+	case <-b.done:
+		return b.err == nil
+	default:
+		return true
+	}
+}
+
+// findShard gives a new shard the reader that has the fewest.
+func (r *readers) findShard(s ringleader.Shard) *shardBatches {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.shards[s] == nil {
+		idle := slices.MinFunc(r.pool, func(a, b *reader) int { return len(a.shards) - len(b.shards) })
+		idle.shards, r.shards[s] = append(idle.shards, s), &shardBatches{reader: idle}
+	}
+	return r.shards[s]
+}
+
+func (r *readers) beginBatch(by *reader, step ringleader.Step, s ringleader.Shard, at checkpoints.Position) *batch {
+	b := &batch{step: step, position: at, done: make(chan struct{})}
 	r.running.Go(func() {
-		defer close(next.done)
-		next.file = r.readBatch(next.step, s)
+		defer close(b.done)
+		by.mu.Lock()
+		defer by.mu.Unlock()
+		if !b.dropped.Load() {
+			b.err = r.readBatch(by, s, b)
+		}
 	})
-	return file
+	return b
 }
 
-func (r *readers) readBatch(step ringleader.Step, s ringleader.Shard) *os.File {
-	p, l := r.program, <-r.idle
-	defer func() { r.idle <- l }()
-	indices, err := p.sampler.drawIndices(r.ctx, step, s)
-	if err != nil || len(indices) == 0 || step >= p.steps || r.ctx.Err() != nil {
-		return nil
-	}
-	file, err := memoryFile("batch")
+// errNoExamples is the error of a batch that no step will ask for.
+var errNoExamples = errors.New("the shard has no examples in this step")
+
+func (r *readers) readBatch(by *reader, s ringleader.Shard, b *batch) error {
+	p := r.program
+	indices, err := p.sampler.drawIndices(r.ctx, b.step, s)
 	if err != nil {
-		return nil
+		return err
 	}
-	request := newShardRequest(&p.options.What, step, s, indices)
-	request.Op, l.patience = "read", p.findPatience()
-	if l.ask(r.ctx, request, nil, file) != nil {
-		file.Close()
-		return nil
+	if len(indices) == 0 {
+		return errNoExamples
 	}
-	return file
+	if b.file, err = memoryFile("batch"); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	request := readRequest{newShardRequest(&p.options.What, b.step, s, indices), slices.Clone(by.shards)}
+	r.mu.Unlock()
+	request.Op, request.Position, by.lane.patience = "read", b.position, p.findPatience()
+	var answer struct{ Position checkpoints.Position }
+	err = by.lane.ask(r.ctx, request, &answer, b.file)
+	b.next = answer.Position
+	return err
 }
 
-func (r *readers) close() {
-	r.cancel()
-	r.running.Wait()
-	for _, b := range r.ahead {
-		if b.file != nil {
+// dropBatch releases a batch, which may be nil, as soon as it is read.
+func (r *readers) dropBatch(b *batch) {
+	if b == nil {
+		return
+	}
+	b.dropped.Store(true)
+	r.running.Go(func() {
+		if <-b.done; b.file != nil {
 			b.file.Close()
 		}
+	})
+}
+
+// keepShards releases all other shards. No batch is taken meanwhile. r may be nil.
+func (r *readers) keepShards(keep ...ringleader.Shard) {
+	if r == nil {
+		return
 	}
-	for range cap(r.idle) {
-		(<-r.idle).Close()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.shards, func(s ringleader.Shard, b *shardBatches) bool {
+		if slices.Contains(keep, s) {
+			return false
+		}
+		r.dropBatch(b.now)
+		r.dropBatch(b.next)
+		b.reader.shards = slices.DeleteFunc(b.reader.shards, func(other ringleader.Shard) bool { return other == s })
+		return true
+	})
+}
+
+// close ends the processes. r may be nil.
+func (r *readers) close() {
+	if r == nil {
+		return
+	}
+	r.keepShards()
+	r.cancel()
+	r.running.Wait()
+	for _, reader := range r.pool {
+		reader.lane.Close()
 	}
 }

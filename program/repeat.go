@@ -32,7 +32,7 @@ func (p *Program) isChecked(step ringleader.Step) bool {
 }
 
 // repeatShard computes a shard in a new process, which refuses the program if its result has
-// another checksum. The lane's process and gradient stay as they are.
+// another checksum. It reads the batch itself. The lane's process and gradient stay as they are.
 func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *uint32) error {
 	grad, err := memoryFileLike(l.grad)
 	if err == nil {

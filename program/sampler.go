@@ -2,6 +2,7 @@ package program
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -19,6 +20,8 @@ import (
 // sizes differ by at most 1, and so has job.ShuffleBlocks: see blockOrder. With job.ShuffleNone
 // each batch has the next examples. With DropLast an epoch ends before the first step that is not
 // full.
+//
+// Each batch of a stream is full, and its indices are only places in the batch.
 type Sampler struct {
 	what     job.What
 	examples int
@@ -48,7 +51,11 @@ func (s *Sampler) Steps() ringleader.Step {
 	return ringleader.Step(s.what.Epochs * s.stepsOfEpoch())
 }
 
+// stepsOfEpoch is 0 for a stream.
 func (s *Sampler) stepsOfEpoch() int64 {
+	if s.what.Program.Stream {
+		return 0
+	}
 	perStep := s.what.Shards * s.what.UsersPerShard
 	if s.what.Program.DropLast {
 		return int64(s.examples / perStep)
@@ -74,6 +81,9 @@ func (s *Sampler) findPlaces(step ringleader.Step, shard ringleader.Shard) (orde
 
 // isLowest tells whether all shards before one have no examples at a step.
 func (s *Sampler) isLowest(step ringleader.Step, shard ringleader.Shard) bool {
+	if s.what.Program.Stream {
+		return shard == 0
+	}
 	for lower := range shard {
 		if _, _, _, first, end := s.findPlaces(step, lower); first < end {
 			return false
@@ -85,6 +95,9 @@ func (s *Sampler) isLowest(step ringleader.Step, shard ringleader.Shard) bool {
 // drawIndices returns the examples of a shard at a step. Several goroutines may call it. It fails
 // only if ctx ends: the order of a large data set takes seconds.
 func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
+	if s.what.Program.Stream {
+		return listRange(0, s.what.UsersPerShard), nil
+	}
 	order, from, to, first, end := s.findPlaces(step, shard)
 	if first >= end {
 		return nil, nil
@@ -158,6 +171,9 @@ func (s *Sampler) drawPlaces(ctx context.Context, key uint64, n, places int) ([]
 
 // Audit computes what the ledger must be after a number of steps.
 func (s *Sampler) Audit(ctx context.Context, steps ringleader.Step) (ledger uint64, err error) {
+	if s.what.Program.Stream {
+		return 0, errors.New("audit a job with what.program.stream: its examples do not follow from the job alone")
+	}
 	for step := range steps {
 		if err := ctx.Err(); err != nil {
 			return 0, err

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -22,6 +20,7 @@ type Source struct {
 	model   training.Model
 	keeper  *keeper                               // nil unless the program has its own optimizer
 	start   func() (*checkpoints.OwnState, error) // see StartFrom
+	readers *readers                              // for a stream, or a keeper that is alone; nil before the first lane
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -66,6 +65,9 @@ func newSource(p *Program) (_ *Source, err error) {
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard",
 	}
+	if o.What.Program.Stream {
+		s.model.Seek = p.seekPositions
+	}
 	if p.Extras {
 		s.model.Figures = averageSums
 	}
@@ -80,27 +82,6 @@ func newSource(p *Program) (_ *Source, err error) {
 // StartFrom gives a program with its own optimizer the weights with which it begins at step 0, as a
 // state without a tree. An error of weights ends the job. Call it before the source is used.
 func (s *Source) StartFrom(weights func() (*checkpoints.OwnState, error)) { s.start = weights }
-
-// compare refuses a program that is not the one which was submitted.
-func (p *Program) compare(w *job.What) error {
-	file := filepath.Base(w.Program.File)
-	if p.Examples != w.Program.Examples {
-		return fmt.Errorf("%s: dataset has %d examples on this worker, and had %d where the job was submitted; give all workers the same data", file, p.Examples, w.Program.Examples)
-	}
-	if p.Fingerprint != w.DataDigest {
-		return fmt.Errorf("%s: examples, first parameters or constants differ on this worker: digest %s, and %s where the job was submitted; give all workers the same data and files", file, p.Fingerprint, w.DataDigest)
-	}
-	if !SameData(p.DataSample, w.Program.DataSample) && w.Mixed != "allow" { // collate may compute
-		return fmt.Errorf("%s: examples differ on this worker: their hashes are %s, and %s where the job was submitted; give all workers the same data and files", file, p.DataSample, w.Program.DataSample)
-	}
-	if here := p.Numerics(); here != w.Program.Numerics && w.Mixed != "allow" {
-		return fmt.Errorf("how.python: this worker computes other bits: %s, and %s where the job was submitted; want the same versions and the same kind of processor, job submit --open-on-worker, or what.mixed: allow", here, w.Program.Numerics)
-	}
-	return nil
-}
-
-// Numerics names what decides the bits of gradients: versions, and a hash of the first gradient.
-func (p *Program) Numerics() string { return p.Versions + " gradient " + p.Gradient }
 
 // ModelTensors returns the parameters as the trainer sees them. Weight decay applies to matrices
 // and larger tensors.
@@ -133,8 +114,11 @@ func (s *Source) Init(params []float32) error { return s.program.copyFirst(littl
 // OpenShards does nothing: the program has opened its whole data set.
 func (s *Source) OpenShards(context.Context, ...ringleader.Shard) error { return nil }
 
-// CloseOthers does nothing.
-func (s *Source) CloseOthers(...ringleader.Shard) error { return nil }
+// CloseOthers closes the parts of a stream that other workers read now.
+func (s *Source) CloseOthers(keep ...ringleader.Shard) error {
+	s.readers.keepShards(keep...)
+	return nil
+}
 
 // OpenLane implements training.Source.
 func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
@@ -142,13 +126,18 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	if grad == nil || params == nil && s.keeper == nil {
 		return nil, fmt.Errorf("what.program: other processes cannot map memory of %s; want how.device cpu", l.Device.Name())
 	}
-	switch {
-	case s.keeper == nil:
-		return &gradients{source: s, Lane: s.program.NewLane(params, grad)}, nil
-	case s.keeper.memory == nil:
-		return &gpuLane{keeper: s.keeper, grad: grad, readers: newReaders(s.program, l.Device.Lanes())}, nil
+	isAlone := s.keeper != nil && s.keeper.memory == nil
+	if s.readers == nil && (isAlone || s.model.Seek != nil) {
+		s.readers = newReaders(s.program, l.Device.Lanes())
 	}
-	return &gradients{source: s, Lane: &Lane{program: s.program, params: s.keeper.memory, grad: grad, keeper: s.keeper}}, nil
+	if isAlone {
+		return &gpuLane{keeper: s.keeper, grad: grad}, nil
+	}
+	if s.keeper != nil {
+		params = s.keeper.memory
+	}
+	lane := &Lane{program: s.program, params: params, grad: grad, keeper: s.keeper, readers: s.readers}
+	return &gradients{source: s, Lane: lane}, nil
 }
 
 // Describe returns what the program is.
@@ -164,6 +153,7 @@ func (s *Source) NewEmbedder(ctx context.Context, params []checkpoints.Tensor) (
 
 // Close implements training.Source.
 func (s *Source) Close() {
+	s.readers.close()
 	if s.keeper != nil {
 		s.keeper.close()
 	}
@@ -225,10 +215,14 @@ func (g *gradients) Gradient(
 
 // result returns the result of the shard that has these examples at a step.
 func (g Gradient) result(indices []int, step ringleader.Step) training.Result {
-	return training.Result{
-		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra,
+	res := training.Result{
+		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position,
 		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
 	}
+	if g.Position.Offset > 0 {
+		res.Ledger = ledgerOfStream(g.Position, step)
+	}
+	return res
 }
 
 // maxFailures is how often this machine may fail to compute a shard until the program is to blame.

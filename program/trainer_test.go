@@ -75,6 +75,7 @@ func newTrainer(t *testing.T, p *Program, lanes int) *trainer {
 	t.Cleanup(func() {
 		group.Close(nil)
 		e.Close()
+		source.readers.close()
 		if source.keeper != nil {
 			source.keeper.close()
 		}

@@ -7,6 +7,7 @@ import inspect
 import os
 import sys
 import traceback
+from collections.abc import Sequence
 from types import TracebackType
 from typing import Any
 
@@ -16,6 +17,7 @@ MODULE = "ringleader_program"  # the name of the program's module
 class Code:
     """Where the program's modules lie. The opening of the program sets it."""
 
+    file = ""  # of the program
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
 
@@ -36,11 +38,15 @@ class Refused(Exception):
 
 
 class ExampleError(Exception):
-    """The data set has raised an error. Only the worker knows which examples it asked for."""
+    """The data set has raised an error. which names the examples that were asked for."""
 
-    def __init__(self, indices: list[int], cause: Exception) -> None:
-        super().__init__(indices)
-        self.indices, self.cause = indices, cause
+    def __init__(self, which: str, cause: Exception) -> None:
+        super().__init__(which)
+        self.which, self.cause = which, cause
+
+
+def list_some(values: Sequence[Any]) -> str:
+    return ", ".join(map(str, values[:8])) + (", ..." if values[8:] else "")
 
 
 def is_own(path: str) -> bool:
@@ -90,6 +96,29 @@ def advise_missing(path: str) -> str:
     )
 
 
+def describe_hidden(name: str) -> str:
+    """Says so if an imported module hides one that Python alone would take from Code.folder."""
+    taken = getattr(sys.modules.get(name), "__file__", None)
+    if "." in name or name == "__main__" or not isinstance(taken, str) or not Code.file:
+        return ""
+    for path in (f"{name}.py", f"{name}/__init__.py"):
+        beside = os.path.join(os.path.dirname(Code.file), path)
+        if beside not in (taken, Code.file) and os.path.isfile(beside):
+            return (
+                f"import {name} takes {taken}, and not {path} beside the program; "
+                "rename one of them, or put the folder first in sys.path"
+            )
+    return ""
+
+
+def find_module(error: BaseException) -> str:
+    """Returns the package in which an import or an attribute was not found, or nothing."""
+    name = error.name if isinstance(error, ImportError) else None
+    if isinstance(error, AttributeError) and inspect.ismodule(error.obj):
+        name = error.obj.__name__
+    return (name or "").partition(".")[0]
+
+
 def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
@@ -121,8 +150,7 @@ def describe_error(error: BaseException, file: str) -> str:
     """Returns "digits.py line 12 in loss: ValueError: text". file is the program's path."""
     place = os.path.basename(file)
     if isinstance(error, ExampleError):
-        which = ", ".join(map(str, error.indices[:8])) + (", ..." if error.indices[8:] else "")
-        return f"{describe_error(error.cause, file)} (while reading example {which})"
+        return f"{describe_error(error.cause, file)} (while reading {error.which})"
     if isinstance(error, Refused):
         found = find_place(getattr(error.__cause__, "__traceback__", None), file)
         line = error.line or (found and found.lineno)
@@ -137,7 +165,9 @@ def describe_error(error: BaseException, file: str) -> str:
         if inner and inner[-1].filename != file:
             module = os.path.relpath(inner[-1].filename, Code.folder)
             place += f", {module} line {inner[-1].lineno} in {inner[-1].name}"
-    return f"{place}: {name}: {text}{advise(error)}" if text else f"{place}: {name}{advise(error)}"
+    hidden = describe_hidden(find_module(error))
+    advice = f"; {hidden}" if hidden else advise(error)
+    return f"{place}: {name}: {text}{advice}" if text else f"{place}: {name}{advice}"
 
 
 def find_function(file: str, name: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import marshal
 import random
@@ -12,6 +13,7 @@ from types import ModuleType
 from typing import Any, Protocol
 
 LARGE = 1000  # parts of a list or a dict
+MARSHALLED = 64  # examples at a time
 
 
 class Digest(Protocol):
@@ -97,10 +99,48 @@ def add_parts(digest: Checksum, parts: Iterable[Any]) -> None:
 
 def add_tensor(digest: Digest, tensor: Any) -> None:
     torch = sys.modules["torch"]
-    tensor = tensor.detach().cpu().contiguous()
-    digest.update(f"{tensor.dtype} {list(tensor.shape)} ".encode())
-    if tensor.numel():
-        digest.update(tensor.reshape(-1).view(torch.uint8).numpy())
+    for part in split_tensor(tensor):
+        dense = part.detach().cpu().resolve_conj().resolve_neg().contiguous()
+        digest.update(f"{dense.dtype} {list(dense.shape)} ".encode())
+        if dense.numel():
+            digest.update(dense.as_strided([dense.numel()], [1]).view(torch.uint8).numpy())
+
+
+def split_tensor(t: Any) -> list[Any]:
+    """Returns the strided tensors that hold the content of a tensor of any layout."""
+    torch = sys.modules["torch"]
+    if t.layout == torch.sparse_coo:
+        return [t._indices(), t._values()]  # indices() wants a coalesced tensor
+    if t.layout in (torch.sparse_csr, torch.sparse_bsr):
+        return [t.crow_indices(), t.col_indices(), t.values()]
+    if t.layout in (torch.sparse_csc, torch.sparse_bsc):
+        return [t.ccol_indices(), t.row_indices(), t.values()]
+    if t.is_nested:
+        return list(t.unbind()) if t.layout == torch.strided else [t.offsets(), t.values()]
+    return [t]
+
+
+def checksum_examples(examples: list[Any], start: int) -> int:
+    """Continues a CRC32 with examples. Equal examples give the same in each process.
+
+    marshal takes plain values and the bytes of arrays many times as fast as add_value.
+    """
+    digest = Checksum()
+    digest.value = start
+    for first in range(0, len(examples), MARSHALLED):
+        some: Any = examples[first : first + MARSHALLED]
+        if not has_addresses(some[0]):
+            with contextlib.suppress(ValueError):
+                some = marshal.dumps(some, 2)
+        add_value(digest, some)
+    return digest.value
+
+
+def has_addresses(value: Any) -> bool:
+    """Tells whether the bytes of an array in a value may have addresses or padding."""
+    if isinstance(value, (list, tuple, dict)):
+        return any(map(has_addresses, value.values() if isinstance(value, dict) else value))
+    return getattr(getattr(value, "dtype", None), "kind", "") in ("O", "V")
 
 
 def generator_state(value: Any) -> str:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from .errors import Refused
 
-OPTIONAL = ("step", "steps", "key")
+OPTIONAL = ("step", "steps", "epoch", "steps_per_epoch", "key")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -31,21 +31,34 @@ class Functions:
     def __init__(self, module: ModuleType, seed: int) -> None:
         self.module = module
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
+        self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.wanted: dict[str, list[str]] = {}  # by function
 
     def has(self, name: str) -> bool:
         return callable(getattr(self.module, name, None))
 
+    def has_arrays(self) -> bool:
+        """Tells whether the program computes its gradients itself. It may import numpy.gradient."""
+        return self.has("gradient") and (self.has("init") or not self.has("model"))
+
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.module, name), os.getpid()
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments))
-        answer = function(*arguments, **{n: self.offer(n) for n in self.wanted[name]})
+        answer = function(*arguments, **{n: self.offer(n, name) for n in self.wanted[name]})
         if os.getpid() != process:
             os._exit(0)  # a copy that the program has made of itself
         return answer
 
-    def offer(self, name: str) -> Any:
+    def offer(self, name: str, function: str) -> Any:
+        if name in ("epoch", "steps_per_epoch") and not self.steps_per_epoch:
+            raise Refused(
+                f"{function} has the parameter {name}, and a stream has no epochs; "
+                "want step and steps, or no what.program.stream",
+                function,
+            )
+        if name == "epoch":
+            return self.step // self.steps_per_epoch
         if name != "key":
             return getattr(self, name)
         import jax

@@ -11,22 +11,23 @@ from typing import TYPE_CHECKING, Any, cast
 from .channel import map_memory
 from .errors import Code, Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
+from .hidden import Survey, list_changes
 from .keeper import read_state
 from .keepers import open_keeper
 from .messages import Constant, Description, InspectRequest, ShardAnswer, ShardRequest, Tensor
 from .notes import list_notes
+from .paths import list_read
 from .program import Program
 from .sample import sample_data
-from .seeds import seed_libraries
+from .streams import Stream
 from .tensorfile import TYPES, Stored
+from .variables import read_past_caches
 
 if TYPE_CHECKING:
     from .arrayrecipe import ArrayRecipe
     from .arrays import ArrayProgram
     from .torchprogram import TorchProgram
     from .torchrecipe import TorchRecipe
-
-SAMPLED = 64  # examples in the fingerprint of a data set
 
 
 def inspect_program(program: Program, request: InspectRequest, file: int) -> Description:
@@ -45,9 +46,10 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "versions": f"python {sys.version.split()[0]} {network.describe_versions()}",
         "gradient": first_hash[:16],
         "extras": any("extra" in result for result in results),
-        "evaluates": hasattr(program.module, "evaluate"),
+        "evaluates": program.functions.has("evaluate"),
         "exports": program.functions.has("export"),
-        "embeds": hasattr(program.module, "users") and hasattr(program.module, "items"),
+        "embeds": program.functions.has("users") and program.functions.has("items"),
+        "files": list_read(),
     }
     if request["advise"]:
         answer["notes"] = list_notes(program, shards, results)
@@ -121,10 +123,7 @@ def describe_constants(tensors: dict[str, Stored]) -> list[Constant]:
 
 def fingerprint_program(program: Program, first_values: Any) -> str:
     """Returns the hash that is part of the job's digest, so its input must never change."""
-    sampled = []
-    for i in range(0, len(program.data), max(1, len(program.data) // SAMPLED)):
-        seed_libraries(i)
-        sampled.append(fingerprint(program.read_example(i)))
+    sampled = program.data.hash_some()
     constants = {name: fingerprint(value) for name, value in program.network.constants().items()}
     return fingerprint([program.data_digest, len(program.data), sampled, constants, first_values])
 
@@ -134,11 +133,13 @@ def check_gradients(
 ) -> tuple[list[ShardAnswer], str]:
     """Computes first gradients, the first one twice. Also returns a hash of its gradient and loss."""
     function = program.network.function
+    shards = [*shards, shards[0]]
+    batches = read_past_caches(program.module, function, program.load_batch, shards)
     variables = checksum_globals(program.module)
     results: list[ShardAnswer] = []
     found, first_hash = [], ""
-    for shard in [*shards, shards[0]]:
-        result = program.add_gradient({**shard, "clear": True})
+    for shard, batch in zip(shards, batches, strict=True):
+        result = program.add_gradient({**shard, "clear": True}, batch)
         parts = [result, program.network.checksum_gradient() if gradient is None else gradient]
         found.append(checksum(parts))
         first_hash = first_hash or fingerprint(parts)
@@ -147,6 +148,7 @@ def check_gradients(
         if value != variables.get(name):
             raise refuse_global(function, name)
     if found[0] != found[-1]:
+        blame_data(program, shards[0])
         raise Refused(
             f"{function} gives another gradient when it is called again with the same examples; "
             "want a result that depends only on the arguments, and on the random numbers of torch, "
@@ -154,3 +156,29 @@ def check_gradients(
             function,
         )
     return results, first_hash
+
+
+def blame_data(program: Program, shard: ShardRequest) -> None:
+    """Refuses a data set or a collate that gives another result the second time."""
+
+    def read() -> tuple[int, int, dict[str, str]]:
+        program.begin_call(shard["step"], shard["seed"] ^ 1)
+        examples = program.data.read_shard(shard)
+        survey = Survey(program.file, [])
+        survey.add("data", getattr(program.data, "data", None), 0)
+        return checksum(examples.values), checksum(program.collate(examples.values)), survey.found
+
+    first, second = read(), read()
+    function, gives = "collate", "collate gives another batch for the same examples"
+    if first[0] != second[0] and isinstance(program.data, Stream):
+        function, gives = "read", "read yields other examples when it reads a part again"
+    elif first[0] != second[0]:
+        function, gives = "dataset", "data[i] of the data set gives another example the second time"
+    elif first[1] == second[1]:
+        return
+    changed = "".join(f", and changes {path}" for path in list_changes(first[2], second[2])[:1])
+    raise Refused(
+        f"{gives}{changed}; want no counter or generator of its own: the random numbers of torch, "
+        "numpy.random and random are seeded for it",
+        function,
+    )

@@ -25,6 +25,8 @@ from .messages import (
     InspectRequest,
     ItemsRequest,
     Published,
+    ReadAnswer,
+    ReadRequest,
     ShardAnswer,
     ShardRequest,
     StartRequest,
@@ -32,6 +34,7 @@ from .messages import (
     SumRequest,
     UpdateRequest,
 )
+from .nonfinite import blame_examples
 from .program import Program, read_sequences
 from .seeds import seed_libraries
 from .tensorfile import write_file
@@ -91,23 +94,27 @@ class Lane:
         self.recipe.load_model(read_state(state))
         return {}
 
-    def read(self, request: ShardRequest, batch: int) -> Empty:
-        self.program.write_batch(request, batch)
-        return {}
+    def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
+        return self.program.write_batch(request, batch)
 
-    def gradient(
-        self, request: ShardRequest, gradient: int = -1, batch: int | None = None
-    ) -> ShardAnswer:
+    def gradient(self, request: ShardRequest, *files: int) -> ShardAnswer:
+        """files has the gradient of a program with its own optimizer, and a batch, if any."""
         if not self.program.has_recipe:
-            return self.program.add_gradient(request)
+            return self._add_gradient(request, *files)
+        gradient, *batch = files
         self.recipe.gradient.map_file(gradient)
         if request["settings"] is not None:
             self.recipe.follow_settings(request["settings"])
-        result = self.program.add_gradient(request, batch)
+        result = self._add_gradient(request, *batch)
         if request["summed"]:
             return {**result, **self.sum.add_gradient()}
         self.recipe.gradient.store()
         return result
+
+    def _add_gradient(self, request: ShardRequest, batch: int | None = None) -> ShardAnswer:
+        answer = self.program.add_gradient(request, self.program.load_batch(request, batch))
+        blame_examples(self.program, request, answer)
+        return answer
 
     def begin_sum(self, request: SumRequest, gradient: int) -> Empty:
         self.recipe.gradient.map_file(gradient)

@@ -32,7 +32,19 @@ class Notice(TypedDict, total=False):
 # The process that opens the program.
 
 
+class StreamOptions(TypedDict):
+    """See streamOptions in stream.go."""
+
+    seed: int
+    shards: int
+    batch: int  # examples of a shard in a step
+    block: int  # examples that are read at a time
+    shuffled: bool
+    compared: bool  # a second reading must give the same examples
+
+
 class _OpenOptions(TypedDict, total=False):
+    stream: StreamOptions
     data: str  # the digest of a data set of Ringleader
     items: int  # the size of its catalogue
 
@@ -50,11 +62,12 @@ class OpenRequest(_OpenOptions):
 
 
 class Opened(TypedDict):
-    examples: int
+    examples: int  # or parts
 
 
 class ModelRequest(TypedDict):
     steps: int  # of the job
+    steps_per_epoch: int  # 0 for a stream
 
 
 class LeftOpen(TypedDict):
@@ -102,12 +115,18 @@ class BindRequest(TypedDict, total=False):
     tensors: list[Tensor]  # only with a built-in optimizer
 
 
+# See checkpoints.Position.
+Position = TypedDict("Position", {"pass": int, "place": int, "offset": int, "hash": int})
+
+
 class ShardRequest(TypedDict):
     """See shardRequest in lane.go."""
 
     step: int
     seed: int
+    shard: int
     indices: list[int]
+    position: Position
     load: bool
     clear: bool
     early: bool
@@ -116,6 +135,14 @@ class ShardRequest(TypedDict):
     lowest: bool
     settings: Settings | None
     summed: bool
+
+
+class ReadRequest(ShardRequest):
+    shards: list[int]  # all for which the process reads
+
+
+class ReadAnswer(TypedDict):
+    position: Position | None
 
 
 class ShardExtra(TypedDict, total=False):
@@ -137,6 +164,7 @@ class Unfit(TypedDict, total=False):
 class _ShardOptions(Unfit, total=False):
     extra: str  # a ShardExtra
     checksum: int
+    position: Position  # where the shard of a stream goes on
 
 
 class ShardAnswer(_ShardOptions):
@@ -195,6 +223,7 @@ class Description(TypedDict, total=False):
     summed: list[Tensor]
     notes: list[str]
     sample: str
+    files: list[str]
     modules: dict[str, str]
 
 

@@ -93,6 +93,7 @@ def add_to_path(file: str, project: str) -> None:
     there, so that a neighbour named numpy.py hides nothing.
     """
     folder = os.path.dirname(file)
+    Code.file = file
     Code.folder, Code.is_project = project or (folder if os.path.isabs(file) else ""), bool(project)
     if project:
         sys.path[:0] = dict.fromkeys([folder, project, os.path.join(project, "src")])

@@ -6,7 +6,7 @@ import contextlib
 import os
 import sys
 
-from .errors import find_function
+from .errors import describe_hidden, find_function
 from .messages import ShardAnswer, ShardRequest
 from .program import Program
 
@@ -22,7 +22,7 @@ def list_notes(
         for name in sorted(program.withheld)
     ]
     notes += [f"{find_function(file, at)}: {text}" for at, text in program.network.notes]
-    notes += list_hidden_neighbours(file)
+    notes += filter(None, map(describe_hidden, list(sys.modules)))
     for name in ("optimizer", "update"):
         if program.functions.has(name) and not program.has_recipe:
             notes.append(
@@ -39,21 +39,6 @@ def list_notes(
             f"{find_function(file, function)}: {function} seems to return the mean over the "
             "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"
         )
-    return notes
-
-
-def list_hidden_neighbours(file: str) -> list[str]:
-    """Names the imported modules that Python alone would have taken from the program's folder."""
-    folder, notes = os.path.dirname(file), []
-    for name, module in list(sys.modules.items()):
-        taken = None if "." in name or name == "__main__" else getattr(module, "__file__", None)
-        for path in (f"{name}.py", f"{name}/__init__.py") if isinstance(taken, str) else ():
-            beside = os.path.join(folder, path)
-            if beside not in (taken, file) and os.path.isfile(beside):
-                notes.append(
-                    f"import {name} takes {taken}, and not {path} beside the program; "
-                    "rename one of them, or put the folder first in sys.path"
-                )
     return notes
 
 

@@ -66,7 +66,7 @@ class Opener:
         return {"examples": len(self.program.data)}
 
     def model(self, request: ModelRequest) -> LeftOpen:
-        self.program.open_network(request["steps"])
+        self.program.open_network(request)
         importlib.import_module(".lane", __package__)  # once for all copies
         self.heritage = Heritage(self.control.socket.fileno())
         outlive_parent()

@@ -2,26 +2,39 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import linecache
-import pickle
 import struct
 import sys
 import time
 import types
 from collections.abc import Callable, Iterable
-from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from .channel import map_memory
-from .errors import MODULE, ExampleError, Refused, refuse_global, refuse_state
+from .data import Batch, IndexedData, pack_batch, unpack_batch
+from .errors import MODULE, Refused, refuse_state
 from .fingerprint import checksum
 from .forks import offer_to_children
 from .functions import Functions, Loss, read_number
-from .messages import Evaluated, Notice, OpenRequest, ShardAnswer, ShardRequest
+from .messages import (
+    Evaluated,
+    ModelRequest,
+    Notice,
+    OpenRequest,
+    ReadAnswer,
+    ReadRequest,
+    ShardAnswer,
+    ShardRequest,
+    StreamOptions,
+)
+from .metrics import read_metrics
 from .modules import Modules, add_to_path
+from .paths import seen_paths, watch_paths
 from .seeds import save_generators, seed_imports, seed_libraries
+from .streamparts import StreamParts
+from .streams import Stream, bind_read
+from .variables import GlobalNumbers
 from .withheld import watch_environment
 
 if TYPE_CHECKING:
@@ -33,9 +46,6 @@ if TYPE_CHECKING:
 
     Network = ArrayProgram | ArrayRecipe | TorchProgram | TorchRecipe
 
-# The test of an abstract class is slow, and each shard repeats it for each global.
-is_number: Callable[[type], bool] = functools.cache(lambda kind: issubclass(kind, Number))
-
 PROGRESS_INTERVAL = 0.05  # seconds between two notices that examples arrive
 
 
@@ -46,7 +56,6 @@ class Program:
         """Opens the data set. files has the sequences of a data set of Ringleader, if it has one."""
         self.tell: Callable[[Notice], None] = lambda _: None  # sends a message before the answer
         self.next_notice = 0.0  # the time from which on the worker is told that examples arrive
-        self.global_numbers: dict[str, Number] | None = None  # after the lane's last shard
         self.file: str = request["file"]
         self.device: str = request["device"]
         self.config = request["config"]
@@ -59,47 +68,48 @@ class Program:
         self.data_digest = request.get("data", "")
         if self.sequences:
             self.config = {"items": request["items"], **self.config}
+        seen_paths.clear()
         self.withheld = watch_environment(request["withheld"], self.file)
         offer_to_children(self.file, request["source"])
         self.source: str = request["source"]
         add_to_path(self.file, request["project"])
         self.modules = Modules(self.file, request["files"])
-        with seed_imports(self.seed):
+        with seed_imports(self.seed), watch_paths():
             self.module = run_file(self.file, request["source"])
             self.functions = Functions(self.module, self.seed)
-            self.check_functions()
+            self.check_functions("stream" in request)
             self.restore_generators = save_generators(self.seed)
-            self.data = self.open_data()
+            self.data = self.open_data(request.get("stream"))
+        self.numbers = GlobalNumbers(self.module)
 
-    def open_network(self, steps: int) -> None:
-        """Ends the opening. steps are those of the job, which may follow from the data set."""
-        self.functions.steps = steps
-        with seed_imports(self.seed):
+    def open_network(self, request: ModelRequest) -> None:
+        """Ends the opening. The steps of the job may follow from the data set."""
+        self.functions.steps = request["steps"]
+        self.functions.steps_per_epoch = request["steps_per_epoch"]
+        with seed_imports(self.seed), watch_paths():
             self.network: Network = choose_network(self)(self.functions, self.config, self.device)
 
-    def check_functions(self) -> None:
-        computes = ["init", "gradient"] if hasattr(self.module, "gradient") else ["model", "loss"]
+    def check_functions(self, is_stream: bool) -> None:
+        computes = ["init", "gradient"] if self.functions.has_arrays() else ["model", "loss"]
         for name in ["dataset", *computes]:
             if not self.functions.has(name):
                 raise Refused(
                     f"has no function {name}; "
                     "want dataset, model and loss, or dataset, init and gradient"
                 )
+        if is_stream and not self.functions.has("read"):
+            raise Refused("has no function read; want one, because what.program.stream is true")
         if self.has_recipe and not self.functions.has("optimizer"):
             raise Refused(
                 "has no function optimizer; want one, because what.optimizer.name is program"
             )
 
-    def open_data(self) -> Any:
+    def open_data(self, stream: StreamOptions | None) -> IndexedData | Stream:
         data = self.module.dataset(self.config, *self.sequences)
-        if not hasattr(data, "__len__") or not hasattr(data, "__getitem__"):
-            raise Refused(
-                f"dataset returned a {type(data).__name__}; want an object with len(data) and data[i]",
-                "dataset",
-            )
-        if len(data) == 0:
-            raise Refused("dataset returned no examples", "dataset")
-        return data
+        if stream is None:
+            return IndexedData(data, self.report_example)
+        read = bind_read(self.module.read, self.config)
+        return Stream(StreamParts(data), read, stream, self.report_example)
 
     def begin_call(self, step: int, seed: int) -> None:
         """Sets what the next functions get as step and key, and their random numbers."""
@@ -115,74 +125,74 @@ class Program:
         if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
             watch(lambda *_: self.tell({"compiling": True}))
 
-    def read_examples(self, indices: list[int]) -> list[Any]:
-        """Reads examples. The worker looks for this name in the trace of a process that hangs."""
-        if not hasattr(self.data, "__getitems__"):
-            return [self.read_example(i) for i in indices]
-        try:
-            examples: list[Any] = self.data.__getitems__(indices)
-        except Exception as error:
-            for i in indices:  # one of them may fail alone too
-                self.read_example(i)
-            raise ExampleError(indices, error) from error
-        return examples
-
-    def read_example(self, index: int) -> Any:
-        try:
-            example = self.data[index]
-        except Exception as error:
-            raise ExampleError([index], error) from error
+    def report_example(self) -> None:
         if time.monotonic() > self.next_notice:
             self.tell({"reading": True})
             self.next_notice = time.monotonic() + PROGRESS_INTERVAL
-        return example
 
     def collate(self, examples: list[Any]) -> Any:
         if self.functions.has("collate"):
             return self.functions.call("collate", examples)
         return self.network.collate(examples)
 
-    def read_batch(self, request: ShardRequest) -> Any:
-        # Data and model have numbers of their own, so that data may be read ahead.
-        self.begin_call(request["step"], request["seed"] ^ 1)
-        return self.collate(self.read_examples(request["indices"]))
+    def read_batch(self, request: ShardRequest) -> Batch:
+        def read() -> Batch:
+            # Data and model have numbers of their own, so that data may be read ahead.
+            self.begin_call(request["step"], request["seed"] ^ 1)
+            examples = self.data.read_shard(request)
+            return Batch(self.collate(examples.values), examples.position)
 
-    def write_batch(self, request: ShardRequest, file: int) -> None:
+        return self.numbers.find_cache_keys(read)
+
+    def write_batch(self, request: ReadRequest, file: int) -> ReadAnswer:
         """Reads a batch ahead, for another copy of this process."""
         with open(file, "wb") as out:
-            pickle.dump(self.read_batch(request), out, pickle.HIGHEST_PROTOCOL)
-        self.check_numbers()
+            self.data.keep_shards(request["shards"])
+            batch = self.read_batch(request)
+            out.write(pack_batch(batch))
+        self.numbers.check_values(self.network.function)
+        return {"position": batch.position}
 
-    def call_network(self, request: ShardRequest, file: int | None = None) -> tuple[Loss, Any]:
-        """Returns the loss of a shard, and the gradients of a program that computes them itself.
+    def load_batch(self, request: ShardRequest, file: int | None = None) -> Batch:
+        """Returns the batch that write_batch has written to a file, or reads it."""
+        if file is not None:
+            return unpack_batch(map_memory(file, False))
+        batch = self.read_batch(request)
+        self.data.keep_shards(())
+        # A stream's other batches come from readers, and a pickle may change the layout of arrays.
+        return batch if batch.position is None else unpack_batch(pack_batch(batch))
 
-        file has the batch, if write_batch has read it.
-        """
-        batch = self.read_batch(request) if file is None else pickle.loads(map_memory(file, False))
+    def call_batch(self, request: ShardRequest, value: Any) -> tuple[Loss, Any]:
+        """Returns the loss of a batch, and the gradients of a program that computes them itself."""
         self.begin_call(request["step"], request["seed"])
-        return self.network.call(batch)
+        return self.network.call(value)
+
+    def call_network(self, request: ShardRequest) -> tuple[Loss, Any]:
+        return self.call_batch(request, self.load_batch(request).value)
 
     def compute_loss(self, request: ShardRequest) -> Loss:
         loss = self.call_network(request)[0]
         return loss._replace(total=read_number(loss.total, "the loss", self.network.function))
 
-    def add_gradient(self, request: ShardRequest, file: int | None = None) -> ShardAnswer:
+    def add_gradient(self, request: ShardRequest, batch: Batch) -> ShardAnswer:
         """Adds the gradient of some examples to the worker's memory."""
         network, repeated = self.network, request["repeated"]
         network.begin_shard(request)
         try:
-            loss, gradients = self.call_network(request, file)
+            loss, gradients = self.call_batch(request, batch.value)
             # The worker may overwrite spans that it knows, before they are in the checksum.
             early = request["early"] and not repeated
             extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
         except BaseException:
             network.abandon_shard()
             raise
-        self.check_numbers()
+        self.numbers.check_values(network.function)
         result: ShardAnswer = {
             "loss": float_bits(read_number(loss.total, "the loss", network.function)),
             "count": len(request["indices"]) if loss.divisor is None else self.check_count(loss),
         }
+        if batch.position is not None:
+            result["position"] = batch.position
         if loss.sums is not None:
             self.check_sums()
             extra["sums"] = {name: float_bits(value) for name, value in loss.sums.items()}
@@ -214,34 +224,18 @@ class Program:
                 self.network.function,
             )
 
-    def check_numbers(self) -> None:
-        """Refuses a global number that has changed since the shard before, such as a counter.
-
-        The inspection compares all globals, but sees only the first step.
-        """
-        now = {name: v for name, v in vars(self.module).items() if is_number(type(v))}
-        before = now if self.global_numbers is None else self.global_numbers
-        self.global_numbers = now
-        for name, value in now.items():
-            old = before.get(name)
-            if old is not value and old != value and not name.startswith("__"):
-                raise refuse_global(self.network.function, name)
-
     def evaluate(self, step: int) -> Evaluated:
         """Returns the numbers of the program's evaluate."""
         self.begin_call(step, self.seed)
         # With other numbers than dataset had, a random split would hold out trained examples.
         self.restore_generators()
-        numbers = self.network.evaluate(self.config)
-        if not isinstance(numbers, dict):
-            numbers = {"score": numbers}
-        values = {str(name): read_number(v, name, "evaluate") for name, v in numbers.items()}
+        values = read_metrics(self.network.evaluate(self.config))
         return {"numbers": [{"name": n, "bits": float_bits(v)} for n, v in values.items()]}
 
 
 def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]:
     """Returns the class of a program's network. Only that one's library is imported."""
-    if hasattr(program.module, "gradient"):
+    if program.functions.has_arrays():
         from . import arrayrecipe, arrays
 
         return arrayrecipe.ArrayRecipe if program.has_recipe else arrays.ArrayProgram

@@ -8,9 +8,11 @@ import math
 import time
 from typing import Any
 
+from .data import IndexedData
 from .fingerprint import add_value
 from .program import Program
 from .seeds import seed_libraries
+from .streams import Stream
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
 MAX_EXAMPLES, MAX_BYTES, MAX_SECONDS = 1 << 16, 64 << 20, 5.0
@@ -31,8 +33,10 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     """Returns hashes of ever more examples, spread over the data set, with their numbers.
 
     It reads wanted examples, or, if that is 0, as many as the limits allow. A faster machine may so
-    return more hashes, but no other ones.
+    return more hashes, but no other ones. A stream has one hash, of its parts.
     """
+    if isinstance(program.data, Stream):
+        return [(len(program.data), program.data.parts.digest[:12])]
     size, digest, began = len(program.data), CountingDigest(), time.monotonic()
     stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
     hashes: list[tuple[int, str]] = []
@@ -43,7 +47,7 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
                 return hashes
             seed_libraries(first)
             indices = [i * stride % size for i in range(first, min(first + batch, end))]
-            add_value(digest, read_batch(program, indices))
+            add_value(digest, read_batch(program, program.data, indices))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
         if not wanted and digest.size * end > MAX_BYTES * done:
@@ -51,14 +55,14 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     return hashes
 
 
-def read_batch(program: Program, indices: list[int]) -> Any:
+def read_batch(program: Program, data: IndexedData, indices: list[int]) -> Any:
     """Returns what collate makes of examples, since the hash knows no objects of the program.
 
     An error is left to the step that meets it, which may never come.
     """
     found = None
     with contextlib.suppress(Exception), contextlib.redirect_stdout(None):
-        found = program.read_examples(indices)
+        found = data.read_examples(indices)
         if program.functions.has("collate"):
             found = [found, program.collate(found)]
     return found

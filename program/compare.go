@@ -1,0 +1,58 @@
+package program
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Numerics names what decides the bits of gradients: versions, and a hash of the first gradient.
+func (p *Program) Numerics() string { return p.numericsPrefix() + p.Gradient }
+
+func (p *Program) numericsPrefix() string { return p.Versions + " gradient " }
+
+// compare refuses a program that is not the one which was submitted.
+func (p *Program) compare(w *job.What) error {
+	file, want, unit := filepath.Base(w.Program.File), &w.Program, "examples"
+	if want.Stream {
+		unit = "parts"
+	}
+	differ := func(format string, args ...any) error {
+		return fmt.Errorf("%s: %s where the job was submitted; give all workers the same data and files%s",
+			file, fmt.Sprintf(format, args...), p.nameFiles())
+	}
+	switch here, isMixed := p.Numerics(), w.Mixed == "allow"; {
+	case p.Examples != want.Examples:
+		return differ("dataset has %d %s on this worker, and had %d", p.Examples, unit, want.Examples)
+	case want.Stream && !SameData(p.DataSample, want.DataSample):
+		return differ("the names, order or file sizes of the parts differ on this worker: their hash is %s, and %s", p.DataSample, want.DataSample)
+	case p.Fingerprint != w.DataDigest:
+		return differ("examples, first parameters or constants differ on this worker: digest %s, and %s", p.Fingerprint, w.DataDigest)
+	case !SameData(p.DataSample, want.DataSample) && !isMixed: // collate may compute
+		return differ("examples differ on this worker: their hashes are %s, and %s", p.DataSample, want.DataSample)
+	case here == want.Numerics || isMixed:
+		return nil
+	case strings.HasPrefix(want.Numerics, p.numericsPrefix()):
+		return fmt.Errorf("%s: this worker computes other bits with the same versions: %s, and %s where the job was submitted; "+
+			"want the same files and environment variables, the same kind of processor, or what.mixed: allow%s", file, here, want.Numerics, p.nameFiles())
+	default:
+		return fmt.Errorf("how.python: this worker computes other bits: %s, and %s where the job was submitted; "+
+			"want the same versions and the same kind of processor, job submit --open-on-worker, or what.mixed: allow", here, want.Numerics)
+	}
+}
+
+// nameFiles ends an error with the files that the program has read while it was opened.
+func (p *Program) nameFiles() string {
+	const named = 4
+	if len(p.Files) == 0 {
+		return ""
+	}
+	text := "; here it has read " + printable.Escape(strings.Join(p.Files[:min(named, len(p.Files))], ", "))
+	if more := len(p.Files) - named; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

@@ -1,0 +1,51 @@
+"""The files and folders that a program looks at while it is opened. Errors name them."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+MAX_PATHS = 1000
+EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
+CODE = (".py", ".pyc", ".so")
+
+seen_paths: dict[str, None] = {}  # in order, as the program has spelled them
+
+
+@contextlib.contextmanager
+def watch_paths() -> Iterator[None]:
+    """Records the paths that Python opens or lists, except for its own and those of the system."""
+    watched = set(EVENTS)
+    prefixes = (*(p + "/" for p in (sys.prefix, sys.base_prefix)), "/proc/", "/sys/", "/dev/")
+
+    def record(event: str, arguments: tuple[Any, ...]) -> None:
+        if event in watched and isinstance(arguments[0], (str, os.PathLike)):
+            path = os.fsdecode(arguments[0])
+            is_code = path.endswith(CODE) or "-packages" in path or path in sys.path
+            if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
+                seen_paths[path] = None
+
+    sys.addaudithook(record)
+    try:
+        yield
+    finally:
+        watched.clear()  # Python cannot remove the hook
+
+
+def advise_relative() -> str:
+    """Says where a relative path of the program has led, if it has used one."""
+    for path in seen_paths:
+        if not os.path.isabs(path):
+            return (
+                f"; it looks at {path!r}, and a relative path begins at {os.getcwd()}: "
+                "want an absolute one, or one that begins at __file__"
+            )
+    return ""
+
+
+def list_read() -> list[str]:
+    """Returns the files that the program has opened."""
+    return [os.path.abspath(path) for path in seen_paths if os.path.isfile(path)]
