@@ -84,7 +84,7 @@ func TestRecord(t *testing.T) {
 	r.Answers, r.Metrics = again.askAll(questions), again.listMetrics()
 	text, err := json.Marshal(r)
 	noError(t, err)
-	s.writeFile("record.json", string(text))
+	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here)) // answers name stores
 
 	archive := filepath.Join("testdata", strings.Fields(s.runCommand("version"))[1]+".tar.gz")
 	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
