@@ -25,13 +25,13 @@ const ManifestVersion = 2
 const (
 	inputsVersion = 3 // the manifest has Inputs
 	ownVersion    = 4 // the state is an OwnState
-	streamVersion = 5 // the state has Positions
+	streamVersion = 5 // the state has Positions, or the manifest has Gathered
 )
 
-// versionOf returns the lowest version that can have these inputs and files.
-func versionOf(inputs json.RawMessage, files []FileInfo) int {
+// versionOf returns the lowest version that can have these fields.
+func versionOf(inputs json.RawMessage, gathered bool, files []FileInfo) int {
 	switch {
-	case hasFile(files, PositionsName):
+	case gathered || hasFile(files, PositionsName):
 		return streamVersion
 	case hasFile(files, TreeName):
 		return ownVersion
@@ -69,6 +69,8 @@ type Manifest struct {
 	// Inputs says what the model read, as JSON of dataset.Inputs. It follows from the job. It is
 	// empty for a job without a data set, and in checkpoints of earlier versions.
 	Inputs json.RawMessage
+	// Gathered says that the job has sparse rows or a joint loss. It follows from the job.
+	Gathered bool
 }
 
 // Volatile holds the fields that may differ between two manifests of the same checkpoint.
@@ -113,6 +115,7 @@ type manifestJSON struct {
 	Numerics  string            `json:"numerics"`
 	Libraries map[string]string `json:"libraries,omitempty"`
 	Inputs    json.RawMessage   `json:"inputs,omitempty"`
+	Gathered  bool              `json:"gathered,omitempty"`
 	Files     []FileInfo        `json:"files"`
 	Volatile  Volatile          `json:"volatile"`
 	// Sum is the SHA-256 of this JSON with an empty sum. It protects the bytes that no other hash
@@ -168,8 +171,8 @@ func (m *Manifest) Encode() ([]byte, error) {
 	v.Time = v.Time.UTC().Round(0)
 	v.Host, v.Program = strings.ToValidUTF8(v.Host, "?"), strings.ToValidUTF8(v.Program, "?")
 	j := manifestJSON{
-		versionOf(m.Inputs, files), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries, m.Inputs,
-		files, v, "",
+		versionOf(m.Inputs, m.Gathered, files), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries,
+		m.Inputs, m.Gathered, files, v, "",
 	}
 	b, err := j.encodeWithSum()
 	if err != nil {
@@ -203,7 +206,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err := json.Unmarshal(b, &j); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
-	j.Version = versionOf(j.Inputs, j.Files)
+	j.Version = versionOf(j.Inputs, j.Gathered, j.Files)
 	// Two encodings of one manifest would have two hashes.
 	if again, err := j.encodeWithSum(); err != nil || !bytes.Equal(again, b) {
 		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content",
@@ -211,7 +214,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	m := &Manifest{
 		Step: ringleader.Step(j.Step), Numerics: j.Numerics, Libraries: j.Libraries,
-		Files: j.Files, Volatile: j.Volatile, Inputs: j.Inputs,
+		Files: j.Files, Volatile: j.Volatile, Inputs: j.Inputs, Gathered: j.Gathered,
 	}
 	var errJob, errState error
 	m.Job, errJob = ringleader.ParseDigest(j.Job)

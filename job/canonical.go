@@ -84,5 +84,6 @@ func (w What) Decisive() What {
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.ShuffleBlock = p.Stream, p.ShuffleBlock
+	w.Program.Sparse = p.Sparse
 	return w
 }

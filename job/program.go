@@ -21,6 +21,8 @@ type Program struct {
 	ShuffleBlock int `yaml:"shuffle_block" json:"shuffle_block,omitzero"`
 	// every batch has examples_per_shard examples: an epoch leaves out those that fill no step
 	DropLast bool `yaml:"drop_last" json:"drop_last,omitzero"`
+	// sparse gradients stay sparse: a step costs as much as the rows of tables that it touches
+	Sparse bool `yaml:"sparse" json:"sparse,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
 	// and the next two are not part of the digest.
 	Project string   `yaml:"project" json:"project,omitzero"`
@@ -67,6 +69,9 @@ func (w *What) HasProgram() bool { return w.Program != (Program{}) }
 // HasOwnOptimizer tells whether the program also updates the parameters.
 func (w *What) HasOwnOptimizer() bool { return w.Optimizer.Name == OfProgram }
 
+// Gathers tells whether the workers gather more than the extras of the shards in a step.
+func (w *What) Gathers() bool { return w.Program.Sparse }
+
 // ExampleNoun returns what people call the examples of the job.
 func (w *What) ExampleNoun() string {
 	if w.HasProgram() {
@@ -106,6 +111,10 @@ func (c *checker) checkProgram(w *What) {
 	c.checkProject(p)
 	if w.HasOwnOptimizer() && w.Mixed == "allow" {
 		c.addError("what.mixed", "is \"allow\" with the optimizer of a program; want refuse, because unlike workers would update to other bits")
+	}
+	if p.Sparse && !w.HasOwnOptimizer() {
+		c.addError("what.program.sparse", "is true with what.optimizer.name %q; want %s, because the built-in optimizers update all rows in each step",
+			clipText(w.Optimizer.Name), OfProgram)
 	}
 	if w.Precision != "float32" {
 		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products",

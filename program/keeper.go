@@ -28,6 +28,7 @@ type keeper struct {
 	process *process   // nil: the state is lost
 	kept    training.Kept
 	repeat  *shardRequest // that the next replay computes again, if the process is alone
+	rows    *rowsRequest  // of the coming update, for its replay; nil: the model has no tables
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -45,6 +46,7 @@ type published struct {
 	Summed   []Tensor // nil: as before, and so are the settings
 	Settings json.RawMessage
 	Rate     *float64
+	Norm     float64         // see training.Kept.RowsNorm
 	Proof    json.RawMessage // of an update that is checked
 }
 
@@ -54,6 +56,7 @@ type updateRequest struct {
 	Step   uint64            `json:"step"`
 	Seed   uint64            `json:"seed"`
 	Shards []json.RawMessage `json:"shards"` // the extras of the shards that have examples
+	Count  int64             `json:"count"`  // see training.Update
 	Check  bool              `json:"check"`  // the answer must have a proof
 	Want   json.RawMessage   `json:"want"`   // the proof of another process; nil: none
 }
@@ -87,6 +90,9 @@ func (k *keeper) Restore(ctx context.Context, st *checkpoints.OwnState) (trainin
 		if st, err = k.source.start(); err != nil {
 			return training.Kept{}, &training.JobError{Err: err}
 		}
+	}
+	if err := k.source.program.recallTables(ctx, st); err != nil {
+		return training.Kept{}, asTrainingError(err)
 	}
 	var file *os.File
 	if st != nil {
@@ -165,7 +171,7 @@ func (k *keeper) change(ctx context.Context, request, answer any, files ...*os.F
 
 // follow records a state that the process has published.
 func (k *keeper) follow(answer published) {
-	k.kept.Hash, k.kept.HasRate = answer.Hash, answer.Rate != nil
+	k.kept.Hash, k.kept.HasRate, k.kept.RowsNorm = answer.Hash, answer.Rate != nil, answer.Norm
 	if k.kept.LearningRate = 0; answer.Rate != nil {
 		k.kept.LearningRate = *answer.Rate
 	}
@@ -182,7 +188,8 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.source.program
-	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step))}
+	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
+	p.forgetTables() // before the first replay, which then refuses an optimizer that needs them
 	for _, extra := range u.Extras {
 		if extra != "" {
 			request.Shards = append(request.Shards, json.RawMessage(extra))

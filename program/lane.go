@@ -49,6 +49,7 @@ type Gradient struct {
 	Extra string `json:"extra"` // JSON with named sums, and with what the program's update needs
 	// where the shard of a stream goes on; zero without a stream
 	Position checkpoints.Position `json:"position"`
+	Rows     string               `json:"-"` // see training.Result
 }
 
 // shardRequest asks for the gradient of a shard.
@@ -78,6 +79,13 @@ type shardAnswer struct {
 	Gradient
 	Checksum      *uint32 // of the result, if the shard is to be repeated
 	NaN, Overflow int     // see training.Unfit
+}
+
+// attach takes the parts of an answer.
+func (a *shardAnswer) attach(parts []string) {
+	if len(parts) > 0 {
+		a.Rows = parts[0]
+	}
 }
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {

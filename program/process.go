@@ -42,6 +42,8 @@ type process struct {
 
 	early func(span int) // called when a span of the gradient is complete, before the answer
 
+	attached []string // the parts that have come before the answer to this call
+
 	patience patience      // of this call
 	waited   time.Duration // how long this call has computed
 
@@ -170,6 +172,7 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	stop := context.AfterFunc(ctx, func() { p.kill(syscall.SIGKILL) })
 	defer stop()
 	p.waited = 0
+	defer func() { p.attached = nil }()
 	err := p.send(request, files)
 	var text []byte
 	for err == nil {
@@ -182,6 +185,9 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	}
 	if err != nil {
 		return err
+	}
+	if a, ok := answer.(interface{ attach([]string) }); ok {
+		a.attach(p.attached)
 	}
 	return decodeAnswer(text, answer)
 }
@@ -234,6 +240,9 @@ func (p *process) send(request any, files []*os.File) error {
 	if err != nil {
 		return err
 	}
+	if err := p.sendAttached(request); err != nil {
+		return err
+	}
 	var rights []byte
 	if len(files) > 0 {
 		var fds []int
@@ -250,17 +259,22 @@ func (p *process) send(request any, files []*os.File) error {
 		}
 		message = message[n:]
 	}
-	if _, err := p.conn.Write(message); err != nil {
-		return errEnded
-	}
-	return nil
+	return p.write(message)
 }
 
 func (p *process) receive() ([]byte, error) {
 	p.activity, p.at = activity{}, time.Now()
 	var head [4]byte
-	if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
-		return nil, err
+	for {
+		if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
+			return nil, err
+		}
+		if head != [4]byte{} {
+			break
+		}
+		if err := p.receiveAttached(); err != nil {
+			return nil, err
+		}
 	}
 	text := make([]byte, binary.LittleEndian.Uint32(head[:]))
 	_, err := io.ReadFull(watchedReader{p}, text)

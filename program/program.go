@@ -85,6 +85,8 @@ type Description struct {
 	// gradient.
 	Model  []checkpoints.Constant `json:"model"`
 	Summed []Tensor               `json:"summed"`
+	// With what.program.sparse: the trained weights of the layers that have sparse=True.
+	Tables []string `json:"tables"`
 
 	Files      []string `json:"files"`  // that the program has read while it was opened
 	Notes      []string `json:"notes"`  // what the user should know
@@ -117,8 +119,9 @@ type Program struct {
 	// A lane has written to protected memory, so new ones compare the model after each shard.
 	careful atomic.Bool
 
-	mu     sync.Mutex // of opener and first
-	opener *process
+	mu          sync.Mutex // of first and the fields below
+	opener      *process
+	lacksTables bool // see forgetTables
 
 	releases []func() // of the project and the environment
 
@@ -202,7 +205,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
 		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
-		"project": w.Project, "files": project.ReadHashes(w.Files),
+		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse,
 	}
 	if w.Stream {
 		request["stream"] = newStreamOptions(&o.What)
@@ -326,7 +329,7 @@ func (p *Program) reopen(ctx context.Context) error {
 		return fmt.Errorf("open the program again: its examples, first parameters or constants have changed: digest %s, before %s", again.Fingerprint, p.Fingerprint)
 	}
 	p.opener.end()
-	p.opener = opener
+	p.opener, p.lacksTables = opener, false
 	return nil
 }
 

@@ -85,6 +85,11 @@ func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *o
 	if err := k.source.program.copyFile(grad, mean); err != nil {
 		return answer, err
 	}
+	if k.rows != nil {
+		if err := k.change(ctx, k.rows, nil); err != nil {
+			return answer, err
+		}
+	}
 	request.Want = first.Proof
 	return answer, k.change(ctx, request, &answer, grad)
 }

@@ -33,6 +33,9 @@ var _ training.Source = (*Source)(nil)
 // OpenSource opens a program for a worker. It compares the program with what was found when the job
 // was submitted.
 func OpenSource(ctx context.Context, o Options) (*Source, error) {
+	if o.What.Program.Sparse {
+		return nil, &training.JobError{Err: errors.New("what.program.sparse is true; want false: this build compares no tables")}
+	}
 	p, err := Open(ctx, o)
 	if err != nil {
 		return nil, asTrainingError(err)
@@ -67,6 +70,9 @@ func newSource(p *Program) (_ *Source, err error) {
 	}
 	if o.What.Program.Stream {
 		s.model.Seek = p.seekPositions
+	}
+	if s.model.Tables = o.What.Program.Sparse; s.model.Tables {
+		s.model.Trained = training.SizeOf(p.ModelTensors())
 	}
 	if p.Extras {
 		s.model.Figures = averageSums
@@ -216,7 +222,7 @@ func (g *gradients) Gradient(
 // result returns the result of the shard that has these examples at a step.
 func (g Gradient) result(indices []int, step ringleader.Step) training.Result {
 	res := training.Result{
-		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position,
+		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.Rows,
 		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
 	}
 	if g.Position.Offset > 0 {

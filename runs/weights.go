@@ -40,7 +40,7 @@ func ImportWeights(ctx context.Context, opener backends.Opener, file string, spe
 		return "", err
 	}
 	defer store.Close()
-	manifest := checkpoints.Manifest{Volatile: checkpoints.Volatile{Program: program}}
+	manifest := checkpoints.Manifest{Gathered: spec.What.Gathers(), Volatile: checkpoints.Volatile{Program: program}}
 	dir, err := checkpoints.Write(ctx, store, "", st, text, manifest)
 	if err != nil {
 		return "", backends.WithStoreCode(err)

@@ -88,10 +88,14 @@ func (i *injector) HandleMessage(ctx context.Context, c *cluster.Cluster, m clus
 }
 
 // limitJoin ends the wait for the gang to hear of a new worker, or of a job that takes one. A gang
-// that is itself being replaced does not hear of it.
+// that is itself being replaced does not hear of it. A new worker first opens the job's program,
+// and a short job would end meanwhile.
 func (i *injector) limitJoin(c *cluster.Cluster) {
-	joining := i.joining
-	c.After(time.Second, func(ctx context.Context) error {
+	joining, limit := i.joining, time.Second
+	if spec := &i.plan.Job; !i.lenient && spec.What.HasProgram() {
+		limit += time.Duration(spec.How.Deadlines.Assemble)
+	}
+	c.After(limit, func(ctx context.Context) error {
 		if i.joining != joining {
 			return nil
 		}

@@ -12,27 +12,42 @@ from typing import Any
 
 
 class Channel:
-    """A socket. A message is 4 bytes with a length, and JSON. Open files may come with it."""
+    """A socket. A message is 4 bytes with a length, and JSON. Open files may come with it.
+
+    Its field "attached" travels before it as raw bytes: each part has a length of 0, and 8 bytes
+    with its true length.
+    """
 
     def __init__(self, descriptor: int) -> None:
         self.socket = socket.socket(fileno=descriptor)
 
     def receive(self) -> tuple[Any, list[int]]:
         """Returns the next request (see messages.py) and its files; None: the worker has gone."""
-        head, files, _, _ = socket.recv_fds(self.socket, 4, 4)
-        if len(head) < 4:
+        attached: list[bytearray] = []
+        try:
+            while True:
+                head, files, _, _ = socket.recv_fds(self.socket, 4, 4)
+                if length := int.from_bytes(head + self.read(4 - len(head)), "little"):
+                    return {**json.loads(self.read(length)), "attached": attached}, files
+                attached.append(self.read(int.from_bytes(self.read(8), "little")))
+        except EOFError:
             return None, []
-        (length,) = struct.unpack("<I", head)
-        text = bytearray()
-        while len(text) < length:
-            part = self.socket.recv(length - len(text))
-            if not part:
-                return None, []
-            text += part
-        return json.loads(text), files
 
-    def send(self, message: Mapping[str, object]) -> None:
-        text = json.dumps(message).encode()
+    def read(self, length: int) -> bytearray:
+        content = bytearray(length)
+        rest = memoryview(content)
+        while rest:
+            if not (received := self.socket.recv_into(rest)):
+                raise EOFError
+            rest = rest[received:]
+        return content
+
+    def send(self, message: Mapping[str, Any]) -> None:
+        fields = dict(message)
+        for part in fields.pop("attached", ()):
+            self.socket.sendall(struct.pack("<IQ", 0, len(part)))
+            self.socket.sendall(part)
+        text = json.dumps(fields).encode()
         self.socket.sendall(struct.pack("<I", len(text)) + text)
 
     def close(self) -> None:

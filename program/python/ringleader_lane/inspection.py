@@ -40,6 +40,8 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     network, shards = program.network, request["shards"]
     inspect = inspect_recipe if program.has_recipe else inspect_plain
     answer, gradient = inspect(program, request, file)
+    if request["advise"] and not program.is_sparse and network.function != "gradient":
+        cast("TorchProgram | TorchRecipe", network).advise_sparse()
     results, first_hash = check_gradients(program, shards, gradient)
     answer |= {
         "aliases": network.list_aliases(),
@@ -104,6 +106,8 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     answer["summed"] = summed = keeper.describe()["summed"]
     answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]
     answer["model"] = [describe_tensor(name, t) for name, t in keeper.list_model().items()]
+    if program.is_sparse:
+        answer["tables"] = cast("TorchRecipe", network).list_trained_tables()
     answer["statistics"] = bool(getattr(network, "running", None))
     os.ftruncate(file, 4 * sum(t["shape"][0] for t in summed))
     network.gradient.map_file(os.dup(file))

@@ -135,6 +135,10 @@ class Keeper(abc.ABC):
     def undo_modes(self) -> None:  # noqa: B027  only PyTorch has modes
         """Ends the eval mode of a model that was evaluated in this process."""
 
+    def hash_tables(self) -> list[int]:
+        """Hashes what read_hashes leaves out."""
+        return []
+
     def begin_survey(self, known: Iterable[Any]) -> Survey:
         survey = Survey(self.file, known)
         survey.add_all("the global variable ", vars(self.functions.module))

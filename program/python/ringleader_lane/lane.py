@@ -12,7 +12,7 @@ from .errors import Refused, describe_error
 from .inspection import inspect_program
 from .keeper import Keeper, read_state
 from .keepers import open_keeper
-from .memory import map_parameters
+from .memory import map_parameters, release_memory
 from .messages import (
     BindRequest,
     ConstantsRequest,
@@ -27,6 +27,7 @@ from .messages import (
     Published,
     ReadAnswer,
     ReadRequest,
+    RowsRequest,
     ShardAnswer,
     ShardRequest,
     StartRequest,
@@ -43,6 +44,7 @@ from .words import WordSum
 if TYPE_CHECKING:
     from .arrayrecipe import ArrayRecipe
     from .arrays import ArrayProgram
+    from .torchkeeper import TorchKeeper
     from .torchprogram import TorchProgram
     from .torchrecipe import TorchRecipe
 
@@ -132,7 +134,11 @@ class Lane:
         state = read_state(files[-1] if request["restore"] else None)
         self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.watch_compiler()
+        release_memory()  # of the copies that loading a state makes
         return self.keeper.describe()
+
+    def rows(self, request: RowsRequest) -> Published:
+        return {"hash": cast("TorchKeeper", self.keeper).take_rows(request)}
 
     def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)
@@ -152,14 +158,14 @@ class Lane:
     def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
         """Evaluates in the process that holds the state. spoiled says how that has changed it."""
         keeper = self.keeper
-        before = keeper.survey_program().found
+        before, tables = keeper.survey_program().found, keeper.hash_tables()
         try:
             answer = self.evaluate(request)
         finally:
             keeper.undo_modes()
         try:
             keeper.refuse_changes("evaluate", before)
-            if keeper.read_hashes() != keeper.hashes:
+            if keeper.read_hashes() != keeper.hashes or keeper.hash_tables() != tables:
                 raise Refused("evaluate changes the model that is trained; want a copy", "evaluate")
         except Refused as error:
             return {"spoiled": describe_error(error, self.program.file)}

@@ -56,6 +56,7 @@ class OpenRequest(_OpenOptions):
     seed: int
     device: str  # as PyTorch names it
     recipe: bool  # the program has its own optimizer
+    sparse: bool  # what.program.sparse
     withheld: list[str]  # names of environment variables
     project: str  # its folder; empty: none
     files: dict[str, str]  # see modules.Modules
@@ -97,6 +98,7 @@ class Settings(TypedDict, total=False):
     extra: Any  # get_extra_state() of the layers that define it, as an encoded tree
     stored: list[str]  # the tensors in the state; the others are large, and have their first values
     summed: list[str]  # the parameters in the gradient: all that have required one in some step
+    tables: list[str]  # the parameters whose gradients are rows; only with what.program.sparse
 
 
 class _TensorOptions(TypedDict, total=False):
@@ -165,6 +167,7 @@ class _ShardOptions(Unfit, total=False):
     extra: str  # a ShardExtra
     checksum: int
     position: Position  # where the shard of a stream goes on
+    attached: list[bytes]  # the rows of tables, if the job has what.program.sparse
 
 
 class ShardAnswer(_ShardOptions):
@@ -221,6 +224,7 @@ class Description(TypedDict, total=False):
     aliases: dict[str, str]
     model: list[Constant]
     summed: list[Tensor]
+    tables: list[str]
     notes: list[str]
     sample: str
     files: list[str]
@@ -252,12 +256,21 @@ class Proof(TypedDict):
     attributes: dict[str, str]
 
 
+class RowsRequest(TypedDict):
+    """See training.TableKeeper."""
+
+    step: int
+    compare: bool
+    attached: list[bytearray]  # the rows of each shard
+
+
 class UpdateRequest(TypedDict):
     """See updateRequest in keeper.go."""
 
     step: int
     seed: int
     shards: list[ShardExtra]
+    count: int  # by which the rows are divided
     check: bool
     want: Proof | None
 
@@ -269,6 +282,7 @@ class Published(TypedDict, total=False):
     summed: list[Tensor]
     settings: Settings
     rate: float
+    norm: float  # of the tables' mean gradient
     proof: Proof
 
 

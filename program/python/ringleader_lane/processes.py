@@ -11,7 +11,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, NoReturn, cast
+from typing import NoReturn
 
 from .channel import Channel
 from .errors import (
@@ -26,10 +26,6 @@ from .errors import (
 from .forks import Heritage
 from .messages import Empty, Ended, Failure, LeftOpen, ModelRequest, Opened, OpenRequest, ProcessId
 from .program import Program
-
-if TYPE_CHECKING:
-    from .arrays import ArrayProgram
-    from .torchprogram import TorchProgram
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
 
@@ -73,7 +69,7 @@ class Opener:
         return {"threads": self.heritage.threads, "sockets": self.heritage.sockets}
 
     def forget(self, _: Empty) -> Empty:
-        cast("ArrayProgram | TorchProgram", self.program.network).forget_parameters()
+        self.program.network.forget_parameters()
         return {}
 
     def fork(self, _: Empty, socket: int, crashes: int) -> ProcessId:

@@ -9,7 +9,7 @@ import sys
 import time
 import types
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .channel import map_memory
 from .data import Batch, IndexedData, pack_batch, unpack_batch
@@ -61,6 +61,7 @@ class Program:
         self.config = request["config"]
         self.seed: int = request["seed"]
         self.has_recipe: bool = request["recipe"]  # the program has its own optimizer
+        self.is_sparse: bool = request["sparse"]
         self.has_extras: bool | None = (
             None  # the worker takes them from shards; None: not known yet
         )
@@ -88,6 +89,8 @@ class Program:
         self.functions.steps_per_epoch = request["steps_per_epoch"]
         with seed_imports(self.seed), watch_paths():
             self.network: Network = choose_network(self)(self.functions, self.config, self.device)
+        if self.is_sparse:
+            cast("TorchRecipe", self.network).keep_sparse()
 
     def check_functions(self, is_stream: bool) -> None:
         computes = ["init", "gradient"] if self.functions.has_arrays() else ["model", "loss"]
@@ -99,6 +102,12 @@ class Program:
                 )
         if is_stream and not self.functions.has("read"):
             raise Refused("has no function read; want one, because what.program.stream is true")
+        if self.is_sparse and self.functions.has_arrays():
+            raise Refused(
+                "gradient returns dense arrays; want a PyTorch program with model and loss, or no "
+                "what.program.sparse",
+                "gradient",
+            )
         if self.has_recipe and not self.functions.has("optimizer"):
             raise Refused(
                 "has no function optimizer; want one, because what.optimizer.name is program"
@@ -183,6 +192,7 @@ class Program:
             # The worker may overwrite spans that it knows, before they are in the checksum.
             early = request["early"] and not repeated
             extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
+            attached = cast("TorchRecipe", network).take_attached() if self.is_sparse else []
         except BaseException:
             network.abandon_shard()
             raise
@@ -198,6 +208,8 @@ class Program:
             extra["sums"] = {name: float_bits(value) for name, value in loss.sums.items()}
         if loss.sums is not None or self.has_recipe:
             result["extra"] = json.dumps({"examples": len(request["indices"]), **extra})
+        if attached:
+            result["attached"] = attached
         if repeated:
             result["checksum"] = checksum([result, network.checksum_gradient()])
             if request["want"] not in (None, result["checksum"]):

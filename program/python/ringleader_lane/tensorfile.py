@@ -62,8 +62,7 @@ def load_array(stored: Stored) -> Any:
     return stored.read().copy().view(stored.dtype).reshape(stored.shape)
 
 
-def write_file(file: int, tensors: dict[str, Stored], tree: str = "") -> None:
-    """Writes tensors one at a time, and closes the file."""
+def make_header(tensors: dict[str, Stored], tree: str) -> bytes:
     header: dict[str, Any] = {"__metadata__": {"tree": tree}}
     at = 0
     for name, t in tensors.items():
@@ -71,15 +70,30 @@ def write_file(file: int, tensors: dict[str, Stored], tree: str = "") -> None:
         header[name] = {"dtype": TYPES[t.dtype][0], "shape": t.shape, "data_offsets": offsets}
         at += t.size
     text = json.dumps(header).encode()
+    return struct.pack("<Q", len(text)) + text
+
+
+def pack_tensors(tensors: dict[str, Stored], tree: str = "") -> bytes:
+    """Returns the content of a file."""
+    return b"".join([make_header(tensors, tree), *(t.read() for t in tensors.values())])
+
+
+def write_file(file: int, tensors: dict[str, Stored], tree: str = "") -> None:
+    """Writes tensors one at a time, and closes the file."""
     with open(file, "wb") as out:
-        out.write(struct.pack("<Q", len(text)) + text)
+        out.write(make_header(tensors, tree))
         for t in tensors.values():
             out.write(t.read())
 
 
 def read_file(file: int) -> tuple[dict[str, Stored], str]:
     """Returns the tensors and the tree of a file that the worker has written, and closes it."""
-    content = numpy.frombuffer(map_memory(file, writable=False), numpy.uint8)
+    return unpack_tensors(map_memory(file, writable=False))
+
+
+def unpack_tensors(packed: Any) -> tuple[dict[str, Stored], str]:
+    """Returns the tensors and the tree in the content of a file."""
+    content = numpy.frombuffer(packed, numpy.uint8)
     start = 8 + struct.unpack("<Q", content[:8].tobytes())[0]
     header = json.loads(content[8:start].tobytes())
     tree = header.pop("__metadata__")["tree"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Collection
 from typing import Any
 
 import torch
@@ -12,6 +13,11 @@ from .torchtensors import CPU, Tensors, dense_strides, wrap_memory
 from .words import BLOCK, lay_out
 
 CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
+
+
+def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int]:
+    """Returns the elements of each parameter in the vector. A table has none."""
+    return lay_out({name: 0 if name in tables else p.numel() for name, p in parameters.items()})
 
 
 class TorchGradient:
@@ -50,17 +56,18 @@ class TorchGradient:
             else:
                 runtime.cudaHostUnregister(address)
 
-    def cut(self, parameters: Tensors) -> Tensors:
-        """Returns the gradient of each parameter, in its memory format.
+    def cut(self, parameters: Tensors, tables: Collection[str]) -> Tensors:
+        """Returns the gradient of each parameter that is no table, in its memory format.
 
         Each counts its writes apart, in _version.
         """
-        if self.views.keys() != parameters.keys():
-            sizes = lay_out({name: p.numel() for name, p in parameters.items()})
+        if self.views.keys() != parameters.keys() - tables:
+            sizes = lay_out_dense(parameters, tables)
             parts = self.vector.split(list(sizes.values()))
             self.views = {
                 name: part.as_strided(p.shape, dense_strides(p)).data
                 for (name, p), part in zip(parameters.items(), parts, strict=True)
+                if name not in tables
             }
         return self.views
 

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import base64
+import math
 import mmap
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import numpy
@@ -14,23 +17,34 @@ from .channel import map_memory
 from .errors import Refused
 from .hidden import Survey
 from .keeper import Keeper, State
-from .messages import KeeperOptions, Settings, ShardExtra
+from .messages import KeeperOptions, Published, RowsRequest, Settings, ShardExtra, UpdateRequest
 from .tensorfile import Stored
+from .torchgradient import lay_out_dense
 from .torchparts import Parts, TensorTable
 from .torchrecipe import TorchRecipe, is_like
+from .torchrows import list_declared, refuse_dense
 from .torchsettings import apply_settings, has_extra_state, read_settings
+from .torchtables import SparseTable, add_rows, check_values, explain_dense, hash_rows
 from .torchtensors import (
     CPU,
     Tensors,
+    Visit,
     hash_tensors,
     list_tensors,
     load_tensors,
     replace_tensor,
     store_tensor,
 )
-from .words import lay_out
 
 OF_MODULE = frozenset(vars(torch.nn.Module()))  # attributes that each layer has
+
+
+def refuse_unknown(name: str) -> Refused:
+    return Refused(
+        f"optimizer leaves out {name}, which has a gradient and would never be trained; "
+        "want it in an optimizer, or requires_grad_(False) in model",
+        "optimizer",
+    )
 
 
 class TorchKeeper(Keeper):
@@ -46,7 +60,10 @@ class TorchKeeper(Keeper):
             recipe.map_slots(map_memory(memory, writable=True))
         recipe.move_network()
         self.tensors = list_tensors(self.network)[0]
-        self.stored = self.tensors.keys() - self.constants.keys()
+        self.tables = set(recipe.declared)  # hashes and the dense gradient leave them out
+        self.rows: Tensors = {}  # the gradients of the tables, for the next update
+        self.sparse_layers = list_declared(self.network)
+        self.stored = (self.tensors.keys() - self.constants.keys()) | self.tables
         self.at_home: set[str] = set()  # the tensors that lie in their slots
         self.hashes = self.hash_tensors(self.tensors)
         self.move_home()
@@ -56,16 +73,20 @@ class TorchKeeper(Keeper):
         self.parts = Parts(returned, self.network)
         self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
         self.begin(state)
+        recipe.release_first()
 
     def restore_model(self, state: State) -> None:
         settings = state.tree["settings"]
         self.stored, self.summed = set(settings["stored"]), set(settings["summed"])
+        self.stored |= self.tables
+        if state.tree["job"] == self.job:  # a fork finds its own tables
+            self.tables.update(settings.get("tables", ()))
         self.move_home()
         load_tensors(self.network, state.tensors)
         apply_settings(self.network, settings)
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
-        return TensorTable(self.device, stored)
+        return (SparseTable if self.recipe.rows else TensorTable)(self.device, stored)
 
     def describe_optimizer(self) -> Any:
         return self.parts.describe()
@@ -80,16 +101,52 @@ class TorchKeeper(Keeper):
         return {n: store_tensor(t) for n, t in self.tensors.items() if n in self.stored}
 
     def list_sizes(self) -> dict[str, int]:
-        return lay_out({n: t.numel() for n, t in self.tensors.items() if n in self.summed})
+        summed = {n: t for n, t in self.tensors.items() if n in self.summed}
+        return lay_out_dense(summed, self.tables)
 
-    def hash_tensors(self, tensors: Tensors) -> dict[str, int]:
-        return dict(zip(tensors, hash_tensors(tensors.values(), self.device), strict=True))
+    def hash_tensors(self, tensors: Tensors, visit: Visit = lambda *_: None) -> dict[str, int]:
+        """Returns a hash of each tensor, and 0 for a table."""
+        dense = {name: t for name, t in tensors.items() if name not in self.tables}
+        hashes = zip(dense, hash_tensors(dense.values(), self.device, visit), strict=True)
+        return {**dict.fromkeys(tensors, 0), **dict(hashes)}
+
+    def list_published(self) -> Tensors:
+        """Returns the tensors that the lanes read."""
+        tensors, slots = list_tensors(self.network)[0], self.recipe.slots
+        if slots:
+            tensors.update((name, slots[name]) for name in self.stored)
+        return tensors
+
+    def list_tables(self) -> Tensors:
+        return {name: t for name, t in self.list_published().items() if name in self.tables}
 
     def read_hashes(self) -> dict[str, int]:
-        tensors, slots = list_tensors(self.network)[0], self.recipe.slots
-        if slots:  # what the lanes read
-            tensors.update((name, slots[name]) for name in self.stored)
-        return self.hash_tensors(tensors)
+        return self.hash_tensors(self.list_published())
+
+    def hash_tables(self) -> list[int]:
+        return hash_tensors(self.list_tables().values(), self.device)
+
+    def take_rows(self, request: RowsRequest) -> int:
+        """Adds the rows of the shards. Returns the hash that members compare, or 0."""
+        self.rows = add_rows(request["attached"], self.tensors, self.device)
+        if not request["compare"]:
+            return 0
+        return hash_rows(self.list_tables(), self.rows, request["step"], self.device)
+
+    def update(self, request: UpdateRequest) -> Published:
+        norms = [
+            torch.linalg.vector_norm(g.values().div_(request["count"])) for g in self.rows.values()
+        ]
+        answer = super().update(request)
+        if norms and math.isfinite(norm := math.hypot(*map(float, norms))):
+            answer["norm"] = norm
+        self.rows = {}
+        return answer
+
+    def dump(self, file: int, whole: bool) -> None:
+        for name, table in self.list_tables().items():  # update may write rows without a gradient
+            check_values(name, table.detach(), self.function)
+        super().dump(file, whole)
 
     def move_home(self) -> None:
         """Moves stored tensors to their slots, unless the program has given them other memory."""
@@ -104,8 +161,7 @@ class TorchKeeper(Keeper):
         settings = read_settings(self.network)
         self.summed.update(settings["trained"])
         before, self.finite = self.hashes, set[int]()
-        hashes = hash_tensors(self.tensors.values(), self.device, self.note_finite)
-        self.hashes = dict(zip(self.tensors, hashes, strict=True))
+        self.hashes = self.hash_tensors(self.tensors, self.note_finite)
         self.changed = [name for name in self.tensors if self.hashes[name] != before[name]]
         self.stored.update(self.changed, self.summed)
         for name in self.summed:
@@ -116,6 +172,8 @@ class TorchKeeper(Keeper):
         self.fill_slots()
         settings["stored"] = [name for name in self.tensors if name in self.stored]
         settings["summed"] = [name for name in self.tensors if name in self.summed]
+        if self.recipe.rows:
+            settings["tables"] = [name for name in self.tensors if name in self.tables]
         self.recipe.follow_settings(settings)
         return settings
 
@@ -166,13 +224,16 @@ class TorchKeeper(Keeper):
         self.tensors = list_tensors(self.network)[0]
         parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
         self.recipe.gradient.load()
-        gradients = self.recipe.gradient.cut(parameters)
+        gradients = self.recipe.gradient.cut(parameters, self.tables)
         touched = 0
         for shard in shards:
-            touched |= int(shard["touched"][::-1], 2)
+            touched |= int(shard["touched"][::-1] or "0", 2)
         self.touched = {n: g for i, (n, g) in enumerate(gradients.items()) if touched >> i & 1}
+        for name in self.rows.keys() & self.touched.keys():
+            raise refuse_dense(self.recipe.function, name)
+        self.tables.update(self.rows)
         for name, p in parameters.items():
-            p.grad = self.touched[name].data if name in self.touched else None
+            p.grad = self.touched[name].data if name in self.touched else self.rows.get(name)
         for name in {name for shard in shards for name in shard["buffers"]}:
             self.take_buffer(name, shards)
 
@@ -195,16 +256,37 @@ class TorchKeeper(Keeper):
 
     def apply_gradient(self) -> float | None:
         rate = self.parts.read_rate()
-        if self.functions.has("update"):
-            self.functions.call("update", self.network, self.parts.returned)
-        else:
-            self.parts.step()
+        made_dense = set() if self.recipe.rows else self.sparse_layers
+        with explain_dense(self.function, made_dense), self.check_rows():
+            if self.functions.has("update"):
+                self.functions.call("update", self.network, self.parts.returned)
+            else:
+                self.parts.step()
         # The next shard overwrites the gradient, of which the optimizer may have kept a view.
         vector = self.recipe.gradient.vector
         begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes
         self.parts.copy_views(lambda address: begin <= address < end)
         # A scheduler has set the rate of the next step by now.
         return rate if self.parts.has_scheduler else self.parts.read_rate()
+
+    @contextmanager
+    def check_rows(self) -> Iterator[None]:
+        """Surrounds an update, and is check_update for the rows that have a gradient."""
+        touched = {name: g.indices()[0].clone() for name, g in self.rows.items()}
+
+        def read(name: str) -> torch.Tensor:
+            return self.tensors[name].detach().index_select(0, touched[name])
+
+        known = self.parts.list_known() if touched else None
+        unknown = (n for n in touched if known is not None and id(self.tensors[n]) not in known)
+        before = {name: read(name) for name in unknown if self.rows[name].values().any()}
+        yield
+        for name in touched:
+            check_values(name, read(name), self.function)
+        for name, values in before.items():
+            is_known = id(self.tensors[name]) in (self.parts.list_known() or ())
+            if not is_known and torch.equal(values, read(name)):
+                raise refuse_unknown(name)
 
     def check_update(self, function: str) -> None:
         unknown = (name for name in self.changed if id(self.tensors[name]) not in self.finite)
@@ -218,11 +300,7 @@ class TorchKeeper(Keeper):
         known = self.parts.list_known()
         for name in self.touched.keys() - self.changed if known is not None else ():
             if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():
-                raise Refused(
-                    f"optimizer leaves out {name}, which has a gradient and would never be trained; "
-                    "want it in an optimizer, or requires_grad_(False) in model",
-                    "optimizer",
-                )
+                raise refuse_unknown(name)
 
     def undo_modes(self) -> None:
         apply_settings(self.network, self.settings)

@@ -14,6 +14,7 @@ from .errors import Refused
 from .functions import Functions, Loss, split_loss
 from .spans import Spans
 from .tensorfile import Stored
+from .torchrows import note_sparse
 from .torchtensors import CPU, can_store, list_aliases, list_tensors, move_batch, store_tensor
 from .torchwatch import find_line
 
@@ -99,6 +100,10 @@ class TorchModel:
             )
         if self.device != CPU:
             self.network.to(self.device)
+
+    def advise_sparse(self) -> None:
+        """Makes the next gradients add a note if one of them is sparse."""
+        note_sparse(self.parameters, self.notes, self.function)
 
     def make_tensors(self) -> AbstractContextManager[Any]:
         """Lets the program make new tensors where the network is."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import mmap
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any
 
 import torch
@@ -12,11 +13,12 @@ import torch
 from .errors import Refused
 from .functions import Functions, Loss
 from .keeper import State
-from .memory import drop_writes
+from .memory import drop_writes, release_memory
 from .messages import Settings, ShardExtra, ShardRequest
 from .spans import Spans
 from .torchgradient import TorchGradient
 from .torchmodel import TorchModel
+from .torchrows import Rows, list_declared
 from .torchsettings import apply_settings, read_extra
 from .torchtensors import (
     CPU,
@@ -69,6 +71,31 @@ class TorchRecipe(TorchModel):
         self.watch: Watch | None = None  # None: the next shard prepares the model
         self.hooks: tuple[list[int], Callable[[int], None]] | None = None  # for Spans
         self.pristine: Tensors = {}  # the values of the buffers at the beginning of the step
+        self.rows: Rows | None = None  # None: the job makes sparse gradients dense
+        self.declared: set[str] = set()  # the tables that the model's layers name
+        self.first_step: int | None = None  # that this process has computed
+        self.is_sparing = False  # the watch does not read the tables
+
+    def keep_sparse(self) -> None:
+        """Follows what.program.sparse."""
+        self.rows, self.declared = Rows(), list_declared(self.network)
+
+    def list_trained_tables(self) -> list[str]:
+        """Returns the declared tables that have first values which only step 0 needs."""
+        return [name for name in self.parameters if name in self.declared]
+
+    def release_first(self) -> None:
+        """Gives up the first values of tables. Memory that is never written costs nothing."""
+        for name in self.list_trained_tables():
+            self.first[name] = torch.empty_like(self.first[name])
+        release_memory()
+
+    def forget_parameters(self) -> None:
+        """Is release_first for the process that has opened the program."""
+        self.release_first()
+        for name in self.list_trained_tables():
+            replace_tensor(self.network, name, self.first[name])
+        release_memory()
 
     def first_values(self) -> dict[str, Any]:
         return {name: store_tensor(t).read() for name, t in self.first.items()}
@@ -119,8 +146,9 @@ class TorchRecipe(TorchModel):
                 replace_tensor(
                     self.network, name, value.clone() if name in buffers & stored else value
                 )
+            self.release_first()
         tensors = list_tensors(self.network)[0]
-        self.pristine = {}
+        self.pristine, self.is_sparing = {}, False
         for name in buffers:
             if self.slots and name in stored:
                 self.pristine[name] = self.slots[name]
@@ -149,13 +177,31 @@ class TorchRecipe(TorchModel):
             if self.careful:
                 drop_writes(self.memory)
             self.restore_buffers(self.pristine.keys() & self.settings["stored"])
-        if is_new or (request["load"] and self.slots):
+        if self.spare_tables(request["step"]) or is_new or (request["load"] and self.slots):
             self.watch.renew()
-        self.gradients = self.gradient.cut(self.parameters)
+        self.gradients = self.gradient.cut(self.parameters, self.settings.get("tables", ()))
         if request["clear"] or self.device != CPU:
             self.gradient.vector.zero_()
         for name, p in self.parameters.items():
-            p.grad = self.gradients[name]
+            p.grad = self.gradients.get(name)
+
+    def spare_tables(self, step: int) -> bool:
+        """Stops the watch from hashing the tables after the first step of this process.
+
+        A write then ends a lane, and the next process finds it in its first step. A GPU has no such
+        protection, so there only writes that PyTorch counts are found. Returns whether it acted.
+        """
+        assert self.watch is not None
+        self.first_step = step if self.first_step is None else self.first_step
+        tables = set(self.settings.get("tables", ())) - self.watch.edges.keys()
+        if step == self.first_step or self.is_sparing or not tables:
+            return False
+        if self.slots:
+            self.watch.protect(tables, read_only=())
+        else:
+            self.watch.counted = tables
+        self.is_sparing = True
+        return True
 
     def restore_buffers(self, names: Any) -> None:
         assert self.watch is not None
@@ -167,8 +213,13 @@ class TorchRecipe(TorchModel):
     ) -> ShardExtra:
         """Adds the gradient. Returns which parameters have one, and the buffers' new values."""
         versions = [g._version for g in self.gradients.values()]
-        self.run_backward(loss.total, early)
-        touched = (g._version != v for g, v in zip(self.gradients.values(), versions, strict=True))
+        summed = {name: self.parameters[name] for name in self.gradients}
+        with self.rows.watch(summed) if self.rows else nullcontext():
+            self.run_backward(loss.total, early)
+        touched = (
+            g._version != v and not (self.rows and name in self.rows.aside)
+            for (name, g), v in zip(self.gradients.items(), versions, strict=True)
+        )
         extra: ShardExtra = {"touched": "".join("1" if t else "0" for t in touched), "buffers": {}}
         for name, (p, flag) in self.flags.items():
             if p.requires_grad != flag or (p.grad is not None and name not in self.parameters):
@@ -187,6 +238,13 @@ class TorchRecipe(TorchModel):
             self.restore_buffers([name])
             replace_tensor(self.network, name, held)
         return extra
+
+    def take_attached(self) -> list[bytes]:
+        """Returns what the last shard gives the worker beside its dense gradient."""
+        if self.rows is None:
+            return []
+        tables = {n: p for n, p in self.parameters.items() if n not in self.gradients}
+        return [self.rows.pack(tables, self.function)]
 
     def explain_change(self, name: str) -> str:
         if name in self.flags:

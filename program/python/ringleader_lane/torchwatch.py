@@ -29,6 +29,7 @@ class Watch:
         self.tensors = {**stored, **self.caches}
         self.held = {name: t.detach() for name, t in self.tensors.items()}  # keeps the memory
         self.edges: dict[str, list[memoryview]] = {}  # what is open of the protected tensors
+        self.counted: set[str] = set()  # tensors that are judged by PyTorch's count of writes
         self.marks: dict[str, Any] = {}
 
     def protect(self, names: Collection[str], read_only: Collection[str]) -> None:
@@ -44,10 +45,11 @@ class Watch:
         self.marks = self.mark_tensors()
 
     def mark_tensors(self) -> dict[str, Any]:
-        whole = [name for name in self.held if name not in self.edges]
+        whole = [name for name in self.held if name not in self.edges and name not in self.counted]
         hashes = hash_tensors((self.held[name] for name in whole), self.device)
         edges = {name: list(map(hash_memory, parts)) for name, parts in self.edges.items()}
-        return {**dict(zip(whole, hashes, strict=True)), **edges}
+        counts = {name: self.held[name]._version for name in self.counted}
+        return {**dict(zip(whole, hashes, strict=True)), **edges, **counts}
 
     def find_changes(self) -> dict[str, torch.Tensor | None]:
         """Returns the tensors that have other values, by name; None: it is gone.

@@ -20,7 +20,8 @@ ALIGNMENT = 16  # elements; fast kernels want tensors at multiples of 64 bytes
 def lay_out(sizes: dict[str, int]) -> dict[str, int]:
     """Returns the elements that each tensor takes in the gradient, which has whole blocks."""
     padded = {name: size + -size % ALIGNMENT for name, size in sizes.items()}
-    padded[next(reversed(padded))] += -sum(padded.values()) % BLOCK
+    total = sum(padded.values())  # 0 if the model has only tables
+    padded[next(reversed(padded))] += -total % BLOCK if total else BLOCK
     return padded
 
 

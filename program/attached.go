@@ -1,0 +1,79 @@
+package program
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+	"unsafe"
+)
+
+// Rows and encoded values are too large for JSON. They travel before their message as raw bytes:
+// each part has the length 0, and then 8 bytes with its true length.
+
+// attachments is embedded in the requests and answers that have such parts.
+type attachments struct{ parts []string }
+
+func (a attachments) listAttached() []string { return a.parts }
+
+func (a *attachments) attach(parts []string) { a.parts = parts }
+
+// maxAttached bounds the memory that a program can make the worker allocate for one part.
+const maxAttached = 16 << 30
+
+// sendAttached sends the parts of a request, if it has any.
+func (p *process) sendAttached(request any) error {
+	r, ok := request.(interface{ listAttached() []string })
+	if !ok {
+		return nil
+	}
+	for _, part := range r.listAttached() {
+		if err := p.write(binary.LittleEndian.AppendUint64(make([]byte, 4), uint64(len(part)))); err != nil {
+			return err
+		}
+		if err := p.write(unsafe.Slice(unsafe.StringData(part), len(part))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write sends bytes, and ends a process that does not read them.
+func (p *process) write(b []byte) error {
+	p.activity, p.at = activity{}, time.Now()
+	defer func() { _ = p.conn.SetWriteDeadline(time.Time{}) }() // fails only on a closed socket
+	for {
+		if err := p.conn.SetWriteDeadline(time.Now().Add(watchInterval)); err != nil {
+			return errEnded
+		}
+		n, err := p.conn.Write(b)
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return errEnded
+		}
+		if err := p.watch(); err != nil {
+			return err
+		}
+		b = b[n:]
+	}
+}
+
+// receiveAttached reads a part after its length of 0.
+func (p *process) receiveAttached() error {
+	var head [8]byte
+	if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
+		return err
+	}
+	length := binary.LittleEndian.Uint64(head[:])
+	if length > maxAttached {
+		return fmt.Errorf("the program sends %d bytes of a shard; want at most %d: lower what.examples_per_shard", length, maxAttached)
+	}
+	part := make([]byte, length)
+	_, err := io.ReadFull(watchedReader{p}, part)
+	p.attached = append(p.attached, unsafe.String(unsafe.SliceData(part), len(part)))
+	return err
+}

@@ -1,0 +1,56 @@
+package program
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+var _ training.TableKeeper = (*keeper)(nil)
+
+// rowsRequest gives the keeper's process the rows of all shards, for its next update.
+type rowsRequest struct {
+	Op      string `json:"op"`
+	Step    uint64 `json:"step"`
+	Compare bool   `json:"compare"`
+	attachments
+}
+
+// TakeRows implements training.TableKeeper.
+func (k *keeper) TakeRows(ctx context.Context, step ringleader.Step, rows []string, compare bool) (uint64, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.rows = &rowsRequest{Op: "rows", Step: uint64(step), Compare: compare, attachments: attachments{rows}}
+	var answer published
+	err := k.change(ctx, k.rows, &answer)
+	return answer.Hash, asTrainingError(err)
+}
+
+// forgetTables releases the first values of the tables in the process that has opened the program.
+// A state has all their rows, so only a keeper without one needs them again.
+func (p *Program) forgetTables() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.Tables) > 0 && !p.lacksTables {
+		p.lacksTables = true
+		// If the process is dead, the next fork finds that out.
+		_ = p.opener.call(context.Background(), map[string]any{"op": "forget"}, nil)
+	}
+}
+
+// recallTables opens the program again if a keeper that begins with a state, which may be nil,
+// needs first values that forgetTables has released.
+func (p *Program) recallTables(ctx context.Context, st *checkpoints.OwnState) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isMissing := func(table string) bool {
+		return !slices.ContainsFunc(st.Model, func(t checkpoints.RawTensor) bool { return t.Name == table })
+	}
+	if !p.lacksTables || st != nil && len(st.Tree) > 0 && !slices.ContainsFunc(p.Tables, isMissing) {
+		return nil
+	}
+	return p.reopen(ctx)
+}
