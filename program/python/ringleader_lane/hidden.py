@@ -14,7 +14,7 @@ from types import FunctionType, SimpleNamespace
 from typing import Any
 
 from .errors import MODULE
-from .fingerprint import checksum, generator_state
+from .fingerprint import checksum, generator_state, split_tensor
 
 MAX_DEPTH = 5
 MAX_PARTS = 64  # that are looked at, of a container
@@ -82,7 +82,9 @@ class Survey:
 
 
 def describe_array(array: Any) -> str:
-    with contextlib.suppress(Exception):  # sparse, or of an unknown library
+    with contextlib.suppress(Exception):  # of an unknown library
+        if hasattr(array, "is_nested") and (parts := split_tensor(array))[0] is not array:
+            return " ".join(map(describe_array, parts[:MAX_PARTS]))
         stride = 1
         while math.prod(-(-size // stride) for size in array.shape) > MAX_ELEMENTS:
             stride *= 2

@@ -183,6 +183,7 @@ class Keeper(abc.ABC):
         """Applies the mean gradient. With check, the answer has a proof for a replay."""
         self.take_gradient(request["shards"])
         before, settings = self.survey_program().found, self.settings
+        loaded = self.survey_optimizer().found if request["check"] else {}
         rate = self.apply_gradient()
         self.refuse_changes(self.function, before)
         self.settings = self.publish(self.function)
@@ -193,7 +194,7 @@ class Keeper(abc.ABC):
         if rate is not None and abs(rate) < float("inf"):
             answer["rate"] = rate
         if request["check"]:
-            answer["proof"] = self.make_proof()
+            answer["proof"] = self.make_proof(loaded)
         if request["want"]:
             self.compare_proofs(request["want"], answer["proof"])
         return answer
@@ -231,11 +232,11 @@ class Keeper(abc.ABC):
         tensors, tree = self.collect_state(whole)
         write_file(file, tensors, json.dumps(tree))
 
-    def make_proof(self) -> Proof:
+    def make_proof(self, before: dict[str, str]) -> Proof:
         tensors, tree = self.collect_state(whole=True)
         state = {name: str(hash_memory(t.read())) for name, t in tensors.items()}
         state["its numbers"] = hashlib.sha256(json.dumps(tree).encode()).hexdigest()
-        return {"state": state, "attributes": self.survey_optimizer().found}
+        return {"state": state, "attributes": self.survey_optimizer().found, "before": before}
 
     def compare_proofs(self, old: Proof, new: Proof) -> None:
         """Refuses a program whose update has given this process another state than the old one.
@@ -248,6 +249,8 @@ class Keeper(abc.ABC):
         if not differing:
             both = old["attributes"].keys() & new["attributes"].keys()
             attributes = [a for a in attributes if a in both and not a.startswith("len(")]
+        else:  # a flag that the first call of a process sets is equal afterwards
+            attributes += list_changes(old["before"], new["before"])
         if attributes:
             raise Refused(
                 f"optimizer keeps {attributes[0]} outside of state_dict(), so a worker that joins "

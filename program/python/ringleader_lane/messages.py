@@ -254,6 +254,7 @@ class Proof(TypedDict):
 
     state: dict[str, str]
     attributes: dict[str, str]
+    before: dict[str, str]  # the attributes before the update
 
 
 class RowsRequest(TypedDict):

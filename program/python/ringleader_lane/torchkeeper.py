@@ -16,6 +16,7 @@ import torch
 from .channel import map_memory
 from .errors import Refused
 from .hidden import Survey
+from .intervals import note_missing_interval
 from .keeper import Keeper, State
 from .messages import KeeperOptions, Published, RowsRequest, Settings, ShardExtra, UpdateRequest
 from .tensorfile import Stored
@@ -71,6 +72,8 @@ class TorchKeeper(Keeper):
             load_tensors(self.network, state.tensors, more_rows=True)
         returned = self.functions.call("optimizer", self.network, recipe.config)
         self.parts = Parts(returned, self.network)
+        if not self.functions.has("update"):
+            recipe.notes += note_missing_interval(returned, self.parts.intervals)
         self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
         self.begin(state)
         recipe.release_first()
@@ -261,7 +264,7 @@ class TorchKeeper(Keeper):
             if self.functions.has("update"):
                 self.functions.call("update", self.network, self.parts.returned)
             else:
-                self.parts.step()
+                self.parts.step(self.functions.step, self.functions.steps_per_epoch)
         # The next shard overwrites the gradient, of which the optimizer may have kept a view.
         vector = self.recipe.gradient.vector
         begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes

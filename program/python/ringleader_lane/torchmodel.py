@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import linecache
 import os
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
@@ -15,7 +16,16 @@ from .functions import Functions, Loss, split_loss
 from .spans import Spans
 from .tensorfile import Stored
 from .torchrows import note_sparse
-from .torchtensors import CPU, can_store, list_aliases, list_tensors, move_batch, store_tensor
+from .torchtensors import (
+    CPU,
+    can_store,
+    is_strided,
+    list_aliases,
+    list_tensors,
+    move_batch,
+    move_module,
+    store_tensor,
+)
 from .torchwatch import find_line
 
 torch.set_num_threads(1)
@@ -25,6 +35,25 @@ torch.set_num_interop_threads(1)
 torch.set_deterministic_debug_mode("error")
 # Filling new memory would cost time in each operator.
 torch.utils.deterministic.fill_uninitialized_memory = False  # type: ignore[attr-defined]
+
+
+def refuse_scaling(scaler: Any, outputs: Any) -> Any:
+    """Takes the place of GradScaler.scale.
+
+    Only update could change the scale, so the lanes would go on with the first one.
+    """
+    if scaler.is_enabled():
+        raise Refused(
+            "loss uses a GradScaler, which is not possible: a job skips no step, and its shards "
+            "would not learn of a new scale; want torch.autocast with dtype=torch.bfloat16, "
+            "which needs none",
+            "loss",
+        )
+    return outputs
+
+
+Scaler: Any = getattr(torch.amp, "GradScaler", torch.cuda.amp.GradScaler)  # before PyTorch 2.3
+Scaler.scale = refuse_scaling
 
 
 class TorchModel:
@@ -53,6 +82,7 @@ class TorchModel:
             layer.eval()
         # with the function that each is about
         self.notes = note_woken(self.network, resting) if was_training else []
+        self.notes += note_unstored(self.network)
         named = self.network.named_parameters()
         self.parameters: dict[str, torch.Tensor] = {n: p for n, p in named if p.requires_grad}
         for name, p in self.parameters.items():
@@ -99,7 +129,7 @@ class TorchModel:
                 local=True,
             )
         if self.device != CPU:
-            self.network.to(self.device)
+            move_module(self.network, self.device)
 
     def advise_sparse(self) -> None:
         """Makes the next gradients add a note if one of them is sparse."""
@@ -154,7 +184,15 @@ class TorchModel:
     def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
         """Returns an error at the line of loss that changes a tensor. again calls loss."""
         file = os.fspath(self.functions.module.__file__ or "")
-        return Refused(text, "loss", line=find_line(self.network, name, file, again))
+        line = find_line(self.network, name, file, again)
+        layer = self.network.get_submodule(name.rpartition(".")[0])
+        if getattr(layer, "max_norm", None) or "max_norm" in linecache.getline(file, line or 0):
+            text = (
+                f"loss changes {name}, because max_norm rescales the rows that a shard looks up; "
+                "want no max_norm, and weight.data.renorm_(2, 0, limit) in a function update, or "
+                "vectors that loss normalizes"
+            )
+        return Refused(text, "loss", line=line)
 
     def evaluate(self, config: Any) -> Any:
         self.network.eval()
@@ -204,6 +242,17 @@ def list_frozen_parts(network: torch.nn.Module) -> list[torch.nn.Module]:
         child
         for child in children
         if not child.training and {p.requires_grad for p in child.parameters()} == {False}
+    ]
+
+
+def note_unstored(network: torch.nn.Module) -> list[tuple[str, str]]:
+    """Names the tensors that state_dict has, and checkpoints do not."""
+    text = "in a sparse or jagged layout, which checkpoints and exports leave out"
+    return [
+        ("model", f"model has {name} {text}; load an export with strict=False")
+        for prefix, layer in network.named_modules()
+        for name, t in layer.named_buffers(prefix, recurse=False)
+        if not is_strided(t) and name.rpartition(".")[2] not in layer._non_persistent_buffers_set
     ]
 
 

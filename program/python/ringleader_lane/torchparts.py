@@ -9,6 +9,7 @@ import numpy
 import torch
 
 from .errors import Refused, is_local
+from .intervals import is_setting, read_intervals
 from .keeper import ArrayTable, Place
 from .tensorfile import Stored, load_array, store_array
 from .torchtensors import can_store, dense_strides, load_tensor, store_tensor
@@ -27,8 +28,9 @@ class Parts:
         self.parts = dict(list_parts(returned, ""))
         self.optimizers = {n: p for n, p in self.parts.items() if hasattr(p, "param_groups")}
         self.has_scheduler = any(hasattr(part, "optimizer") for part in self.parts.values())
+        self.intervals = read_intervals(returned)
 
-    def step(self) -> None:
+    def step(self, step: int, steps_per_epoch: int) -> None:
         """Is the update of a program that has no function update."""
         stepping = [part for part in self.parts.values() if hasattr(part, "step")]
         if not stepping:
@@ -36,6 +38,9 @@ class Parts:
                 "optimizer returned nothing with step(); want a function update", "optimizer"
             )
         for part in stepping:
+            interval = self.intervals.get(id(part))
+            if interval and not interval.is_due(step, steps_per_epoch):
+                continue
             try:
                 part.step()
             except Exception as error:
@@ -118,11 +123,12 @@ def list_parts(value: Any, name: str) -> Iterator[tuple[str, Any]]:
         yield name or "0", value
     elif isinstance(value, (Mapping, list, tuple)):
         for key, part in value.items() if isinstance(value, Mapping) else enumerate(value):
-            yield from list_parts(part, f"{name}.{key}" if name else f"{key}")
+            if not (isinstance(value, Mapping) and is_setting(value, key)):
+                yield from list_parts(part, f"{name}.{key}" if name else f"{key}")
     elif value is not None:
         raise Refused(
-            f"optimizer returned a {type(value).__name__}, whose state a checkpoint cannot store; "
-            "want objects with state_dict and load_state_dict, alone or in a list or dict",
+            f"optimizer returned a {type(value).__name__}{name and ' as ' + name}, whose state a "
+            "checkpoint cannot store; want objects with state_dict and load_state_dict, alone or in a list or dict",
             "optimizer",
         )
 
@@ -133,7 +139,18 @@ def keep_types(optimizer: torch.optim.Optimizer, state: dict[str, Any]) -> None:
     parameters = (p for group in optimizer.param_groups for p in group["params"])
     for number, p in zip(numbers, parameters, strict=True):
         if number in state["state"]:
-            optimizer.state[p] = state["state"][number]
+            optimizer.state[p] = move_like(state["state"][number], optimizer.state[p])
+
+
+def move_like(value: Any, loaded: Any) -> Any:
+    """Moves tensors to the devices that load_state_dict has chosen: a run may go on on a GPU."""
+    if isinstance(value, torch.Tensor) and isinstance(loaded, torch.Tensor):
+        return value.to(loaded.device)
+    if type(value) is dict and isinstance(loaded, dict):
+        return {key: move_like(part, loaded.get(key)) for key, part in value.items()}
+    if type(value) in (list, tuple) and type(loaded) is type(value) and len(loaded) == len(value):
+        return type(value)(map(move_like, value, loaded))
+    return value
 
 
 class TensorTable(ArrayTable):

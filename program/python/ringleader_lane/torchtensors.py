@@ -14,6 +14,7 @@ import numpy
 import torch
 
 from .errors import Refused
+from .fingerprint import split_tensor
 from .memory import KEYS, ROW, hash_memory, view_memory
 from .tensorfile import OPTIMIZER, TYPES, Stored
 
@@ -28,7 +29,8 @@ Visit = Callable[[torch.Tensor, memoryview], None]
 def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
     """Returns the parameters and buffers that state_dict has, and the other buffers.
 
-    A tensor with several names has only the first.
+    A tensor with several names has only the first. Sparse and jagged ones count as others: no
+    checkpoint has them, so they must keep their first values.
     """
     stored: Tensors = {}
     others: Tensors = {}
@@ -37,9 +39,27 @@ def list_tensors(network: torch.nn.Module) -> tuple[Tensors, Tensors]:
         for key, t in (*layer._parameters.items(), *layer._buffers.items()):
             if t is not None and id(t) not in seen:
                 seen.add(id(t))
-                kind = others if key in layer._non_persistent_buffers_set else stored
+                is_stored = is_strided(t) and key not in layer._non_persistent_buffers_set
+                kind = stored if is_stored else others
                 kind[f"{prefix}.{key}" if prefix else key] = t
     return stored, others
+
+
+def is_strided(t: torch.Tensor) -> bool:
+    return t.layout == torch.strided and not t.is_nested
+
+
+def move_module(network: torch.nn.Module, device: torch.device) -> None:
+    """Is network.to(device), which would give each layer its own copy of a shared buffer."""
+    places = [
+        (layer._buffers, key, buffer)
+        for layer in network.modules()
+        for key, buffer in layer._buffers.items()
+    ]
+    network.to(device)
+    moved: dict[int, torch.Tensor | None] = {}
+    for buffers, key, buffer in places:
+        buffers[key] = moved.setdefault(id(buffer), buffers[key])
 
 
 def list_aliases(network: torch.nn.Module) -> dict[str, str]:
@@ -115,8 +135,11 @@ def hash_tensors(
 
     On a CPU, visit gets each tensor and its bytes while they are in the cache, on any thread.
     """
+    tensors = list(tensors)
+    if not all(map(is_strided, tensors)):
+        return [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
     if device == CPU:
-        return hash_on_host(list(tensors), visit)
+        return hash_on_host(tensors, visit)
     keys = torch.from_numpy(KEYS.view(numpy.int64)).to(device)
     hashes = [hash_on_device(flat_bytes(t), keys) for t in tensors]
     return list(torch.stack(hashes).to(CPU).tolist()) if hashes else []
@@ -124,6 +147,8 @@ def hash_tensors(
 
 def hash_on_device(data: torch.Tensor, keys: torch.Tensor) -> torch.Tensor:
     """Hashes bytes by the sums of their rows and columns, which need no copy of the bytes."""
+    if not len(data):
+        return keys.new_zeros(())
     whole = len(data) // (8 * ROW) * 8 * ROW if data.storage_offset() % 8 == 0 else 0
     rest = data[whole:].long()
     if whole:

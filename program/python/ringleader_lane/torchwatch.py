@@ -10,8 +10,9 @@ from typing import Any
 
 import torch
 
+from .fingerprint import checksum, split_tensor
 from .memory import hash_memory, protect_memory
-from .torchtensors import CPU, hash_tensors, is_dense, list_tensors, replace_tensor
+from .torchtensors import CPU, hash_tensors, is_dense, is_strided, list_tensors, replace_tensor
 
 MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
 
@@ -37,8 +38,10 @@ class Watch:
         for name, t in self.held.items():
             if name in read_only:
                 self.edges[name] = []
-            elif name in names and is_dense(t):
-                self.edges[name] = protect_memory(t.data_ptr(), t.nbytes)
+            elif name in names and all(map(is_dense, parts := split_tensor(t))):
+                self.edges[name] = [
+                    e for p in parts for e in protect_memory(p.data_ptr(), p.nbytes)
+                ]
 
     def renew(self) -> None:
         """Takes the present values for the right ones."""
@@ -63,7 +66,7 @@ class Watch:
         }
         for name, held in self.held.items():
             now = stored.get(name, caches.get(name))
-            if now is None or now.shape != held.shape or now.dtype != held.dtype:
+            if now is None or describe_form(now) != describe_form(held):
                 if name not in self.caches:
                     changes[name] = now
             elif marks[name] != self.marks[name] or self.is_replaced(name, now):
@@ -75,12 +78,22 @@ class Watch:
         held = self.held[name]
         if now is not self.tensors[name] and self.tensors[name].requires_grad:
             return True
-        if now.data_ptr() == held.data_ptr():
+        if list_addresses(now) == list_addresses(held):
             return False
+        if not is_strided(now):
+            return checksum(now) != checksum(held)
         first, second = hash_tensors([now.contiguous(), held.contiguous()], self.device)
         if first == second:  # as after LSTM.flatten_parameters
             replace_tensor(self.network, name, held)
         return first != second
+
+
+def describe_form(t: torch.Tensor) -> tuple[Any, ...]:
+    return t.size(0) if t.is_nested else t.shape, t.dtype, t.layout
+
+
+def list_addresses(t: torch.Tensor) -> list[int]:
+    return [part.data_ptr() for part in split_tensor(t)]
 
 
 def find_line(
@@ -93,8 +106,9 @@ def find_line(
         t = stored.get(name, caches.get(name))
         if t is None:
             return None
-        values = hash_tensors([t.to(CPU)], CPU) if t.nbytes <= MAX_TRACED else None
-        return t.data_ptr(), t._version, t.requires_grad, values
+        is_small = sum(part.nbytes for part in split_tensor(t)) <= MAX_TRACED
+        values = hash_tensors([t.to(CPU)], CPU) if is_small else None
+        return list_addresses(t), t._version, t.requires_grad, values
 
     before = probe()
     lines: list[int] = []  # has the line that runs
