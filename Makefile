@@ -51,6 +51,11 @@ chaos: build ## inject random faults into clusters of real processes and compare
 	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED) \
 		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}"
 
+CUT_EVERY ?= 1
+.PHONY: test-cuts
+test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write; 15 minutes (CUT_EVERY=10: at every tenth)
+	go test ./e2e/fates -count=1 -timeout 2h -run TestEveryCut -cut-every $(CUT_EVERY)
+
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted

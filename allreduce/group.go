@@ -62,6 +62,15 @@ func (g *Group) Rank() ringleader.Rank { return g.cfg.Rank }
 // Size returns the number of members.
 func (g *Group) Size() int { return g.cfg.Size }
 
+// FramesReceived returns how many frames this member has received. No member can complete an
+// operation of which another member has received no frame.
+func (g *Group) FramesReceived() uint64 {
+	if g.prev == nil {
+		return 0
+	}
+	return g.prev.frames.Load()
+}
+
 // LongSum returns the size in bytes from which on a sum uses the whole bandwidth of the links. In a
 // shorter sum, a member waits for its next segment longer than the segment travels. The size is 0
 // without Config.SplitSegments.

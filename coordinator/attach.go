@@ -109,7 +109,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	a.sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Registered{Registered: &rpcpb.Registered{
 		Term: l.term, HeartbeatMs: l.c.cfg.Heartbeat.Milliseconds(), Stores: l.c.cfg.Stores,
 	}}})
-	return l.onDispute(a.sess, h.GetJobId(), h.GetGeneration(), h.GetDispute())
+	return l.recordDoubts(id, h)
 }
 
 // detachWorker records the end of a worker's stream.

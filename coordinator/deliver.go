@@ -134,7 +134,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 	a := &rpcpb.Assign{
 		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec,
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
-		RingClear: g.RingClear, SplitSegments: g.SplitSegments,
+		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Discards: g.Discards,
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

@@ -100,7 +100,11 @@ func checkStep(step, least int64) error {
 
 func checkHolding(h *rpcpb.Holding) error {
 	err := errors.Join(checkName("job id", h.GetJobId()), checkStep(h.GetStep(), -1),
-		checkText("culprit", h.GetCulprit(), maxName), checkDigests(h.GetDispute().GetDigests()))
+		checkText("culprit", h.GetCulprit(), maxName), checkDigests(h.GetDispute().GetDigests()),
+		checkText("digest", h.GetDigest(), maxName), checkText("open digest", h.GetOpenDigest(), maxName))
+	if n := len(h.GetDoubted()); n > state.MaxWorkers {
+		err = errors.Join(err, fmt.Errorf("%d doubted ranks: want at most %d", n, state.MaxWorkers))
+	}
 	if err != nil {
 		return fmt.Errorf("holding: %w", err)
 	}

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
@@ -23,7 +24,9 @@ func (l *leadership) onLeft(sess *session, m *rpcpb.Holding) error {
 		w.Prepared = "" // the worker has to show that it is ready before a gang regroups for it
 	}
 	h := w.Holding
-	if h.Job != m.JobId || m.Generation >= h.Generation {
+	if j := l.jobOfMember(m.JobId, h.Generation, sess.id); j != nil && m.Draining && m.Generation < h.Generation && !h.Left && !state.Current(j).StoreOnly {
+		w.Holding = scheduledHolding(refusedHolding(state.Current(j), sess.id, m), l.c.cfg.Now())
+	} else if h.Job != m.JobId || m.Generation >= h.Generation {
 		at := l.c.cfg.Now()
 		if h.Job == m.JobId && h.Generation == m.Generation && h.Left {
 			at = h.LeftAt
@@ -35,7 +38,20 @@ func (l *leadership) onLeft(sess *session, m *rpcpb.Holding) error {
 		}
 	}
 	l.workers[sess.id] = w
-	return l.onDispute(sess, m.JobId, m.Generation, m.Dispute)
+	return l.recordDoubts(sess.id, m)
+}
+
+// refusedHolding returns the holding of a member that has begun to drain while its assignment was
+// on the way. It refuses the assignment, so it has left that generation, with the state of before.
+func refusedHolding(g *logpb.Generation, worker string, before *rpcpb.Holding) *rpcpb.Holding {
+	h := &rpcpb.Holding{
+		JobId: before.JobId, Generation: g.Number, Step: -1, Left: true,
+		Reason: rpcpb.LeftReason_LEFT_REASON_FAULT, How: history.HowDrained,
+	}
+	if slices.Contains(g.Holders, int32(state.RankIn(g, worker))) {
+		h.Step, h.Digest = before.Step, before.Digest
+	}
+	return h
 }
 
 // recordInability excludes a member that has left because it cannot train the job itself. If the
@@ -63,19 +79,7 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 func scheduledHolding(h *rpcpb.Holding, leftAt time.Time) schedule.Holding {
 	return schedule.Holding{Job: h.JobId, Generation: h.Generation, Step: h.Step, Left: h.Left, LeftAt: leftAt,
 		Requested: h.Reason == rpcpb.LeftReason_LEFT_REASON_PLANNED, Culprit: h.Culprit,
-		How: state.BoundText(h.How), Hung: h.Hung}
-}
-
-// onDispute records in the log that members of a gang had different states, before the next
-// generation is created. Repeated reports change nothing.
-func (l *leadership) onDispute(sess *session, job string, generation uint64, d *rpcpb.Dispute) error {
-	if d == nil || l.jobOfMember(job, generation, sess.id) == nil {
-		return nil
-	}
-	return l.recordCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: &logpb.StatesDiffered{
-		JobId:   job,
-		Dispute: &logpb.Dispute{Generation: generation, Step: d.Step, Digests: d.Digests},
-	}}})
+		How: state.BoundText(h.How), Hung: h.Hung, Digest: h.Digest, OpenDigest: h.OpenDigest}
 }
 
 // onPrepared records whether a worker is ready for a job. A worker that prepares for a job has

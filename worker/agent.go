@@ -252,6 +252,9 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	}
 	a.newest, a.verdict = as, nil
 	a.peers.closeOthers(as.Members)
+	if r := a.replicaOf(as.JobId); r != nil && slices.Contains(as.Discards, int32(rank)) {
+		r.DropState()
+	}
 	a.setHolding(&rpcpb.Holding{JobId: as.JobId, Generation: as.Generation, Step: int64(a.stateStep(as.JobId))})
 	a.lines.step.Store(as.ResumeStep)
 	g := newGeneration(ctx, a, as, ringleader.Rank(rank))

@@ -29,20 +29,46 @@ func (g *generation) compareStates(ctx context.Context, bucket uint32) (ringlead
 }
 
 // compareDigests returns a fault if the members' states differ. The fault names the members whose
-// state differs from the majority's. If there is no majority, it names all members, and the job
-// goes back to its newest checkpoint.
+// state differs from the majority's. If there is no majority, it is that of doubtAll.
 func (g *generation) compareDigests(tr *exact.Trailer) error {
 	ranks := tr.Disagree()
-	if !engine.Fenced || len(ranks) == 0 {
+	switch {
+	case !engine.Fenced || len(ranks) == 0:
 		return nil
+	case len(ranks) == g.size || g.copiesOutvoteHolders(ranks):
+		return g.doubtAll(tr)
 	}
-	step := g.replica.StateStep()
-	fault := &allreduce.Fault{Culprit: ranks[0], HasCulprit: true, Diverged: ranks,
-		How: fmt.Sprintf("state differs from the other members' at step %d (%s)", step, describeDigests(tr.Digests(), ranks))}
-	if len(ranks) < g.size {
-		return fault
+	return g.doubtRanks(tr, ranks)
+}
+
+// copiesOutvoteHolders tells whether the majority of a generation's first comparison has no
+// majority of the holders. The other members have just copied a holder's state, and prove nothing
+// about it.
+func (g *generation) copiesOutvoteHolders(outvoted []ringleader.Rank) bool {
+	holders, lost := g.assign.Holders, 0
+	for _, rank := range outvoted {
+		if slices.Contains(holders, int32(rank)) {
+			lost++
+		}
 	}
-	return &dispute{fault, step, tr.Digests()}
+	return !g.joined.Load() && lost > 0 && 2*lost >= len(holders)
+}
+
+// doubtRanks returns the fault after which the states of these members are given to no one.
+func (g *generation) doubtRanks(tr *exact.Trailer, ranks []ringleader.Rank) *allreduce.Fault {
+	return &allreduce.Fault{Culprit: ranks[0], HasCulprit: true, Diverged: ranks,
+		How: fmt.Sprintf("state differs from the other members' at step %d (%s)",
+			g.replica.StateStep(), describeDigests(tr.Digests(), ranks))}
+}
+
+// doubtAll returns the fault after which no member's state is given to anyone, so that the job goes
+// back to its newest checkpoint. The digests in the trailer differ.
+func (g *generation) doubtAll(tr *exact.Trailer) error {
+	all := make([]ringleader.Rank, g.size)
+	for rank := range all {
+		all[rank] = ringleader.Rank(rank)
+	}
+	return &dispute{g.doubtRanks(tr, all), g.replica.StateStep(), tr.Digests()}
 }
 
 // dispute is a fault without a majority: every member has read the state that it wrote, and the

@@ -83,8 +83,8 @@ func (g *generation) run() outcome {
 	if errors.Is(err, errCancelled) {
 		err = nil // all members have agreed to end
 	}
-	if g.hasDiverged(err) {
-		g.replica.DropState()
+	if fault, ok := errors.AsType[*allreduce.Fault](err); ok && slices.Contains(fault.Diverged, g.rank) && g.replica != nil {
+		g.replica.DropState() // the next generation gives this member another state
 	}
 	g.agent.cfg.Metrics.countEnd(err)
 	err, deviceErr := g.checkDevice(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"regexp"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -26,19 +25,11 @@ var rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
 // explainEnd describes the end of the generation by its error, which is nil after a planned end.
 func (g *generation) explainEnd(err error) outcome {
-	o := outcome{Holding: &rpcpb.Holding{
-		JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(engine.NoState),
-		Left: true, Reason: rpcpb.LeftReason_LEFT_REASON_FAULT,
-	}}
-	if g.replica != nil {
-		o.Step = int64(g.replica.StateStep())
-	}
+	o := outcome{Holding: g.describeHolding(err)}
+	o.Reason = rpcpb.LeftReason_LEFT_REASON_FAULT
 	if err == nil {
 		o.Reason = rpcpb.LeftReason_LEFT_REASON_PLANNED
 		return o
-	}
-	if d, ok := errors.AsType[*dispute](err); ok {
-		o.Dispute = d.toProto()
 	}
 	if g.ctx.Err() != nil {
 		// The error follows from the end of the generation, and no member is to blame.
@@ -66,14 +57,6 @@ func (g *generation) explainEnd(err error) outcome {
 		}
 	}
 	return o
-}
-
-// hasDiverged tells whether an error says that this member's state differs from the majority's. The
-// member then gets the others' state in the next generation. If there is no majority, all members
-// drop their state, and the next generation begins with the newest checkpoint.
-func (g *generation) hasDiverged(err error) bool {
-	fault, ok := errors.AsType[*allreduce.Fault](err)
-	return ok && slices.Contains(fault.Diverged, g.rank) && g.replica != nil
 }
 
 // checkDevice looks after an error whether the device has failed. It returns the error that

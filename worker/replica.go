@@ -144,7 +144,7 @@ func (a *agent) removeReplica(r *replica) bool {
 	a.replica = nil
 	if a.holding.GetJobId() == string(r.id) {
 		a.holding = proto.CloneOf(a.holding)
-		a.holding.Step = int64(engine.NoState)
+		a.holding.Step, a.holding.Digest = int64(engine.NoState), ""
 	}
 	return true
 }

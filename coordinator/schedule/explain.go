@@ -144,6 +144,7 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 	if i := slices.IndexFunc(g.members, func(m member) bool { return m.left && !m.holding.Requested }); i >= 0 && len(causes) == 0 {
 		causes = append(causes, history.Reported(g.members[i].WorkerId, g.members[i].holding.Culprit, g.members[i].holding.How))
 	}
+	causes = append(causes, r.describeDoubts(c)...)
 	var joined, all []string
 	for _, m := range next.Members {
 		if all = append(all, m.WorkerId); !stays[m.WorkerId] {
@@ -151,6 +152,17 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 		}
 	}
 	return append(append(causes, history.Joined(joined)...), history.Regrouped(describeStart(c, next, all)))
+}
+
+// describeDoubts names the members that have left with a state which is given to no one.
+func (k *cluster) describeDoubts(c *claim) []history.Line {
+	var doubted []string
+	for _, m := range c.gang.members {
+		if m.left && m.holding.Step >= 0 && !k.isTrusted(c, c.gang.Generation, m.WorkerId) {
+			doubted = append(doubted, m.WorkerId)
+		}
+	}
+	return history.Doubted(doubted)
 }
 
 // describeFailures says why a job fails whose last gangs have made no step.

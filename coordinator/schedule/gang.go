@@ -72,7 +72,9 @@ func (k *cluster) inspectGang(c *claim) *gang {
 			g.gone++
 		}
 	}
-	g.ended = g.left+g.gone == len(g.members) || g.left > 0 && k.now.Sub(g.firstLeft) >= k.policy.ReportWait
+	// A member that has not found this leader yet has had no chance to report.
+	awaited := slices.ContainsFunc(g.members, func(m member) bool { _, known := k.v.Workers[m.WorkerId]; return !known && !m.gone })
+	g.ended = g.left+g.gone == len(g.members) || g.left > 0 && !awaited && k.now.Sub(g.firstLeft) >= k.policy.ReportWait
 	if g.ended {
 		k.findSurvivors(c, g)
 	}
@@ -139,7 +141,7 @@ func (k *cluster) findSurvivors(c *claim, g *gang) {
 			}
 		}
 	}
-	if g.survivors = trusted; len(trusted) < c.minSize() || k.newestStep(c, trusted) < k.newestStep(c, able) {
+	if g.survivors = trusted; len(trusted) < c.minSize() || k.newestStep(c, trusted) != k.newestStep(c, able) {
 		g.survivors = able
 	}
 	rest, early := g.survivors, !c.madeStep
@@ -186,10 +188,16 @@ func (k *cluster) awaitsMembers(c *claim) bool {
 	return c.gang != nil && (c.hasWish() || c.size+len(c.gang.listLate()) >= c.minSize() || c.size == 0 && len(k.holdersMayReturn(c)) > 0)
 }
 
-// holdersMayReturn returns unreachable members that may still hold a state and whose holder timeout
-// has not passed.
+// holdersMayReturn returns unreachable members that may still hold a state which counts, and whose
+// holder timeout has not passed.
 func (k *cluster) holdersMayReturn(c *claim) (whom []string) {
-	for _, m := range c.gang.members {
+	if state.IsDisputed(c.Job, c.gang.Generation) {
+		return nil
+	}
+	for rank, m := range c.gang.members {
+		if h, left := k.holdingAfter(c, c.gang.Generation, m.Member); left && h.Step < 0 || slices.Contains(c.gang.Doubted, int32(rank)) {
+			continue
+		}
 		since := m.goneSince
 		if !m.gone {
 			since = c.gang.firstLeft // the member is connected and has not reported yet
@@ -207,35 +215,3 @@ func (k *cluster) holderTimeout(c *claim) time.Duration {
 }
 
 func (k *cluster) isExcluded(c *claim, id string) bool { return k.now.Before(c.excluded[id].Until) }
-
-// newestStep returns the highest heldStep of the workers, or -1.
-func (k *cluster) newestStep(c *claim, ids []string) int64 {
-	step := int64(-1)
-	for _, id := range ids {
-		step = max(step, k.heldStep(c, id))
-	}
-	return step
-}
-
-// heldStep returns the step of the worker's state of this job if the next generation may resume
-// from it, or -1. Only members of the job's gangs can hold such a state, so reports of other
-// workers do not count. The bits of a job do not depend on its gangs, unless the job allows mixed
-// classes. For these jobs a state does not count if the job has gone back to a checkpoint since, or
-// if the state is newer than the step at which the next generation resumed.
-func (k *cluster) heldStep(c *claim, worker string) int64 {
-	h, last := k.v.Workers[worker].Holding, state.LastStep(c.Demand)
-	if h.Job != c.Id || h.Step < 0 || !h.Left || h.Generation > state.Current(c.Job).GetNumber() || last > 0 && h.Step > last {
-		return -1
-	}
-	for _, g := range slices.Backward(c.Generations) {
-		if g.Number == h.Generation && state.RankIn(g, worker) >= 0 {
-			return h.Step
-		}
-		// If g is newer than the state, it must have resumed from a holder at this step or a later
-		// one.
-		if g.Number == h.Generation || len(g.Holders) == 0 || g.ResumeStep < h.Step {
-			break
-		}
-	}
-	return -1 // also if the generation is too old to be remembered
-}

@@ -40,6 +40,7 @@ func (k *cluster) newGeneration(c *claim, ids []string) *logpb.Generation {
 // createGeneration proposes a generation, with warnings after its causes.
 func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...history.Line) {
 	c.share.used += max(0, len(g.Members)-c.countMembers())
+	g.Discards = r.listDiscards(c, g)
 	for _, cause := range causes {
 		g.Causes = append(g.Causes, cause.ToLog())
 	}
@@ -83,20 +84,21 @@ func resumeFromStore(c *claim, g *logpb.Generation) {
 	}
 }
 
-// resumeFromHolders makes the generation resume at the highest step that one of its members holds,
-// unless a checkpoint is newer. It reports whether a member of the current generation holds a
-// state. Then no other member can be more than one step ahead.
+// resumeFromHolders makes the generation resume from the state that findHolders chooses among its
+// members, unless a checkpoint is newer. It reports whether a member of the current generation
+// holds a state. Then no other member can be more than one step ahead.
 func (k *cluster) resumeFromHolders(c *claim, g *logpb.Generation) (current bool) {
-	g.ResumeStep = -1
+	ids := make([]string, len(g.Members))
 	for rank, m := range g.Members {
-		step := k.heldStep(c, m.WorkerId)
-		if step > g.ResumeStep {
-			g.ResumeStep, g.Holders = step, nil
-		}
+		ids[rank] = m.WorkerId
+	}
+	g.ResumeStep = k.newestStep(c, ids)
+	for rank, id := range ids {
+		step := k.heldStep(c, id)
 		if step >= 0 && step == g.ResumeStep {
 			g.Holders = append(g.Holders, int32(rank))
 		}
-		current = current || step >= 0 && k.v.Workers[m.WorkerId].Holding.Generation == c.gang.Number
+		current = current || step >= 0 && k.v.Workers[id].Holding.Generation == c.gang.Number
 	}
 	if newest := state.NewestCheckpoint(c.Job); newest != nil && newest.Step > g.ResumeStep {
 		g.Holders = nil

@@ -11,6 +11,9 @@ import (
 
 // replaceGang ends the job of a gang that has ended, or creates its next generation.
 func (r *reconciler) replaceGang(c *claim) {
+	if r.doubtDifferences(c) {
+		return // the next decision knows the doubts
+	}
 	g := c.gang
 	failed, restarts := (g.fault || g.gone > 0) && !c.madeStep, int32(0)
 	if failed {
@@ -118,12 +121,12 @@ func (r *reconciler) yieldGang(c *claim) {
 	}
 	slices.Sort(given)
 	taker, stalled := c.gives[len(c.gives)-1].to.Id, c.countMembers() < c.minSize()
-	holders := c.gang.survivors[:min(c.countMembers(), c.maxSize())]
-	if r.newestStep(c, holders) <= c.storedStep() {
+	newest, holders := r.findHolders(c, c.gang.survivors)
+	if newest <= c.storedStep() {
 		r.finishJob(c, logpb.JobState_JOB_STATE_QUEUED, history.QueuedForTaker(taker, given, stalled))
 		return
 	}
-	next := r.storeState(c, holders, history.StoringForTaker(taker, given, stalled))
+	next := r.storeState(c, holders[:min(len(holders), c.maxSize())], history.StoringForTaker(taker, given, stalled))
 	if next.YieldsTo = taker; !stalled {
 		next.ResizedMs = r.now.UnixMilli()
 	}
@@ -139,8 +142,8 @@ func (r *reconciler) storeDrainingState(c *claim, others []string) bool {
 			draining = append(draining, m.WorkerId)
 		}
 	}
-	newest := r.newestStep(c, draining)
-	if newest <= c.storedStep() || newest <= r.newestStep(c, others) {
+	newest, holders := r.findHolders(c, slices.Concat(draining, others))
+	if newest <= c.storedStep() || slices.ContainsFunc(holders, func(id string) bool { return slices.Contains(others, id) }) {
 		for _, id := range draining {
 			r.out.Dismissed[id] = true
 		}
@@ -150,7 +153,6 @@ func (r *reconciler) storeDrainingState(c *claim, others []string) bool {
 		r.noteReason(c, history.WaitsForStore(pause))
 		return true
 	}
-	holders := slices.DeleteFunc(draining, func(id string) bool { return r.heldStep(c, id) < newest })
 	holders = holders[:min(len(holders), c.maxSize())]
 	r.storeState(c, holders, history.StoringOnLeavers(newest, holders, r.v.Workers[holders[0]].Draining))
 	return true
@@ -168,16 +170,18 @@ func (k *cluster) isUnstored(c *claim) bool {
 // keepStateOnOne forms a generation of one member, which only stores the state. It returns false if
 // no member holds a state that is newer than the newest checkpoint.
 func (r *reconciler) keepStateOnOne(c *claim) bool {
-	keeper, newest := "", c.storedStep()
+	var staying []string
 	for _, m := range c.gang.members {
-		if step := r.heldStep(c, m.WorkerId); m.left && !m.draining && step > newest {
-			keeper, newest = m.WorkerId, step
+		if m.left && !m.draining {
+			staying = append(staying, m.WorkerId)
 		}
 	}
-	if keeper != "" {
-		r.storeState(c, []string{keeper}, history.StoringOnKeeper(newest, keeper))
+	newest, holders := r.findHolders(c, staying)
+	if newest <= c.storedStep() {
+		return false
 	}
-	return keeper != ""
+	r.storeState(c, holders[:1], history.StoringOnKeeper(newest, holders[0]))
+	return true
 }
 
 // pauseUnstored pauses a job whose gang has ended without the checkpoint of the pause.

@@ -198,6 +198,9 @@ func (w *world) deliverCommand(c *logpb.Command) {
 			causes = append(causes, joinFields(d.Cause, d.Worker, d.Job))
 		}
 		only := map[bool]string{true: ", only stores"}[g.StoreOnly]
+		if len(g.Discards) > 0 {
+			only += fmt.Sprintf(", discards %v", g.Discards)
+		}
 		w.printLine("    step %d, holders %v, from %q%s; %s", g.ResumeStep, g.Holders, g.ResumeUrl, only, strings.Join(causes, ", "))
 	case *logpb.Command_JobFinished:
 		w.printState(c.JobFinished.JobId)
@@ -205,6 +208,8 @@ func (w *world) deliverCommand(c *logpb.Command) {
 		w.printState(c.JobControlled.JobId)
 	case *logpb.Command_JobFailed:
 		w.printState(c.JobFailed.JobId)
+	case *logpb.Command_StatesDiffered:
+		w.printLine("%s: doubts ranks %v", c.StatesDiffered.JobId, c.StatesDiffered.Doubted)
 	case *logpb.Command_WorkerGone:
 		w.printLine("forget worker %s", c.WorkerGone.WorkerId)
 	}
@@ -312,14 +317,15 @@ func (w *world) runLine(line string) {
 		must(err)
 		w.v.Steps[words[0]] = Progress{state.Current(w.s.View().Job(words[0])).Number, n}
 		w.recordStep(words[0])
-	// left|requested WORKER... step=N [culprit=W] [how=a_b] [hung=yes] [draining=yes]
+	// left|requested WORKER... step=N [culprit=W] [how=a_b] [hung=yes] [draining=yes] [digest=D]
+	// [open=D]
 	case "left", "requested":
 		for _, id := range words {
 			k := w.v.Workers[id]
 			k.Holding.Left, k.Holding.LeftAt, k.Holding.Requested = true, w.now, fields[0] == "requested"
 			k.Holding.Step, k.Holding.Culprit, k.Holding.Hung = num("step", k.Holding.Step), set["culprit"], set["hung"] != ""
 			k.Holding.How = strings.ReplaceAll(set["how"], "_", " ")
-			k.Draining = set["draining"] != ""
+			k.Draining, k.Holding.Digest, k.Holding.OpenDigest = set["draining"] != "", set["digest"], set["open"]
 			w.v.Workers[id] = k
 		}
 	// unable WORKER... how=a_b [own=yes]: the workers leave because they cannot train the job; own:
@@ -332,6 +338,13 @@ func (w *world) runLine(line string) {
 			w.v.Workers[id] = k
 			w.exclusions.RecordInability(w.now, k.Holding.Job, id, k.Holding.How, set["own"] != "")
 		}
+	case "doubt": // doubt JOB WORKER...: a member reports a verdict on these members
+		g := state.Current(w.s.View().Job(words[0]))
+		d := &logpb.StatesDiffered{JobId: words[0], Generation: g.Number}
+		for _, id := range words[1:] {
+			d.Doubted = append(d.Doubted, int32(state.RankIn(g, id)))
+		}
+		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_StatesDiffered{StatesDiffered: d}}))
 	case "gone": // gone WORKER...: the streams end
 		for _, id := range words {
 			k := w.v.Workers[id]
@@ -346,7 +359,7 @@ func (w *world) runLine(line string) {
 			}
 			k.Attached, k.AttachedAt, k.Heard = true, w.now, w.now
 			if set["job"] != "" {
-				k.Holding = Holding{Job: set["job"], Generation: uint64(num("gen", 0)), Step: num("step", -1), Left: set["left"] != "", LeftAt: w.now, How: set["how"], Culprit: set["culprit"]}
+				k.Holding = Holding{Job: set["job"], Generation: uint64(num("gen", 0)), Step: num("step", -1), Left: set["left"] != "", LeftAt: w.now, How: set["how"], Culprit: set["culprit"], Digest: set["digest"], OpenDigest: set["open"]}
 			}
 			w.v.Workers[id] = k
 		}

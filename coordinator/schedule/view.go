@@ -114,7 +114,9 @@ type Holding struct {
 	Requested  bool   // the worker left on request and not because of a fault
 	Culprit    string // the worker that this worker blames
 	How        string
-	Hung       bool // the culprit's heartbeat counter stood still
+	Hung       bool   // the culprit's heartbeat counter stood still
+	Digest     string // of the state; empty without one, and for workers of earlier versions
+	OpenDigest string // the worker's part in a comparison whose result it has missed, or empty
 }
 
 // Progress is the newest completed step of a generation.

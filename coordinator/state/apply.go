@@ -100,6 +100,9 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		})
 	case *logpb.Command_StatesDiffered:
 		return s.editJob(c.StatesDiffered.JobId, func(j *logpb.Job, r *Result) error {
+			if len(c.StatesDiffered.Doubted) > 0 {
+				return recordDoubts(j, c.StatesDiffered)
+			}
 			return s.recordDispute(j, r, at, c.StatesDiffered.Dispute)
 		})
 	case *logpb.Command_JobNoted:

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -38,6 +39,38 @@ func (s *State) recordDispute(j *logpb.Job, r *Result, at stamp, d *logpb.Disput
 	changeState(j, at, logpb.JobState_JOB_STATE_FAILED,
 		history.FailedByDispute(class, d.Step, d.Text, first.Generation, first.Text))
 	return nil
+}
+
+// recordDoubts records that the states of some members of a generation are given to no one. It adds
+// no event: coordinators of earlier versions refuse the entry, and must number events alike.
+func recordDoubts(j *logpb.Job, d *logpb.StatesDiffered) error {
+	g := FindGeneration(j, d.Generation)
+	if g == nil {
+		return fmt.Errorf("doubts: generation %d: %w", d.Generation, ErrNotFound)
+	}
+	for _, rank := range d.Doubted {
+		if rank < 0 || int(rank) >= len(g.Members) {
+			return fmt.Errorf("doubts: %w: rank %d of %d members", ErrInvalid, rank, len(g.Members))
+		}
+	}
+	g.Doubted = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Doubted, d.Doubted))))
+	return nil
+}
+
+// FindGeneration returns the job's generation with this number, or nil if the job does not have it.
+func FindGeneration(j *logpb.Job, number uint64) *logpb.Generation {
+	for _, g := range slices.Backward(j.Generations) {
+		if g.Number == number {
+			return g
+		}
+	}
+	return nil
+}
+
+// IsDisputed reports whether the states of all members of a generation are doubted.
+func IsDisputed(j *logpb.Job, g *logpb.Generation) bool {
+	return len(g.Doubted) == len(g.Members) ||
+		slices.ContainsFunc(j.Disputes, func(d *logpb.Dispute) bool { return d.Generation == g.Number })
 }
 
 // findDifference returns the ranks of the first two members of one numerics class whose digests

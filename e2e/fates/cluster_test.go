@@ -24,6 +24,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
 	"github.com/ringleader-dev/ringleader/internal/memnet"
 	"github.com/ringleader-dev/ringleader/internal/ramdisk"
+	"github.com/ringleader-dev/ringleader/worker"
 )
 
 // home contains the data set of all tests and its cache. Both are written before the first test on
@@ -71,13 +72,15 @@ type cluster struct {
 	keys  *identity.Keyring
 	net   *memnet.Network
 	peers []string // addresses of the coordinators
+	dir   string   // of the coordinators
 	nodes []*coordinator.Coordinator
 	tool  *client.Client
 	store *mem.Store // for checkpoints
 	set   []string   // fields of all jobs
 	// by worker: how much longer it takes to open the data
 	dataDelay map[string]time.Duration
-	noData    string // a worker that cannot open the data
+	noData    string               // a worker that cannot open the data
+	configure func(*worker.Config) // changes the workers that start from now on; may be nil
 	devices   []*device
 	workers   []*process
 	ghosts    []func() // end them
@@ -95,7 +98,7 @@ func testClusterOf(t *testing.T, peers []string, test func(c *cluster)) {
 	t.Helper()
 	dir := t.TempDir()
 	faketime.Test(t, func(t *testing.T) {
-		c := &cluster{T: t, keys: keys, peers: peers, net: memnet.New(), store: mem.New()}
+		c := &cluster{T: t, keys: keys, peers: peers, dir: dir, net: memnet.New(), store: mem.New()}
 		c.startCoordinators(dir)
 		c.tool = c.newClient("tool", identitytest.Admin(t, c.keys))
 		defer c.stop()

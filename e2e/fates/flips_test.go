@@ -32,10 +32,7 @@ func TestFlips(t *testing.T) {
 							// applies a wrong update, which shows in the next comparison.
 							from++
 						}
-						// A member that is asked to regroup before the others' verdict reaches it
-						// keeps its state. The second generation then finds the difference again.
-						if g := j.Generations; len(g) < 2 || len(g[1].Members) != workers || g[1].FirstStep != from ||
-							newestGeneration(j).FirstStep != from || len(g) > 2 && workers == 2 {
+						if g := newestGeneration(j); len(j.Generations) != 2 || len(g.Members) != workers || g.FirstStep != from {
 							t.Errorf("generations %v: want a second one of all %d from step %d", j.Generations, workers, from)
 						}
 						c.checkHistory(j, "worker w1: rank 1: state ")

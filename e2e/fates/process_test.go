@@ -89,7 +89,9 @@ func (c *cluster) startObservedWorker(by worker.Observer, dev *device, name stri
 	}
 	c.workers = append(c.workers, w)
 	cfg := c.workerConfig(name, dev, l)
-	cfg.Observer = w
+	if cfg.Observer = w; c.configure != nil {
+		c.configure(&cfg)
+	}
 	c.running.Go(func() { w.ended <- worker.Run(ctx, cfg) })
 	return w
 }

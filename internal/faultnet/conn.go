@@ -44,6 +44,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	if err := c.waitOutage(); err != nil {
 		return 0, err
 	}
+	if c.network.losesWrite(c) {
+		return len(b), nil
+	}
 	delay, flip := c.network.nextWrite(len(b))
 	if delay > 0 {
 		select {

@@ -21,6 +21,7 @@ type Network struct {
 	loses      bool
 	sent       int // writes since loses was set
 	flips      bool
+	breakage   breakage
 }
 
 // outage is a time without a connection.

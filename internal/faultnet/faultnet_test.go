@@ -212,3 +212,20 @@ func TestSetLossy(t *testing.T) {
 		t.Errorf("received %v, %v; sent %v", got, err, want)
 	}
 }
+
+// TestBreakAfter: the peer gets the writes before the break and then the end of the connection.
+func TestBreakAfter(t *testing.T) {
+	var n Network
+	ours, theirs := connect(t, &n)
+	spared, sparedTheirs := connect(t, &n)
+	n.BreakAfter(1, []string{spared.RemoteAddr().String()})
+	for _, c := range []net.Conn{spared, ours, ours, spared} {
+		send(t, c, []byte("a"))
+	}
+	if got, err := io.ReadAll(theirs); string(got) != "a" || err != nil {
+		t.Errorf("received %q, %v; want one write and the end", got, err)
+	}
+	if _, err := io.ReadFull(sparedTheirs, make([]byte, 2)); err != nil {
+		t.Errorf("the spared connection: %v", err)
+	}
+}

@@ -99,6 +99,11 @@ func Reported(worker, culprit, how string) Line {
 	return cause(CauseReported, culprit, "worker %s reports worker %s: %s", worker, culprit, how)
 }
 
+// Doubted names the members whose state may be wrong.
+func Doubted(workers []string) []Line {
+	return forEach(workers, cause(CauseDoubted, "", "the state of %s is in doubt, and is given to no one", joinNames(workers)))
+}
+
 // MaxLowered names the members that leave because a person wants a smaller gang.
 func MaxLowered(workers []string) []Line {
 	return forEach(workers, cause(CauseMaxLowered, "", "how.workers.max was lowered; leaving: %s", joinNames(workers)))

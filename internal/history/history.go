@@ -53,6 +53,7 @@ const (
 	CauseUnable        = "unable"
 	CauseExcluded      = "excluded"
 	CauseReported      = "reported"
+	CauseDoubted       = "doubted"
 	CauseUnstored      = "unstored"
 	CauseTooFewWorkers = "too_few_workers"
 	CauseStored        = "stored"
@@ -167,7 +168,7 @@ func (d Detail) IsFault() bool {
 		return true
 	}
 	switch d.Cause {
-	case CauseLost, CauseNotReady, CauseUnable, CauseExcluded, CauseReported, CauseUnstored:
+	case CauseLost, CauseNotReady, CauseUnable, CauseExcluded, CauseReported, CauseDoubted, CauseUnstored:
 		return true
 	}
 	return false

@@ -47,6 +47,9 @@ const (
 // killUpdate is a kind of fault, and the order to the worker.
 const killUpdate = inject.KillUpdate
 
+// flipCut is the kind of fault in which a verdict on a wrong state may reach only some members.
+const flipCut = "flip-cut"
+
 // form is a combination of kind and target that --fault accepts.
 type form struct {
 	kind, target string
@@ -85,6 +88,7 @@ var forms = []form{
 	{"flip", targetCheckpoint, false, "a bit in a file of the newest checkpoint is flipped"},
 	{"tear", targetCheckpoint, false, "a file of the newest checkpoint loses its end"},
 	{killUpdate, targetWorker, false, "SIGKILL of the process with its program's own optimizer"},
+	{flipCut, targetWorker, false, "flip-sum, and a member's links break during the next steps"},
 }
 
 // serverForms need an S3 server that belongs to the run.

@@ -63,6 +63,7 @@ func isGone(p *cluster.Process) bool { return !p.Alive() || p.Dismissed }
 var orders = map[string]string{
 	"cut": inject.Disconnect, "slow": inject.Delay, "lossy": inject.Lose, "garble": inject.FlipSent,
 	"skew": inject.SkewClock, "fail": inject.FailStore, "hang": inject.HangStore, "flip": inject.FlipState,
+	flipCut: inject.FlipSum,
 }
 
 // formatOrder returns the order that injects a fault, with its duration or else its place.
@@ -93,7 +94,7 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		return target.Signal(syscall.SIGSTOP)
 	case "part":
 		partitionCoordinator(c, target, f.duration)
-	case "flip", "flip-sum", falseGradient:
+	case "flip", "flip-sum", flipCut, falseGradient:
 		if at, waits := i.waiting[target]; !waits || at.Size < 2 {
 			return fmt.Errorf("%s has no other member that could notice the fault: %w", target.Name, errNoTarget)
 		}
@@ -104,7 +105,9 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 			return fmt.Errorf("what.task is %s, and the fault changes only gradients of models that find items: %w",
 				job.TaskRank, errNoTarget)
 		}
-		target.Send(f.formatOrder())
+		if target.Send(f.formatOrder()); f.kind == flipCut {
+			i.breakLinks(c, f)
+		}
 	case killUpdate:
 		if !i.plan.Job.What.HasOwnOptimizer() {
 			return fmt.Errorf("what.optimizer.name is not %s: %w", job.OfProgram, errNoTarget)
@@ -114,6 +117,14 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		target.Send(f.formatOrder())
 	}
 	return nil
+}
+
+// breakLinks has the links of one member break, at a write that the fault's step selects. Two steps
+// of a small job take about as many writes as it may select.
+func (i *injector) breakLinks(c *cluster.Cluster, f fault) {
+	members := slices.DeleteFunc(slices.Clone(c.Workers), func(p *cluster.Process) bool { _, waits := i.waiting[p]; return !waits })
+	n := f.placeSeed() >> 32
+	members[n%uint64(len(members))].Send(fmt.Sprintf("%s %d", inject.BreakLinks, n>>8%24))
 }
 
 // restartProcesses kills all processes before it starts the first one again, so that their state is

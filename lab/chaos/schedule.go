@@ -64,8 +64,14 @@ func drawSchedule(seed uint64, round, faults int, s3 bool) Schedule {
 		d.alive = append(d.alive, i)
 	}
 	d.started = d.schedule.Workers
-	for i, step := range d.drawSteps(faults) {
-		d.last = i == faults-1
+	steps := d.drawSteps(faults)
+	for i, step := range steps {
+		// It is the first fault, and the next one waits for the comparison. If the other members
+		// were lost before that, nothing could show the flip.
+		if d.last = i == faults-1; i == 0 && round%2 == 0 && (d.last || steps[1] > step+2) {
+			d.schedule.Faults = []string{fmt.Sprintf("%s:%s:%d@%d", flipCut, targetWorker, d.IntN(d.started), step)}
+			continue
+		}
 		d.schedule.Faults = append(d.schedule.Faults, d.drawFault(step))
 	}
 	return d.schedule
@@ -106,7 +112,7 @@ func (d *drawer) drawFault(step ringleader.Step) string {
 		return d.drawServerFault(step)
 	}
 	for {
-		f := forms[d.IntN(len(forms)-1)] // the last one is for programs
+		f := forms[d.IntN(len(forms)-2)] // the last two have rounds of their own
 		if d.excludesForm(f, step) {
 			continue
 		}

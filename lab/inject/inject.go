@@ -30,6 +30,8 @@ const (
 	Delay      = "delay"     // DURATION: all messages arrive later
 	Lose       = "lose"      // DURATION: some messages have to be sent again
 	FlipSent   = "flip-sent" // a bit of the next large message is flipped
+	// N: after N more writes, the connections to other workers lose data and end
+	BreakLinks = "break-links"
 
 	SkewClock = "skew-clock" // DURATION: the clock is ahead from now on
 
@@ -61,8 +63,9 @@ type Injector struct {
 	memory  memory
 	liar    liar
 
-	mu    sync.Mutex
-	holds map[ringleader.Step]chan struct{} // closed by Release
+	mu           sync.Mutex
+	coordinators []string                          // of a worker
+	holds        map[ringleader.Step]chan struct{} // closed by Release
 }
 
 // New returns the injector of a process. If the process is a worker, it waits at the steps in hold
@@ -105,6 +108,10 @@ func (i *Injector) Execute(order, argument string) bool {
 		time.AfterFunc(duration, func() { i.network.SetLossy(false) })
 	case FlipSent:
 		i.network.FlipBit()
+	case BreakLinks:
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.network.BreakAfter(int(number), i.coordinators)
 	case SkewClock:
 		i.ahead.Store(int64(duration))
 	case FlipState:
@@ -138,6 +145,9 @@ func (i *Injector) now() time.Time { return time.Now().Add(time.Duration(i.ahead
 // worker wait at steps. ctx ends the waiting.
 func (i *Injector) WrapWorker(ctx context.Context, cfg *worker.Config) {
 	cfg.Listener, cfg.Dial = i.network.WrapListener(cfg.Listener), i.network.Dial
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.coordinators = cfg.Coordinators
 	cfg.Intercept = i.liar.interceptStream
 	cfg.OpenStore = i.store.wrapOpen(cfg.OpenStore)
 	i.memory.Device = cfg.Device

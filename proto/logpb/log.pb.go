@@ -2061,12 +2061,14 @@ func (x *JobEvaluated) GetDetail() *Detail {
 	return nil
 }
 
-// StatesDiffered means that members of the current generation held different states of one step,
-// without a majority.
+// StatesDiffered means that members of the current generation held different states of one step.
+// It has either a dispute, in which no state had a majority, or doubted ranks.
 type StatesDiffered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Dispute       *Dispute               `protobuf:"bytes,2,opt,name=dispute,proto3" json:"dispute,omitempty"` // numerics_class and text are filled in when it is applied
+	Dispute       *Dispute               `protobuf:"bytes,2,opt,name=dispute,proto3" json:"dispute,omitempty"`         // numerics_class and text are filled in when it is applied
+	Generation    uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`  // with doubted
+	Doubted       []int32                `protobuf:"varint,4,rep,packed,name=doubted,proto3" json:"doubted,omitempty"` // are added to those of the generation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2111,6 +2113,20 @@ func (x *StatesDiffered) GetJobId() string {
 func (x *StatesDiffered) GetDispute() *Dispute {
 	if x != nil {
 		return x.Dispute
+	}
+	return nil
+}
+
+func (x *StatesDiffered) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *StatesDiffered) GetDoubted() []int32 {
+	if x != nil {
+		return x.Doubted
 	}
 	return nil
 }
@@ -2700,6 +2716,10 @@ type Generation struct {
 	ResizedMs     int64     `protobuf:"varint,14,opt,name=resized_ms,json=resizedMs,proto3" json:"resized_ms,omitempty"`
 	SplitSegments bool      `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments: all members know it
 	Causes        []*Detail `protobuf:"bytes,16,rep,name=causes,proto3" json:"causes,omitempty"`                                     // what the reason says; earlier versions set none
+	// Ranks whose state of this generation is given to no one. Invariant: ascending.
+	Doubted []int32 `protobuf:"varint,17,rep,packed,name=doubted,proto3" json:"doubted,omitempty"`
+	// Ranks that bring a state which does not count, and drop it. Invariant: they are no holders.
+	Discards      []int32 `protobuf:"varint,18,rep,packed,name=discards,proto3" json:"discards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2842,6 +2862,20 @@ func (x *Generation) GetSplitSegments() bool {
 func (x *Generation) GetCauses() []*Detail {
 	if x != nil {
 		return x.Causes
+	}
+	return nil
+}
+
+func (x *Generation) GetDoubted() []int32 {
+	if x != nil {
+		return x.Doubted
+	}
+	return nil
+}
+
+func (x *Generation) GetDiscards() []int32 {
+	if x != nil {
+		return x.Discards
 	}
 	return nil
 }
@@ -3655,10 +3689,14 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05score\x18\x04 \x01(\x01R\x05score\x121\n" +
-	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"]\n" +
+	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\x97\x01\n" +
 	"\x0eStatesDiffered\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
-	"\adispute\x18\x02 \x01(\v2\x1a.ringleader.log.v1.DisputeR\adispute\"k\n" +
+	"\adispute\x18\x02 \x01(\v2\x1a.ringleader.log.v1.DisputeR\adispute\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x04R\n" +
+	"generation\x12\x18\n" +
+	"\adoubted\x18\x04 \x03(\x05R\adoubted\"k\n" +
 	"\fTokenRevoked\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3720,7 +3758,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\x97\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xcd\x04\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
@@ -3745,7 +3783,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"resized_ms\x18\x0e \x01(\x03R\tresizedMs\x12%\n" +
 	"\x0esplit_segments\x18\x0f \x01(\bR\rsplitSegments\x121\n" +
-	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\"y\n" +
+	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\x12\x18\n" +
+	"\adoubted\x18\x11 \x03(\x05R\adoubted\x12\x1a\n" +
+	"\bdiscards\x18\x12 \x03(\x05R\bdiscards\"y\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +

@@ -1453,20 +1453,27 @@ func (x *Register) GetPrograms() bool {
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
-// sends its Holding with every Register, and when it leaves a generation. The fields from left to
-// dispute are set only after the worker has left.
+// sends its Holding with every Register, and when it leaves a generation. The fields from left on,
+// except for draining, are set only after the worker has left.
 type Holding struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"` // completed steps of the state; -1: the worker has no state
-	Left          bool                   `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // the worker has left this generation and waits for a newer one
-	Reason        LeftReason             `protobuf:"varint,7,opt,name=reason,proto3,enum=ringleader.rpc.v1.LeftReason" json:"reason,omitempty"`
-	Culprit       string                 `protobuf:"bytes,5,opt,name=culprit,proto3" json:"culprit,omitempty"`     // id of the worker that is blamed for a fault, or empty; a worker that cannot train the job names itself
-	How           string                 `protobuf:"bytes,6,opt,name=how,proto3" json:"how,omitempty"`             // "connection reset", "heartbeat stood still for 2s", ...
-	Hung          bool                   `protobuf:"varint,8,opt,name=hung,proto3" json:"hung,omitempty"`          // the culprit's heartbeat stood still; its connections may be open
-	Dispute       *Dispute               `protobuf:"bytes,9,opt,name=dispute,proto3" json:"dispute,omitempty"`     // set if the worker noticed a dispute, and left because of it
-	Draining      bool                   `protobuf:"varint,10,opt,name=draining,proto3" json:"draining,omitempty"` // the process ends: the worker wants no newer generation
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Step       int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"` // completed steps of the state; -1: the worker has no state
+	Left       bool                   `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // the worker has left this generation and waits for a newer one
+	Reason     LeftReason             `protobuf:"varint,7,opt,name=reason,proto3,enum=ringleader.rpc.v1.LeftReason" json:"reason,omitempty"`
+	Culprit    string                 `protobuf:"bytes,5,opt,name=culprit,proto3" json:"culprit,omitempty"`     // id of the worker that is blamed for a fault, or empty; a worker that cannot train the job names itself
+	How        string                 `protobuf:"bytes,6,opt,name=how,proto3" json:"how,omitempty"`             // "connection reset", "heartbeat stood still for 2s", ...
+	Hung       bool                   `protobuf:"varint,8,opt,name=hung,proto3" json:"hung,omitempty"`          // the culprit's heartbeat stood still; its connections may be open
+	Dispute    *Dispute               `protobuf:"bytes,9,opt,name=dispute,proto3" json:"dispute,omitempty"`     // set if the worker noticed a dispute, and left because of it
+	Draining   bool                   `protobuf:"varint,10,opt,name=draining,proto3" json:"draining,omitempty"` // the process ends: the worker wants no newer generation
+	// Of the state: two holders of one step must have the same. Empty without a state, and in earlier
+	// versions.
+	Digest  string  `protobuf:"bytes,11,opt,name=digest,proto3" json:"digest,omitempty"`
+	Doubted []int32 `protobuf:"varint,12,rep,packed,name=doubted,proto3" json:"doubted,omitempty"` // ranks whose state the worker knows to be wrong, or in dispute
+	// The digest that the worker gave to a comparison whose result it has missed. Other members may
+	// know the result.
+	OpenDigest    string `protobuf:"bytes,13,opt,name=open_digest,json=openDigest,proto3" json:"open_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1569,6 +1576,27 @@ func (x *Holding) GetDraining() bool {
 		return x.Draining
 	}
 	return false
+}
+
+func (x *Holding) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *Holding) GetDoubted() []int32 {
+	if x != nil {
+		return x.Doubted
+	}
+	return nil
+}
+
+func (x *Holding) GetOpenDigest() string {
+	if x != nil {
+		return x.OpenDigest
+	}
+	return ""
 }
 
 // Heartbeat shows that the worker makes progress if count has changed. The leader answers with the
@@ -2740,6 +2768,7 @@ type Assign struct {
 	StoreOnly     bool    `protobuf:"varint,10,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // store the state and leave, without a step
 	RingClear     bool    `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
 	SplitSegments bool    `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
+	Discards      []int32 `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"`                         // ranks that drop the state that they hold, before all else
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2856,6 +2885,13 @@ func (x *Assign) GetSplitSegments() bool {
 		return x.SplitSegments
 	}
 	return false
+}
+
+func (x *Assign) GetDiscards() []int32 {
+	if x != nil {
+		return x.Discards
+	}
+	return nil
 }
 
 type Member struct {
@@ -3661,7 +3697,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bJ\x04\b\t\x10\n" +
-	"R\x06labelsR\bdraining\"\xb1\x02\n" +
+	"R\x06labelsR\bdraining\"\x84\x03\n" +
 	"\aHolding\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -3675,7 +3711,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04hung\x18\b \x01(\bR\x04hung\x124\n" +
 	"\adispute\x18\t \x01(\v2\x1a.ringleader.rpc.v1.DisputeR\adispute\x12\x1a\n" +
 	"\bdraining\x18\n" +
-	" \x01(\bR\bdraining\"!\n" +
+	" \x01(\bR\bdraining\x12\x16\n" +
+	"\x06digest\x18\v \x01(\tR\x06digest\x12\x18\n" +
+	"\adoubted\x18\f \x03(\x05R\adoubted\x12\x1f\n" +
+	"\vopen_digest\x18\r \x01(\tR\n" +
+	"openDigest\"!\n" +
 	"\tHeartbeat\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\"7\n" +
 	"\aDispute\x12\x12\n" +
@@ -3784,7 +3824,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xf1\x02\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x8d\x03\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3804,7 +3844,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\bR\tstoreOnly\x12\x1d\n" +
 	"\n" +
 	"ring_clear\x18\v \x01(\bR\tringClear\x12%\n" +
-	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\"W\n" +
+	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12\x1a\n" +
+	"\bdiscards\x18\r \x03(\x05R\bdiscards\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +

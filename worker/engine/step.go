@@ -131,17 +131,23 @@ func (e *Engine) sumGradients(
 	return tr, e.checkFinite(tr)
 }
 
-// SumTrailer sums a trailer over the members and checks the result.
+// SumTrailer sums a trailer over the members and checks the result. If it fails after other members
+// may have got the sum, the error is an *OpenComparison.
 func SumTrailer(
 	ctx context.Context, group *allreduce.Group, step ringleader.Step, bucket uint32, tr *exact.Trailer,
 ) error {
 	if err := tr.Seal(); err != nil {
 		return err
 	}
-	if err := group.SumInt64(ctx, step, bucket, tr.Lanes()); err != nil {
-		return err
+	digest, received := tr.Digests()[group.Rank()], group.FramesReceived()
+	err := group.SumInt64(ctx, step, bucket, tr.Lanes())
+	if err == nil {
+		err = tr.Check()
 	}
-	return tr.Check()
+	if err != nil && group.FramesReceived() > received {
+		return &OpenComparison{digest, err}
+	}
+	return err
 }
 
 // computeWhileSumming computes the shards, and sums finished buckets over members at the same time.

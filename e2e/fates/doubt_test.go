@@ -1,0 +1,193 @@
+package fates
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/worker"
+)
+
+var cutEvery = flag.Int("cut-every", 0, "TestEveryCut cuts each link at every n-th write; 0 skips the test")
+
+// cutJob is short, since the search trains it thousands of times.
+var cutJob = []string{"what.steps=4", "what.shards=4", "how.checkpoint.every=2", "how.workers.max=4"}
+
+// flip is a wrong bit in the state of w1, after a step.
+type flip struct {
+	name     string
+	after    ringleader.Step
+	inUpdate bool // of the next step, so that w1 takes the result for its own
+}
+
+var (
+	flipBetweenSteps = flip{"between steps", 3, false}
+	flipInStep       = flip{"in a step", 2, true}
+	flipInLastUpdate = flip{"in the last update", 3, true}
+)
+
+// aftermath is what else happens when the first member reports that it has left.
+type aftermath string
+
+const (
+	nothingElse    aftermath = "nothing else"
+	memberReplaced aftermath = "w0 drains and another worker joins"
+	leaderRestarts aftermath = "the leader restarts"
+	// Only if the report has a verdict on w1. If w0 died before a comparison, nothing could show
+	// that the state of w1 is wrong.
+	witnessDies aftermath = "w0 dies with its verdict"
+)
+
+// cut is a job in which a bit flips and a link breaks.
+type cut struct {
+	workers int
+	flip    flip
+	from    int // the link goes from this rank to the next one
+	deafens bool
+	then    aftermath
+}
+
+func (x cut) String() string {
+	return fmt.Sprintf("%d workers, flip %s, link from w%d, deafens %t, %s", x.workers, x.flip.name, x.from, x.deafens, x.then)
+}
+
+// TestCuts is the part of TestEveryCut that gives wrong models if one of the leader's rules is
+// missing. It cuts at each write up to the verdict.
+func TestCuts(t *testing.T) {
+	slowtest.Mark(t)
+	want := undisturbedDigest(t, cutJob...)
+	for _, x := range []cut{
+		{2, flipInLastUpdate, 0, true, nothingElse},
+		{2, flipInLastUpdate, 1, false, nothingElse},
+		{2, flipInLastUpdate, 0, true, witnessDies},
+		{3, flipInLastUpdate, 0, true, memberReplaced},
+	} {
+		t.Run(x.String(), func(t *testing.T) { x.search(t, want, 0, 1, false) })
+	}
+}
+
+// TestEveryCut flips a bit, and breaks each link at each write until the job ends. Each job must
+// end with the undisturbed bits.
+func TestEveryCut(t *testing.T) {
+	if *cutEvery < 1 {
+		t.Skip("make test-cuts runs this search")
+	}
+	want, searches, jobs := undisturbedDigest(t, cutJob...), 0, 0
+	for _, then := range []aftermath{nothingElse, memberReplaced, leaderRestarts, witnessDies} {
+		for workers := 2; workers <= 4; workers++ {
+			for _, f := range []flip{flipBetweenSteps, flipInStep, flipInLastUpdate} {
+				for i := range 2 * workers {
+					x := cut{workers, f, i / 2, i%2 == 1, then}
+					t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
+					searches++
+				}
+			}
+		}
+	}
+	t.Logf("%d jobs", jobs)
+}
+
+// search trains the job with a cut at each stride-th write from the first on, and returns the
+// number of jobs. It ends with the generation of the flip, unless the later ones are wanted too.
+func (x cut) search(t *testing.T, want string, first, stride int, later bool) (jobs int) {
+	for writes, more := first, true; more; writes += stride {
+		more = false
+		t.Run(fmt.Sprint("write ", writes), func(t *testing.T) {
+			testCluster(t, func(c *cluster) {
+				j, cable, early := x.start(c, writes)
+				defer func() { more = cable.hasBroken() && (later || early.Load()) }()
+				if j, got := c.waitForSuccess(j); got != want {
+					c.Errorf("wrong model: state digest %s, undisturbed %s; history:\n%s", got, want, eventsOf(j))
+				}
+			})
+		})
+		jobs++
+	}
+	if jobs < 2 && stride == 1 {
+		t.Error("the link never broke")
+	}
+	return jobs
+}
+
+// start trains the job until a member has left the first generation. early says that the link broke
+// before that.
+func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *atomic.Bool) {
+	names := []string{"w0", "w1", "w2", "w3"}[:x.workers]
+	k := &cable{from: names[x.from], to: names[(x.from+1)%x.workers], deafens: x.deafens}
+	left, early := make(chan struct{}), new(atomic.Bool)
+	var reported atomic.Bool
+	if c.set = cutJob; x.then == witnessDies { // only then may the job wait for a holder
+		c.set = append([]string{"how.deadlines.holder=3s"}, cutJob...)
+	}
+	c.configure = func(cfg *worker.Config) {
+		name := string(cfg.ID)
+		cfg.Dial = k.wrapDial(name, cfg.Dial)
+		cfg.Intercept = watchHoldings(func(h *rpcpb.Holding) {
+			if x.then == witnessDies && name == "w0" && (h.Dispute != nil || h.Culprit == "w1" && len(h.Doubted) > 0) {
+				c.net.Cut("w0:1", true)
+			}
+			if !reported.Swap(true) {
+				early.Store(k.hasBroken())
+				close(left)
+			}
+		})
+	}
+	ws := c.startWorkers(names, x.flip.after)
+	j := c.submitJob(x.workers, fmt.Sprint("how.workers.max=", x.workers))
+	c.waitAtStep(x.flip.after, ws...)
+	if x.then == memberReplaced {
+		c.startWorker("w9")
+		<-time.After(time.Second) // it prepares as a spare
+	}
+	if x.flip.inUpdate {
+		c.devices[1].flipInUpdate.Store(true)
+	} else {
+		c.devices[1].flipState(false)
+	}
+	k.breakAfter(writes)
+	c.resumeFrom(x.flip.after, ws...)
+	select {
+	case <-left:
+	case <-time.After(time.Minute):
+		c.Fatal("no member has noticed the flip")
+	}
+	switch x.then {
+	case memberReplaced:
+		ws[0].stop()
+	case leaderRestarts:
+		c.stopCoordinators()
+		c.startCoordinators(c.dir)
+	}
+	return j, k, early
+}
+
+// watchHoldings calls see before a worker tells the leader that it has left a generation.
+func watchHoldings(see func(*rpcpb.Holding)) grpc.StreamClientInterceptor {
+	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		s, err := open(ctx, desc, cc, method, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return &watchedStream{s, see}, nil
+	}
+}
+
+type watchedStream struct {
+	grpc.ClientStream
+	see func(*rpcpb.Holding)
+}
+
+func (s *watchedStream) SendMsg(m any) error {
+	if report, ok := m.(*rpcpb.AttachRequest); ok && report.GetHolding().GetLeft() {
+		s.see(report.GetHolding())
+	}
+	return s.ClientStream.SendMsg(m)
+}
