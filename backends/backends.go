@@ -35,6 +35,8 @@ type Opener struct {
 	// Sandbox confines programs, and has its own user in the place of ProgramUser; nil: unconfined.
 	Sandbox      *sandbox.Sandbox
 	Environments string // directory for the environments of programs; empty: the user's cache
+	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
+	EnvironmentsSize int64
 	// Resumed is the run that a job continues, if any. PinData takes over its packages.
 	Resumed string
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.

@@ -29,7 +29,8 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		}
 		w.Program.Source = string(source)
 	}
-	if err := o.pinProject(ctx, &w.Program); err != nil {
+	continues, err := o.pinProject(ctx, spec)
+	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if err := spec.Validate(); err != nil { // the file may be too long
@@ -45,7 +46,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		o.ProgramDevice, elsewhere = "cuda", false
 	}
 	options := o.programOptions(*spec, data)
-	options.Advise, options.What.Program.DataSample = true, ""
+	options.Advise, options.Continues, options.What.Program.DataSample = true, continues, ""
 	p, err := program.Open(ctx, options)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
@@ -93,7 +94,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 		What: spec.What, Python: spec.How.Python, Data: data,
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
-		OpenStore: o.OpenStore, Environments: o.Environments,
+		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize,
 	}
 }
 

@@ -1,6 +1,7 @@
 package backends
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -11,27 +12,30 @@ import (
 )
 
 // pinProject stores the hashes of a project that runs in place, and takes over the versions of the
-// run that the job resumes.
-func (o Opener) pinProject(ctx context.Context, p *job.Program) error {
+// run that the job resumes or finds in its store. It tells whether there is such a run with the
+// same requirements.
+func (o Opener) pinProject(ctx context.Context, spec *job.Spec) (continues bool, err error) {
+	p := &spec.What.Program
 	if p.Project != "" {
 		files, err := project.Collect(*p)
 		if err != nil {
-			return err
+			return false, err
 		}
 		files.Describe(p)
 	}
-	if p.Environment != "" && p.Packages == "" && o.Resumed != "" {
-		if earlier := o.readResumedProgram(ctx); hasSameRequirements(p, &earlier) {
-			p.Packages = earlier.Packages
+	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
+		if earlier := o.readEarlierProgram(ctx, run); hasSameRequirements(p, &earlier) {
+			p.Packages = cmp.Or(p.Packages, earlier.Packages)
+			return true, nil
 		}
 	}
-	return nil
+	return false, nil
 }
 
-// readResumedProgram returns the program of the run o.Resumed. It is empty if the run cannot be
-// read, which FindResume reports.
-func (o Opener) readResumedProgram(ctx context.Context) job.Program {
-	store, dir, err := o.OpenRun(ctx, o.Resumed)
+// readEarlierProgram returns the program of a run. It is empty if the run cannot be read, which
+// FindResume reports.
+func (o Opener) readEarlierProgram(ctx context.Context, run string) job.Program {
+	store, dir, err := o.OpenRun(ctx, run)
 	if err != nil {
 		return job.Program{}
 	}
@@ -54,8 +58,6 @@ func (o Opener) readResumedProgram(ctx context.Context) job.Program {
 
 // hasSameRequirements tells whether no file has changed that may name packages.
 func hasSameRequirements(a, b *job.Program) bool {
-	if a.Environment == job.Inline {
-		return b.Environment == job.Inline && pyenv.HasSameMetadata(a.Source, b.Source)
-	}
-	return a.Environment == b.Environment && !slices.ContainsFunc(project.ListChanged(a.Files, b.Files), pyenv.MayDefine)
+	return a.Environment == b.Environment && a.Extras == b.Extras && a.Groups == b.Groups && pyenv.HasSameMetadata(a.Source, b.Source) &&
+		!slices.ContainsFunc(project.ListChanged(a.Files, b.Files), pyenv.MayDefine)
 }

@@ -245,7 +245,7 @@ func TestResearcherWithAToken(t *testing.T) {
 	checkProjectRefusals(t, newLaptop(t, d, "http://"+address, "bo", study), newLaptop(t, d, "http://"+address, "cy", study), stored.Archive)
 	index.Close()
 	noError(t, os.WriteFile(study+"/requirements.txt", []byte("numerics"), 0o644))
-	newLaptop(t, d, "", "bo", study).wantRefusal(`ringleader job submit job.yaml --set what.program.environment=requirements.txt`,
+	newLaptop(t, d, "", "bo", study).wantRefusal(`ringleader job submit job.yaml --set what.program.environment=requirements.txt --set how.deadlines.assemble=1s`,
 		"what.program.environment requirements.txt: uv:", "Connection refused")
 }
 

@@ -24,12 +24,15 @@ type Program struct {
 	// sparse gradients stay sparse: a step costs as much as the rows of tables that it touches
 	Sparse bool `yaml:"sparse" json:"sparse,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
-	// and the next two are not part of the digest.
+	// and the next four are not part of the digest.
 	Project string   `yaml:"project" json:"project,omitzero"`
 	Include Patterns `yaml:"include" json:"include,omitzero"` // further files of the project
 	// A file of the project that names the Python packages of the job, or Inline. Empty: the
 	// packages are those of how.python.
 	Environment string `yaml:"environment" json:"environment,omitzero"`
+	// the extras and the dependency groups of pyproject.toml that the environment has too
+	Extras Patterns `yaml:"extras" json:"extras,omitzero"`
+	Groups Patterns `yaml:"groups" json:"groups,omitzero"`
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -17,7 +19,7 @@ const Inline = "inline"
 // maxPatterns is the length that what.program.include can have.
 const maxPatterns = 100
 
-// Patterns are glob patterns. The text has one in each line, so that jobs stay comparable.
+// Patterns are names or glob patterns. The text has one in each line, so that jobs stay comparable.
 type Patterns string
 
 // List returns the patterns.
@@ -96,9 +98,27 @@ func (c *checker) checkProject(p *Program) {
 		}
 	}
 	switch e := p.Environment; {
-	case e == "", e == Inline, e == "uv.lock", e == "pyproject.toml":
+	case e == "", e == Inline, e == "uv.lock", e == "pyproject.toml", path.Clean(e) == name+".lock":
 	case !filepath.IsLocal(e) || !isPrintable(e) || path.Ext(e) != ".txt" && path.Ext(e) != ".in":
 		c.addError("what.program.environment", "is %q; want uv.lock, pyproject.toml, a file such as requirements.txt "+
-			"within the project's folder, or %s", clipText(e), Inline)
+			"within the project's folder, %s, or the program's lock file %s.lock", clipText(e), Inline, clipText(name))
+	}
+	c.checkSelection("what.program.extras", p.Extras, p.Environment)
+	c.checkSelection("what.program.groups", p.Groups, p.Environment)
+}
+
+// pythonName matches the name of an extra or of a dependency group (PEP 508).
+var pythonName = regexp.MustCompile(`^[A-Za-z0-9]([\w.-]{0,98}[A-Za-z0-9])?$`)
+
+// checkSelection checks the extras or the dependency groups of an environment.
+func (c *checker) checkSelection(field string, selection Patterns, environment string) {
+	names := selection.List()
+	if len(names) > 0 && environment != "uv.lock" && environment != "pyproject.toml" {
+		c.addError(field, "is given with the environment %q; want uv.lock or pyproject.toml there", clipText(environment))
+	}
+	if len(names) > maxPatterns {
+		c.addError(field, "has %d names; want at most %d", len(names), maxPatterns)
+	} else if i := slices.IndexFunc(names, func(name string) bool { return !pythonName.MatchString(name) }); i >= 0 {
+		c.addError(field, "has %q; want names from pyproject.toml, as in [cpu, train]", clipText(names[i]))
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
@@ -59,6 +60,11 @@ type Options struct {
 	// OpenStore opens the place of What.Program.Archive, if the program has one.
 	OpenStore    func(ctx context.Context, url string) (checkpoints.Store, error)
 	Environments string // directory for What.Program.Environment; empty: the user's cache
+	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
+	EnvironmentsSize int64
+	// Continues: an earlier run has trained with this environment, so Advise accepts a lock file
+	// that is out of date.
+	Continues bool
 
 	sequences *sequences     // of Data
 	access    sandbox.Access // to the project and the environment
@@ -123,7 +129,8 @@ type Program struct {
 	opener      *process
 	lacksTables bool // see forgetTables
 
-	releases []func() // of the project and the environment
+	releases    []func()           // of the project and the environment
+	environment *pyenv.Environment // nil: the program has none
 
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
 }
@@ -165,6 +172,7 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 	}
 	if err == nil {
 		p.opener, p.Description, p.first, err = openProgram(ctx, &p.options)
+		err = p.explainEnvironment(err)
 	}
 	if err != nil {
 		p.options.sequences.close()

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/internal/project"
@@ -86,35 +88,48 @@ func (r progressReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// openEnvironment resolves the versions, unless the job has them, and builds the environment.
+// openEnvironment makes the options name the Python and the variables of the program's environment.
 func (p *Program) openEnvironment(ctx context.Context) error {
 	o, w := &p.options, &p.options.What.Program
-	root, err := os.OpenRoot(cmp.Or(w.Project, "/")) // inline metadata needs no project
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	recipe, err := pyenv.ReadRecipe(root.FS(), *w, o.Python)
-	if err != nil {
-		return err
-	}
 	cache := pyenv.Cache{
-		Dir: o.Environments, Sandbox: o.Sandbox, Environment: o.Environment, Heartbeat: o.Heartbeat,
+		Dir: o.Environments, Size: o.EnvironmentsSize, Sandbox: o.Sandbox, Environment: o.Environment,
+		Patience: indexWaits * o.Assemble, Heartbeat: o.Heartbeat,
 		Log: cmp.Or(o.Log, slog.New(slog.NewTextHandler(os.Stderr, nil))),
 	}
-	if !recipe.IsResolved() {
-		if recipe.Packages, err = cache.Resolve(ctx, recipe); err != nil {
-			return err
-		}
-	}
-	built, err := cache.Open(ctx, recipe)
+	built, err := cache.Open(ctx, pyenv.Request{
+		Program: *w, Python: o.Python, Access: o.access, CheckLock: o.Advise, KeepLock: o.Continues,
+		ReadSources: func() (map[string][]byte, error) {
+			files, err := project.Collect(*w)
+			if err != nil {
+				return nil, err
+			}
+			return files.Sources(), nil
+		},
+	})
 	if err != nil {
 		return err
 	}
 	p.releases = append(p.releases, built.Close)
-	w.Packages, o.Python = recipe.Packages, built.Python()
-	o.access.Read = []string{built.Dir}
+	w.Packages, o.Python, o.Environment = built.Packages, built.Python(), built.Activate(o.Environment)
+	o.access.Read, p.environment = built.Dirs(), built
 	return nil
+}
+
+// indexWaits is how many times Options.Assemble a build waits for a package index that is away.
+const indexWaits = 3
+
+// explainEnvironment adds what is known about the environment to the notes of an opened program, or
+// to the error of a program that lacks a module.
+func (p *Program) explainEnvironment(err error) error {
+	e := p.environment
+	switch failed, _ := errors.AsType[*Error](err); {
+	case e == nil:
+	case err == nil && p.options.Advise:
+		p.Notes = append(p.Notes, e.Notes...)
+	case failed != nil && strings.Contains(failed.Text, "ModuleNotFoundError"): // Python's name
+		failed.Text = strings.TrimSuffix(strings.Join(slices.Concat([]string{failed.Text}, e.Notes, []string{e.Unused}), "; "), "; ")
+	}
+	return err
 }
 
 // Packages returns the value of what.program.packages for the opened program.

@@ -106,7 +106,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&w.dir, "dir", "", "DIR: name and caches of the worker (required)")
 	f.StringVar(&w.cache, "cache", "", "DIR: caches of data sets and environments, which workers of one machine may share (default: --dir)")
-	f.Int64Var(&w.cacheGiB, "cache-size", 0, "GIB: remove unused data sets from the cache above this size (default: half of the disk)")
+	f.Int64Var(&w.cacheGiB, "cache-size", 0, "GIB: remove unused data sets above this size, and environments likewise (default: half and a quarter of the disk)")
 	f.DurationVar(&w.cacheAge, "cache-age", 7*24*time.Hour, "DURATION: remove data sets from the cache that were not used for this long")
 	f.StringVar(&w.id, "id", "", "NAME: name of the worker (default: random, stored in --dir)")
 	addDeviceFlags(cmd, &w.device)
@@ -139,6 +139,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	}
 	if !w.supervised { // a local run has built its environment in the user's cache
 		confined.Environments = filepath.Join(cmp.Or(w.cache, w.dir), "environments")
+		confined.EnvironmentsSize = w.cacheGiB << 30
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	cfg.LearnStores = hideStores(confined.Sandbox)

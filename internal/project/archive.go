@@ -81,7 +81,7 @@ func Select(upload io.Reader, program job.Program) (*Project, error) {
 	if err != nil {
 		return nil, fmt.Errorf("what.program.project is %q; want \".\" or a folder within the archive", program.Project)
 	}
-	return selectFiles(folder, program, nil)
+	return selectFiles(linkedFS{folder}, program, nil)
 }
 
 // openArchive reads a zip, tar or tar.gz file into memory.
@@ -146,8 +146,12 @@ func convertTar(packed []byte) ([]byte, error) {
 		case err != nil, header.Typeflag == tar.TypeDir, header.Typeflag == tar.TypeXGlobalHeader:
 		case header.Typeflag == tar.TypeReg:
 			err = addEntry(archive, cleanEntry(header.Name), header.FileInfo().Mode(), zip.Store, entries)
-		default: // an error only if it is selected
-			err = addEntry(archive, cleanEntry(header.Name), fs.ModeSymlink, zip.Store, strings.NewReader(""))
+		default: // a link, or a special file, which is an error only if it is selected
+			name, target := cleanEntry(header.Name), header.Linkname
+			if header.Typeflag == tar.TypeLink {
+				target, _ = filepath.Rel(path.Dir(name), target)
+			}
+			err = addEntry(archive, name, fs.ModeSymlink, zip.Store, strings.NewReader(target))
 		}
 		if limited.N == 0 {
 			return nil, errTooLarge

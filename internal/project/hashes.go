@@ -12,6 +12,7 @@ import (
 
 const (
 	maxHashes  = 300 // in a job, which the coordinators keep in their log
+	maxFound   = 100 // further ones, for the files that uv finds
 	hashDigits = 16
 )
 
@@ -29,6 +30,15 @@ func ListHashes(hashes map[string]string, base string) string {
 		fmt.Fprintf(&text, "%.*s %s\n", hashDigits, lines[name], relative)
 	}
 	return text.String()
+}
+
+// listFound is ListHashes for the files that uv finds. Too many of them share one line.
+func listFound(hashes map[string]string, base string) string {
+	if len(hashes) <= maxFound {
+		return ListHashes(hashes, base)
+	}
+	all := summarizeFolder(hashes, "", slices.Sorted(maps.Keys(hashes)), 0)[""]
+	return fmt.Sprintf("%.*s the files of local packages\n", hashDigits, all)
 }
 
 // summarizeFolder returns at most limit hashes for the sorted names in a folder, which is empty or

@@ -29,7 +29,19 @@ type Project struct {
 
 	files map[string]file // by the path below the project's folder, with slashes
 	main  string          // the program's file, if the project was selected for a job
+	kinds map[string]kind // likewise
 }
+
+// kind says how a file counts in job.Program.Files.
+type kind int
+
+const (
+	code kind = iota // the job file selects it
+	// uv finds it. Such files have lines of their own, so that the hashes of folders do not depend
+	// on what a version of Ringleader knows about uv.
+	found
+	document // only a build reads it, so it does not count
+)
 
 type file struct {
 	content    []byte
@@ -74,13 +86,24 @@ func (p *Project) Describe(program *job.Program) {
 	if program.Source == "" {
 		program.Source = string(p.files[p.main].content)
 	}
-	hashes := map[string]string{}
+	hashes := map[kind]map[string]string{code: {}, found: {}, document: {}}
 	for name, f := range p.files {
 		if name != p.main {
-			hashes[name] = fmt.Sprintf("%x", f.sum)
+			hashes[p.kinds[name]][name] = fmt.Sprintf("%x", f.sum)
 		}
 	}
-	program.Files = ListHashes(hashes, path.Dir(p.main))
+	program.Files = ListHashes(hashes[code], path.Dir(p.main)) + listFound(hashes[found], path.Dir(p.main))
+}
+
+// Sources returns the content of the files by name, without the program's own file.
+func (p *Project) Sources() map[string][]byte {
+	sources := map[string][]byte{}
+	for name, f := range p.files {
+		if name != p.main {
+			sources[name] = f.content
+		}
+	}
+	return sources
 }
 
 // Attach is Describe, and makes the program refer to the archive at a URL instead of its folder.

@@ -26,8 +26,8 @@ func Collect(program job.Program) (*Project, error) {
 		return nil, fmt.Errorf("what.program.project: %w", err)
 	}
 	defer root.Close()
-	ignored, err := listIgnored(program.Project)
-	if err != nil {
+	ignored := &ignoreList{dir: program.Project, names: map[string]bool{}}
+	if err := ignored.readRepository("."); err != nil {
 		return nil, fmt.Errorf("what.program.project: %w", err)
 	}
 	return selectFiles(root.FS(), program, ignored)
@@ -38,16 +38,19 @@ type selection struct {
 	fsys  fs.FS
 	found map[string]fs.FileInfo
 	notes []string
+
+	ignored *ignoreList     // nil for an upload
+	kinds   map[string]kind // of the found files that are not code
 }
 
 // selectFiles returns the program's file, the Python files that are not ignored, the included
 // files, and those of the environment.
-func selectFiles(fsys fs.FS, program job.Program, ignored map[string]bool) (*Project, error) {
+func selectFiles(fsys fs.FS, program job.Program, ignored *ignoreList) (*Project, error) {
 	main, err := filepath.Rel(program.Project, program.File)
 	if err != nil {
 		return nil, fmt.Errorf("what.program.file: %w", err)
 	}
-	s := selection{fsys: fsys, found: map[string]fs.FileInfo{}}
+	s := selection{fsys: fsys, found: map[string]fs.FileInfo{}, ignored: ignored, kinds: map[string]kind{}}
 	if err := s.addFile(main); err != nil {
 		return nil, fmt.Errorf("what.program.file: %w", err)
 	}
@@ -56,17 +59,25 @@ func selectFiles(fsys fs.FS, program job.Program, ignored map[string]bool) (*Pro
 			return nil, fmt.Errorf("what.program.include %q: %w", pattern, err)
 		}
 	}
-	if err := s.addEnvironment(program.Environment); err != nil {
+	if err := s.addModules(); err != nil {
+		return nil, fmt.Errorf("what.program.project %s: %w", program.Project, err)
+	}
+	layout, err := pyenv.ReadLayout(fsys, program)
+	if err == nil {
+		err = s.addEnvironment(layout)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("what.program.environment: %w", err)
 	}
-	if err := s.addModules(ignored); err != nil {
-		return nil, fmt.Errorf("what.program.project %s: %w", program.Project, err)
+	if ignored != nil {
+		s.notes = slices.Concat(s.notes, ignored.notes, layout.NoteParents(program.Project))
 	}
 	p, err := s.readFiles()
 	if err != nil {
 		return nil, fmt.Errorf("what.program.project %s: %w", program.Project, err)
 	}
 	p.main = main
+	p.Notes = append(p.Notes, s.noteImports(p, layout)...)
 	return p, nil
 }
 
@@ -123,11 +134,20 @@ func (s *selection) isEnvironment(dir string) bool {
 	return venv == nil || conda == nil || path.Base(dir) == "site-packages" || path.Base(dir) == "node_modules"
 }
 
-func (s *selection) addModules(ignored map[string]bool) error {
-	enter := func(dir string) bool { return !ignored[dir] }
-	return s.walk(".", enter, func(name string, entry fs.DirEntry) error {
+func (s *selection) addModules() error {
+	var failed error
+	enter := func(dir string) bool {
+		if s.ignored.has(dir) || s.isEnvironment(dir) {
+			return false
+		}
+		if _, err := fs.Lstat(s.fsys, dir+"/.git"); err == nil && s.ignored != nil {
+			failed = cmp.Or(failed, s.ignored.readRepository(dir))
+		}
+		return failed == nil
+	}
+	err := s.walk(".", enter, func(name string, entry fs.DirEntry) error {
 		switch {
-		case ignored[name]:
+		case s.ignored.has(name):
 		case path.Ext(name) == ".py":
 			return s.addFile(name)
 		case entry.Type() == fs.ModeSymlink && s.found[name] == nil:
@@ -137,6 +157,7 @@ func (s *selection) addModules(ignored map[string]bool) error {
 		}
 		return nil
 	})
+	return cmp.Or(failed, err)
 }
 
 // addIncluded adds the files that match a pattern, or that lie in a folder that matches it.
@@ -170,14 +191,6 @@ func (s *selection) addIncluded(pattern string) error {
 	return err
 }
 
-func (s *selection) addEnvironment(environment string) error {
-	names, err := pyenv.ListFiles(s.fsys, environment)
-	for _, name := range names {
-		err = cmp.Or(err, s.addFile(name))
-	}
-	return err
-}
-
 // findLargest returns the file or folder at the top of the project that weighs most, and the weight
 // of the project.
 func (s *selection) findLargest(weigh func(fs.FileInfo) int64) (largest string, total int64) {
@@ -196,7 +209,7 @@ func (s *selection) readFiles() (*Project, error) {
 		return nil, fmt.Errorf("the files have %d MiB, most of it in %s; want at most %d MiB: %s",
 			(total+1<<20-1)>>20, largest, MaxBytes>>20, leaveOut)
 	}
-	p := &Project{files: map[string]file{}, Notes: s.notes}
+	p := &Project{files: map[string]file{}, Notes: s.notes, kinds: s.kinds}
 	for name, info := range s.found {
 		content, err := readFile(s.fsys, name, info.Size())
 		if err != nil {

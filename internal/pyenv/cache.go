@@ -1,5 +1,3 @@
-// Package pyenv builds the Python environments that jobs ask for, with uv, and keeps them in a
-// cache that the workers of one machine may share. Begin with ReadRecipe and Cache.Open.
 package pyenv
 
 import (
@@ -9,7 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -27,52 +25,33 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// Cache is a directory of environments. Each has a folder HASH, which uv writes, a file HASH.lock
-// that its users lock, and a file HASH.done whose time is that of the last use.
+// Cache is a directory of shared packages. Each recipe has a folder HASH, which uv writes, a file
+// HASH.lock that its users lock, and a file HASH.done. That has the size in bytes, and the time of
+// the last use.
 type Cache struct {
 	Dir         string           // empty: below the user's directory for caches
+	Size        int64            // bytes; 0: a quarter of the disk. See pruneCache
 	Sandbox     *sandbox.Sandbox // runs uv, because the build of a package is code of the job
 	Environment []string         // variables of uv, NAME=VALUE
+	Patience    time.Duration    // how long a build waits for an index that is away
 	Heartbeat   *atomic.Uint64   // advanced during a build; may be nil
 	Log         *slog.Logger
 }
 
-// Environment is a built environment. It is not removed before Close.
-type Environment struct {
-	Dir  string // a program must be able to read it
-	lock *os.File
-}
+// markUsed fails unless the packages in a folder are complete.
+func markUsed(dir string) error { return os.Chtimes(dir+".done", time.Time{}, time.Now()) }
 
-// Python returns the path of the interpreter.
-func (e *Environment) Python() string { return filepath.Join(e.Dir, venvName, "bin", "python") }
-
-// Close ends the use.
-func (e *Environment) Close() {
-	_ = os.Chtimes(e.Dir+".done", time.Time{}, time.Now()) // without it, it is built again earlier
-	_ = e.lock.Close()
-}
-
-// Open returns the environment of a recipe. It builds the environment, or waits for another process
-// that does, unless the cache has it. A build that fails leaves nothing behind.
-func (c Cache) Open(ctx context.Context, r Recipe) (*Environment, error) {
-	dir, err := c.createDir()
-	if err != nil {
-		return nil, err
-	}
-	e := &Environment{Dir: filepath.Join(dir, r.hashRecipe())}
-	if e.lock, err = os.OpenFile(e.Dir+".lock", os.O_RDWR|os.O_CREATE, 0o600); err != nil {
-		return nil, err
-	}
-	ctx, stop := c.showProgress(ctx)
-	defer stop()
+// openShared locks the shared packages of an environment, and builds them if necessary.
+func (c Cache) openShared(ctx context.Context, e *Environment, made recipe) (err error) {
+	e.lock, err = os.OpenFile(e.shared+".lock", os.O_RDWR|os.O_CREATE, 0o600)
 	for err == nil {
-		if tryLock(e.lock, unix.LOCK_SH) && os.Chtimes(e.Dir+".done", time.Time{}, time.Now()) == nil {
-			pruneCache(dir)
-			return e, nil
+		if tryLock(e.lock, unix.LOCK_SH) && markUsed(e.shared) == nil {
+			c.pruneCache(filepath.Dir(e.shared))
+			return nil
 		}
 		// A conversion that fails gives up the shared lock: see flock(2).
 		if tryLock(e.lock, unix.LOCK_EX) {
-			err = c.buildOnce(ctx, r, e)
+			err = c.buildOnce(ctx, made, e)
 			continue
 		}
 		select {
@@ -81,7 +60,7 @@ func (c Cache) Open(ctx context.Context, r Recipe) (*Environment, error) {
 			err = context.Cause(ctx)
 		}
 	}
-	return nil, errors.Join(err, e.lock.Close())
+	return err
 }
 
 func (c Cache) createDir() (dir string, err error) {
@@ -101,21 +80,23 @@ func tryLock(f *os.File, how int) bool { return unix.Flock(int(f.Fd()), how|unix
 
 // buildOnce builds an environment unless another process has just done that. The caller has the
 // exclusive lock.
-func (c Cache) buildOnce(ctx context.Context, r Recipe, e *Environment) error {
-	if _, err := os.Stat(e.Dir + ".done"); err == nil {
-		return os.Chtimes(e.Dir+".done", time.Time{}, time.Now())
+func (c Cache) buildOnce(ctx context.Context, made recipe, e *Environment) error {
+	if markUsed(e.shared) == nil {
+		return nil
 	}
 	began := time.Now()
-	c.Log.Info("building the environment", "from", r.main)
-	err := errors.Join(os.RemoveAll(e.Dir), os.Mkdir(e.Dir, 0o700))
+	c.Log.Info("building the environment", "from", made.main)
+	c.pruneCache(filepath.Dir(e.shared))
+	err := errors.Join(os.RemoveAll(e.shared), os.Mkdir(e.shared, 0o700))
 	if err == nil {
-		err = build{c, r, e.Dir, e.lock}.installPackages(ctx)
+		err = runner{Cache: c, home: e.shared, dir: filepath.Join(e.shared, made.dir), lock: e.lock}.installShared(ctx, made)
 	}
 	if err == nil { // after a power cut, a finished environment must be whole
-		err = errors.Join(unix.Syncfs(int(e.lock.Fd())), os.WriteFile(e.Dir+".done", nil, 0o600))
+		size := strconv.AppendInt(nil, measureFolder(e.shared), 10)
+		err = errors.Join(unix.Syncfs(int(e.lock.Fd())), os.WriteFile(e.shared+".done", size, 0o600))
 	}
 	if err != nil {
-		return errors.Join(err, os.RemoveAll(e.Dir))
+		return errors.Join(err, os.RemoveAll(e.shared+".done"), os.RemoveAll(e.shared))
 	}
 	c.Log.Info("built the environment", "took", time.Since(began).Round(100*time.Millisecond).String())
 	return nil
@@ -137,27 +118,4 @@ func (c Cache) showProgress(ctx context.Context) (_ context.Context, stop func()
 		}
 	}()
 	return ctx, func() { cancel(); <-done }
-}
-
-// pruneCache removes the environments that were not used for keepFor, and those that a killed
-// process has left unfinished. The next call tries again what fails. Lock files stay, so that all
-// processes lock the same file.
-func pruneCache(dir string) {
-	entries, _ := os.ReadDir(dir)
-	for _, entry := range entries {
-		if !entry.IsDir() || strings.Contains(entry.Name(), ".") {
-			continue
-		}
-		path := filepath.Join(dir, entry.Name())
-		lock, err := os.Open(path + ".lock")
-		if err != nil {
-			continue
-		}
-		if tryLock(lock, unix.LOCK_EX) {
-			if info, err := os.Stat(path + ".done"); err != nil || time.Since(info.ModTime()) > keepFor && os.Remove(path+".done") == nil {
-				_ = os.RemoveAll(path)
-			}
-		}
-		_ = lock.Close()
-	}
 }

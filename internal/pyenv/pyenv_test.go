@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -44,48 +43,67 @@ func startCache(t *testing.T) (Cache, *pythontest.Index) {
 	return Cache{Dir: t.TempDir(), Environment: os.Environ(), Heartbeat: new(atomic.Uint64), Log: slog.New(slog.DiscardHandler)}, index
 }
 
-func resolve(t *testing.T, c Cache, files fs.FS, program job.Program) Recipe {
+// writeFiles writes files into a folder, and returns the folder.
+func writeFiles(t *testing.T, dir string, namesAndTexts ...string) string {
 	t.Helper()
-	r, err := ReadRecipe(files, program, pythontest.NumPy(t))
-	if err == nil && !r.IsResolved() {
-		r.Packages, err = c.Resolve(t.Context(), r)
+	for pair := range slices.Chunk(namesAndTexts, 2) {
+		path := filepath.Join(dir, pair[0])
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(pair[1]), 0o644)); err != nil {
+			t.Fatal(err)
+		}
 	}
+	return dir
+}
+
+func ask(t *testing.T, dir, environment string) Request {
+	return Request{Program: job.Program{Project: dir, File: dir + "/train.py", Environment: environment}, Python: pythontest.NumPy(t)}
+}
+
+// resolve returns a request as a worker gets it after the first one has opened the job.
+func resolve(t *testing.T, c Cache, r Request) Request {
+	t.Helper()
+	c.Dir = t.TempDir()
+	e, err := c.Open(t.Context(), r)
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.Close()
+	r.Program.Packages = e.Packages
 	return r
 }
 
-// findVersion opens an environment, and returns its version of the package "rate".
-func findVersion(t *testing.T, c Cache, r Recipe) string {
+// findVersion opens an environment, and returns its version of the package "rate", and its notes.
+func findVersion(t *testing.T, c Cache, r Request) string {
 	e, err := c.Open(t.Context(), r)
 	if err != nil {
 		return err.Error()
 	}
 	defer e.Close()
-	out, _ := exec.Command(e.Python(), "-c", "import rate").CombinedOutput()
-	return strings.TrimSpace(string(out))
+	cmd := exec.Command(e.Python(), "-c", "import rate")
+	cmd.Env = e.Activate(nil)
+	out, _ := cmd.CombinedOutput()
+	return strings.Join(append([]string{strings.TrimSpace(string(out))}, e.Notes...), "; ")
 }
 
 // TestVersionsStay: a release after the resolution reaches no worker, for each kind of environment.
 func TestVersionsStay(t *testing.T) {
 	c, index := startCache(t)
-	locked := t.TempDir()
+	locked, unlocked := t.TempDir(), writeFiles(t, t.TempDir(), "env/all.txt", "-r base.txt # shared\n", "env/base.txt", "rate>=1\n",
+		projectFile, "[project]\nname = 'a'\nversion = '1'\ndependencies = ['rate']\n")
 	index.Lock(t, locked, "rate")
-	nested := makeFS("env/all.txt", "-r base.txt # shared\n", "env/base.txt", "rate>=1\n")
-	recipes := []Recipe{
-		resolve(t, c, os.DirFS(locked), job.Program{Environment: "uv.lock"}),
-		resolve(t, c, os.DirFS(locked), job.Program{Environment: "pyproject.toml"}),
-		resolve(t, c, nested, job.Program{Environment: "env/all.txt"}),
-		resolve(t, c, nil, job.Program{Environment: job.Inline, Source: "# /// script\n# dependencies = ['rate']\n# ///\n"}),
+	inline := ask(t, "", job.Inline)
+	inline.Program.Source = "# /// script\n# dependencies = ['rate']\n# ///\n"
+	requests := []Request{ask(t, locked, lockFile), ask(t, unlocked, projectFile), ask(t, unlocked, "env/all.txt"), inline}
+	for i := range requests {
+		requests[i] = resolve(t, c, requests[i])
 	}
 	index.Publish("rate", "2", "rate.py", "print(2)")
-	for _, r := range recipes {
+	for _, r := range requests {
 		if got := findVersion(t, c, r); got != "1" {
-			t.Errorf("%s: version %s, want 1", r.main, got)
+			t.Errorf("%s: version %s, want 1", r.Program.Environment, got)
 		}
 	}
-	if got := findVersion(t, c, resolve(t, c, nested, job.Program{Environment: "env/all.txt"})); got != "2" {
+	if got := findVersion(t, c, ask(t, unlocked, "env/all.txt")); got != "2" {
 		t.Errorf("a later job has version %s, want 2", got)
 	}
 }
@@ -109,10 +127,10 @@ func TestCommitStays(t *testing.T) {
 		}
 	}
 	commit("1")
-	r := resolve(t, c, makeFS("r.txt", "rate[more] @ git+file://"+repository), job.Program{Environment: "r.txt"})
+	r := resolve(t, c, ask(t, writeFiles(t, t.TempDir(), "r.txt", "rate[more] @ git+file://"+repository), "r.txt"))
 	commit("2")
-	if got := findVersion(t, c, r); got != "1" || !strings.HasPrefix(r.Packages, "rate[more] @ ") {
-		t.Errorf("%q gives the version %s, want 1", r.Packages, got)
+	if got := findVersion(t, c, r); got != "1" || !strings.HasPrefix(r.Program.Packages, "rate[more] @ ") {
+		t.Errorf("%q gives the version %s, want 1", r.Program.Packages, got)
 	}
 }
 
@@ -122,7 +140,7 @@ func TestBuiltOnce(t *testing.T) {
 	c, index := startCache(t)
 	dir := t.TempDir()
 	index.Lock(t, dir, "rate")
-	r, before := resolve(t, c, os.DirFS(dir), job.Program{Environment: "uv.lock"}), index.Downloads()
+	r, before := ask(t, dir, lockFile), index.Downloads()
 	index.OnDownload(func() {
 		for beat, tick := c.Heartbeat.Load(), time.Tick(pollInterval); c.Heartbeat.Load() < beat+9 && t.Context().Err() == nil; {
 			<-tick
@@ -159,15 +177,14 @@ func TestFailedBuilds(t *testing.T) {
 	c, index := startCache(t)
 	dir := t.TempDir()
 	index.Lock(t, dir, "rate")
-	locked := resolve(t, c, os.DirFS(dir), job.Program{Environment: "uv.lock"})
+	locked := ask(t, dir, lockFile)
 	wantError := func(what string, err error, part string) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), part) || strings.Contains(err.Error(), "\n") || len(listFolders(t, c.Dir)) > 0 {
 			t.Errorf("%s: %v, and the cache has %q; want one line with %q, and nothing", what, err, listFolders(t, c.Dir), part)
 		}
 	}
-	unknown, _ := ReadRecipe(makeFS("r.txt", "rate==7"), job.Program{Environment: "r.txt"}, index.Python)
-	_, err := c.Resolve(t.Context(), unknown)
+	_, err := c.Open(t.Context(), ask(t, writeFiles(t, dir, "r.txt", "rate==7"), "r.txt"))
 	wantError("a version that does not exist", err, "rate==7")
 
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -188,40 +205,38 @@ func TestFailedBuilds(t *testing.T) {
 	wantError("no uv", err, "no uv on its PATH")
 }
 
-// TestPruning: an old environment is removed, unless a program still uses it.
+// TestPruning: old packages are removed, and the oldest ones of a full cache, unless a program
+// still uses them.
 func TestPruning(t *testing.T) {
 	c, _ := startCache(t)
-	e, err := c.Open(t.Context(), resolve(t, c, makeFS("r.txt", "rate"), job.Program{Environment: "r.txt"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	prune := func(age time.Duration, want int) {
-		t.Helper()
-		if err := os.Chtimes(e.Dir+".done", time.Time{}, time.Now().Add(-age)); err != nil {
+	open := func(requirements string) *Environment {
+		e, err := c.Open(t.Context(), ask(t, writeFiles(t, t.TempDir(), "r.txt", requirements), "r.txt"))
+		if err != nil {
 			t.Fatal(err)
 		}
-		if pruneCache(c.Dir); len(listFolders(t, c.Dir)) != want {
-			t.Fatalf("after %v the cache has %q, want %d", age, listFolders(t, c.Dir), want)
+		return e
+	}
+	older, newer := open("rate"), open("rate>0")
+	prune := func(e *Environment, age time.Duration, want ...*Environment) {
+		t.Helper()
+		if err := os.Chtimes(e.shared+".done", time.Time{}, time.Now().Add(-age)); err != nil {
+			t.Fatal(err)
+		}
+		c.pruneCache(c.Dir)
+		got := listFolders(t, c.Dir)
+		if len(got) != len(want) || len(want) == 1 && filepath.Dir(got[0]) != want[0].shared {
+			t.Fatalf("after %v with %d bytes the cache has %q, want %d", age, c.Size, got, len(want))
 		}
 	}
-	prune(2*keepFor, 1)
-	e.Close()
-	prune(keepFor/2, 1)
-	prune(2*keepFor, 0)
-}
-
-func TestListFiles(t *testing.T) {
-	files := makeFS("r.txt", "-r r.txt\r\n-cpins.txt\n--requirement=d/more.in\n-r https://example.com/r.txt\n# -r no.txt\n./w/a-1-py3-none-any.whl\n",
-		"pins.txt", "", "d/more.in", "-r ../pins.txt", "w/a-1-py3-none-any.whl", "", ".python-version", "3.12", "out.txt", "-r ../r.txt", "own.txt", "six\n-e .[train]\n")
-	want := []string{"r.txt", "pins.txt", "d/more.in", "w/a-1-py3-none-any.whl", ".python-version"}
-	if got, err := ListFiles(files, "r.txt"); err != nil || !slices.Equal(got, want) {
-		t.Errorf("%q, %v; want %q", got, err, want)
-	}
-	for environment, part := range map[string]string{"out.txt": "../r.txt; want files within", "uv.lock": "uv.lock: file does not exist", "own.txt": `"-e .[train]"`} {
-		if _, err := ListFiles(files, environment); err == nil || !strings.Contains(err.Error(), part) {
-			t.Errorf("%s: %v, want %q", environment, err, part)
-		}
-	}
+	c.Size = 1
+	prune(older, 2*keepFor, older, newer)
+	older.Close()
+	newer.Close()
+	c.Size = measureFolder(older.shared) + measureFolder(newer.shared)
+	prune(older, keepFor/2, older, newer)
+	c.Size--
+	prune(older, keepFor/2, newer)
+	prune(newer, 2*keepFor)
 }
 
 // TestInlineMetadata: any lines come back from a block, with any text around it.
@@ -241,11 +256,11 @@ func TestInlineMetadata(t *testing.T) {
 		}
 		unfinished := strings.Join(lines, "\n")
 		lines = slices.Concat(lines, []string{"# ///"}, draw("# more", "#"), []string{"x = 2"}, draw("# ///", "y = 3"))
-		got, err := convertScript(strings.Join(lines, []string{"\n", "\r\n"}[random.IntN(2)]))
-		if want := "version = \"0\"\n" + strings.Join(block, "\n") + "\n"; err != nil || !strings.HasSuffix(got, want) {
+		got, err := readMetadata(strings.Join(lines, []string{"\n", "\r\n"}[random.IntN(2)]))
+		if want := strings.Join(block, "\n") + "\n"; err != nil || got != want {
 			t.Fatalf("%q gives %q, %v", lines, got, err)
 		}
-		if _, err := convertScript(unfinished); err == nil && !slices.Contains(block, "///") {
+		if _, err := readMetadata(unfinished); err == nil && !slices.Contains(block, "///") {
 			t.Fatalf("%q has metadata", unfinished)
 		}
 	}

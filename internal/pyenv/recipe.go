@@ -1,145 +1,168 @@
 package pyenv
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-const (
-	lockFile    = "uv.lock"
-	projectFile = "pyproject.toml"
-	versionFile = ".python-version"
-)
+// maxArchives bounds the local wheels of a recipe, which is in memory. A project has no more.
+const maxArchives = 100 << 20
 
-// Recipe is all that a build gets, so equal recipes give equal environments.
-type Recipe struct {
-	Python   string // the interpreter to build on; empty: uv chooses one
-	Packages string // what Cache.Resolve has returned
-
-	main  string // uv.lock, pyproject.toml, or a requirements file
-	files map[string][]byte
+// recipe is all that the build of shared packages gets. So equal recipes give equal packages, and
+// one job cannot change those of another job's recipe.
+type recipe struct {
+	python   string // the interpreter to build on; empty: uv chooses one
+	packages string // the versions, if no lock file has them
+	main     string // a lock file, a pyproject.toml, or a requirements file
+	dir      string // in which uv runs
+	args     []string
+	files    map[string][]byte
 }
 
-// otherFile matches a line of a requirements file that names another one, or a wheel.
-var otherFile = regexp.MustCompile(`(?m)^\s*(?:(?:-r|-c|--requirement|--constraint)[ =]*(\S+)|([\w./+-]+\.whl)\b)`)
-
-// ownPackage matches a line of a requirements file that installs the project.
-var ownPackage = regexp.MustCompile(`(?m)^[ \t]*((-e|--editable)[ =]*)?\./?(\[.*\])?[ \t\r]*$`)
-
-// ListFiles returns the files of a project that define an environment, which is a value of
-// what.program.environment.
-func ListFiles(project fs.FS, environment string) (names []string, err error) {
-	switch environment {
-	case "", job.Inline:
-		return nil, nil
-	case lockFile:
-		names = []string{lockFile, projectFile}
-	default:
-		names = []string{path.Clean(environment)}
+// readRecipe returns the recipe of the packages that jobs can share. With a lock file, those are
+// all but the local folders. Without one, uv needs these folders to resolve, so they are part of
+// the recipe.
+func (l *Layout) readRecipe(r *Request) (recipe, error) {
+	made := recipe{python: r.Python, main: l.main, dir: ".", files: map[string][]byte{}}
+	if err := l.readFiles(made.files); err != nil {
+		return made, err
 	}
-	for i := 0; i < len(names); i++ {
-		if !fs.ValidPath(names[i]) {
-			return nil, fmt.Errorf("%s names %s; want files within the project's folder", environment, names[i])
+	if l.script != "" {
+		made.files[l.script] = formatScript(l.metadata)
+	}
+	if l.isLocked() {
+		if made.python == "" && made.files[versionFile] == nil {
+			made.python = l.metadata.getText("requires-python") // "uv venv" reads no script
 		}
-		if _, err := fs.Stat(project, names[i]); err != nil {
-			return nil, fmt.Errorf("%s: %w; want this file in the project's folder", names[i], errors.Unwrap(err))
-		}
-		if ext := path.Ext(names[i]); ext != ".txt" && ext != ".in" {
-			continue
-		}
-		text, err := fs.ReadFile(project, names[i])
+		folders, _, absent := l.sortLocked()
+		made.args = slices.Concat(l.selectLocked(&r.Program), repeatFlag("--no-install-package", slices.Concat(folders, absent)))
+		return made, nil
+	}
+	made.packages = r.Program.Packages
+	made.args = slices.Concat(repeatFlag("--extra", r.Program.Extras.List()), repeatFlag("--group", l.listGroups(&r.Program)))
+	if l.needsSources() {
+		sources, err := r.ReadSources()
 		if err != nil {
-			return nil, err
+			return made, err
 		}
-		if line := ownPackage.Find(text); line != nil {
-			return nil, fmt.Errorf("%s has the line %q, and the project itself is not installed; "+
-				"want its dependencies there, or %s", names[i], bytes.TrimSpace(line), projectFile)
-		}
-		for _, line := range otherFile.FindAllStringSubmatch(string(text), -1) {
-			name := line[2] // like pip, uv looks for a wheel in the working directory
-			if line[1] != "" {
-				name = path.Join(path.Dir(names[i]), line[1])
-			}
-			if name = path.Clean(name); !strings.Contains(line[1], "://") && !slices.Contains(names, name) {
-				names = append(names, name)
+		for name, content := range sources {
+			if slices.ContainsFunc(l.Packages, func(p Package) bool { return p.Dir == "." || strings.HasPrefix(name, p.Dir+"/") }) {
+				made.files[name] = content
 			}
 		}
 	}
-	if _, err := fs.Stat(project, versionFile); err == nil {
-		names = append(names, versionFile)
+	if l.main == job.Inline {
+		if made.main, made.dir = projectFile, path.Dir(l.script); l.hasPackage(made.dir) {
+			return made, fmt.Errorf("the program depends on its own folder; want uv lock --script, and the environment %s.lock", l.script)
+		}
+		delete(made.files, path.Join(made.dir, settingsFile))
+		made.files[path.Join(made.dir, projectFile)] = convertScript(l.metadata, l.settings)
 	}
-	return names, nil
+	return made, nil
 }
 
-// MayDefine tells whether ListFiles can return a name, or a file in the folder NAME/.
-func MayDefine(name string) bool {
-	return strings.HasSuffix(name, "/") || slices.Contains([]string{".txt", ".in", ".whl", ".toml", ".lock", versionFile}, path.Ext(name))
-}
-
-// HasSameMetadata tells whether two scripts ask for the same packages.
-func HasSameMetadata(a, b string) bool {
-	a, _ = convertScript(a) // empty without metadata
-	b, _ = convertScript(b)
-	return a == b
-}
-
-// ReadRecipe returns the recipe of a program's environment, with the files in its project.
-func ReadRecipe(project fs.FS, program job.Program, python string) (Recipe, error) {
-	r := Recipe{Python: python, Packages: program.Packages, main: path.Clean(program.Environment), files: map[string][]byte{}}
-	if program.Environment == job.Inline {
-		text, err := convertScript(program.Source)
-		r.main, r.files[projectFile] = projectFile, []byte(text)
-		return r, err
-	}
-	names, err := ListFiles(project, program.Environment)
-	for _, name := range names {
-		if r.files[name], err = fs.ReadFile(project, name); err != nil {
-			break
+func (l *Layout) readFiles(files map[string][]byte) (err error) {
+	for _, name := range l.Files {
+		if files[name], err = fs.ReadFile(l.fsys, name); err != nil {
+			return err
+		}
+		if path.Base(name) == projectFile {
+			files[name] = reduceProject(files[name])
 		}
 	}
-	return r, err
-}
-
-// convertScript returns the inline metadata of a script as a pyproject.toml, which has the same
-// keys in its table "project". The form is that of PEP 723.
-func convertScript(source string) (string, error) {
-	lines := strings.Split(strings.ReplaceAll(strings.TrimPrefix(source, "\ufeff"), "\r\n", "\n"), "\n")
-	var block []string
-	end := -1 // the last line "# ///" of the comment ends the block
-	if begin := slices.Index(lines, "# /// script"); begin >= 0 {
-		for _, line := range lines[begin+1:] {
-			if line != "#" && !strings.HasPrefix(line, "# ") {
-				break
+	room := int64(maxArchives)
+	for _, top := range l.Archives {
+		err := fs.WalkDir(l.fsys, top, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || name != top && !IsIndexFile(name) {
+				return err
 			}
-			if line == "# ///" {
-				end = len(block)
+			info, err := fs.Stat(l.fsys, name)
+			if err == nil && info.Mode().IsRegular() && info.Size() <= room { // else uv misses it
+				room -= info.Size()
+				files[name], err = fs.ReadFile(l.fsys, name)
 			}
-			block = append(block, strings.TrimPrefix(line[1:], " "))
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
-	if end < 0 {
-		return "", errors.New(`the program has no metadata; want the lines "# /// script", "# dependencies = [...]" and "# ///"`)
-	}
-	return "[project]\nname = \"script\"\nversion = \"0\"\n" + strings.Join(block[:end], "\n") + "\n", nil
+	return nil
 }
 
-// IsResolved tells whether the recipe fixes the version of each package.
-func (r Recipe) IsResolved() bool { return r.main == lockFile || r.Packages != "" }
+// IsIndexFile tells whether uv reads a file in a folder that serves as an index.
+func IsIndexFile(name string) bool { return archiveName.MatchString(name) || path.Ext(name) == ".html" }
 
-// hashRecipe returns the name of the recipe's environment in a cache.
-func (r Recipe) hashRecipe() string {
+// needsSources tells whether uv must build a local folder to resolve an environment without a lock.
+func (l *Layout) needsSources() bool {
+	return slices.ContainsFunc(l.Packages, func(p Package) bool {
+		return p.Dir != "." || l.main != projectFile || !l.project.hasStaticDependencies()
+	})
+}
+
+// sortLocked returns the names of the packages in the lock file: the local folders, the shared
+// packages, and the paths that the project lacks.
+func (l *Layout) sortLocked() (folders, shared, absent []string) {
+	for _, p := range l.lock.getTables("package") {
+		name, source := p.getText("name"), p.getTable("source")
+		folder := source.getText("editable") + source.getText("directory")
+		place := folder + source.getText("path")
+		switch {
+		case place != "" && !path.IsAbs(place) && !l.exists(path.Join(path.Dir(l.main), place)):
+			absent = append(absent, name)
+		case folder != "":
+			folders = append(folders, name)
+		default:
+			shared = append(shared, name)
+		}
+	}
+	return folders, shared, absent
+}
+
+// selectLocked returns the arguments with which uv takes a program's packages from the lock file.
+func (l *Layout) selectLocked(p *job.Program) []string {
+	if l.script != "" {
+		return []string{"--frozen", "--script", l.script}
+	}
+	args := slices.Concat([]string{"--frozen"}, repeatFlag("--extra", p.Extras.List()), repeatFlag("--group", p.Groups.List()))
+	if !slices.Contains(p.Groups.List(), "dev") {
+		args = append(args, "--no-dev")
+	}
+	return args
+}
+
+// listGroups returns the dependency groups that a program gets: those that it names, and the
+// default ones but "dev".
+func (l *Layout) listGroups(p *job.Program) []string {
+	if l.main != projectFile && l.main != lockFile {
+		return nil
+	}
+	uv := l.project.getTable("tool", "uv")
+	defaults := getList[string](uv, "default-groups")
+	if uv["default-groups"] == "all" {
+		defaults = l.project.getTable("dependency-groups").listKeys()
+	}
+	return append(slices.DeleteFunc(defaults, func(group string) bool { return group == "dev" }), p.Groups.List()...)
+}
+
+func repeatFlag(flag string, values []string) (args []string) {
+	for _, value := range values {
+		args = append(args, flag+"="+value)
+	}
+	return args
+}
+
+// hashRecipe returns the name of the recipe's packages in a cache.
+func (r recipe) hashRecipe() string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%q %q %q", r.Python, r.Packages, r.main)
+	fmt.Fprintf(h, "%q %q %q %q %q", r.python, r.packages, r.main, r.dir, r.args)
 	for _, name := range slices.Sorted(maps.Keys(r.files)) {
 		fmt.Fprintf(h, " %q %x", name, sha256.Sum256(r.files[name]))
 	}

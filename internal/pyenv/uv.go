@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,119 +18,126 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
+// OldestUV is the first version of uv that has all options of this package.
+const OldestUV = "0.8.14"
+
 // Names in the folder of a build. They are hidden, so no file of a project has them.
 const (
-	venvName     = ".venv"
-	packagesName = ".packages.txt"
-	commitsName  = ".commits.txt"
+	venvName      = ".venv"
+	downloadsName = ".downloads"
 )
 
-// build runs uv in a folder with the files of a recipe.
-type build struct {
+// runner runs uv for one job.
+type runner struct {
 	Cache
-	recipe Recipe
-	dir    string
-	lock   *os.File // uv inherits it, so the lock outlives a killed worker; may be nil
+	home   string         // gets the environment, the downloads, and a Python if uv needs one
+	dir    string         // in which uv runs
+	access sandbox.Access // beside home
+	lock   *os.File       // uv inherits it, so the lock outlives a killed worker; may be nil
 }
 
-// Resolve chooses the versions of a recipe's packages, and returns them for Recipe.Packages.
-func (c Cache) Resolve(ctx context.Context, r Recipe) (string, error) {
-	folder, err := c.Sandbox.NewFolder()
-	if err != nil {
-		return "", err
+func (r runner) venv() string { return filepath.Join(r.home, venvName) }
+
+// complaint is what uv has printed before it failed.
+type complaint string
+
+// maxComplaint is the number of characters of uv's output in an error.
+const maxComplaint = 800
+
+// Error makes one line of a complaint. It keeps the beginning, which names the package, and the
+// end, which has the cause.
+func (c complaint) Error() string {
+	text := []rune(printable.Escape(strings.Join(strings.Fields(string(c)), " ")))
+	if len(text) > maxComplaint {
+		text = slices.Concat(text[:maxComplaint/2], []rune(" ... "), text[len(text)-maxComplaint/2:])
 	}
-	defer folder.Remove()
-	ctx, stop := c.showProgress(ctx)
-	defer stop()
-	b := build{Cache: c, recipe: r, dir: folder.Path}
-	if err := b.createVenv(ctx); err != nil {
-		return "", err
+	if c.matches(unknownOption) {
+		return "uv: " + string(text) + "; want uv " + OldestUV + " or later"
 	}
-	return b.runUV(ctx, "pip", "compile", "--quiet", "--no-header", "--no-annotate", "--no-strip-extras", "--python", venvName, "./"+r.main)
+	return "uv: " + string(text)
 }
 
-// createVenv writes the files of the recipe, and makes an environment without packages.
-func (b build) createVenv(ctx context.Context) error {
-	files := maps.Clone(b.recipe.files)
-	files[packagesName], files[commitsName] = []byte(b.recipe.Packages), nil
-	for line := range strings.Lines(b.recipe.Packages) {
-		// As a constraint, a commit conflicts with a branch that has moved on. It must override.
-		if strings.Contains(line, " @ git+") {
-			files[commitsName] = append(files[commitsName], line...)
+// uv has one exit code for many causes, so its words tell them apart.
+var (
+	unknownOption = regexp.MustCompile(`^error: (unexpected argument|the argument .* cannot be used)`)
+	serverAway    = regexp.MustCompile(`HTTP status (server error|client error \((408|429))|error sending request|timed out|` +
+		`response body error|Could not resolve host|Failed to connect to`)
+	badCertificate = regexp.MustCompile(`invalid peer certificate`)
+	lockDiffers    = regexp.MustCompile(`needs to be updated|No solution found`)
+	buildFailed    = regexp.MustCompile(`Failed to (build|generate)`)
+)
+
+func (c complaint) matches(words *regexp.Regexp) bool { return words.MatchString(string(c)) }
+
+func isAway(err error) bool {
+	c, _ := errors.AsType[complaint](err)
+	return c.matches(serverAway) && !c.matches(badCertificate)
+}
+
+// runUV returns what uv prints. While a server is away, it tries again for the time Patience.
+func (r runner) runUV(ctx context.Context, args ...string) (string, error) {
+	var limit time.Time
+	for pause := r.Patience / 64; ; pause = min(2*pause, r.Patience/8) {
+		out, err := r.runOnce(ctx, args)
+		if limit.IsZero() {
+			limit = time.Now().Add(r.Patience)
+		}
+		if !isAway(err) || !time.Now().Before(limit) {
+			return out, err
+		}
+		r.Log.Warn("waiting for the package index", "error", err)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
 		}
 	}
-	var err error
-	for name, content := range files {
-		path := filepath.Join(b.dir, name)
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, content, 0o644))
-	}
-	if err := errors.Join(err, b.Sandbox.Chown(b.dir)); err != nil {
-		return err
-	}
-	args := []string{"venv", venvName}
-	if b.recipe.Python != "" {
-		args = append(args, "--python", b.recipe.Python)
-	}
-	_, err = b.runUV(ctx, args...)
-	return err
 }
 
-// installPackages builds the environment. Programs cannot write there, so uv compiles the bytecode.
-// The project itself is not installed: its folder is on the program's path.
-func (b build) installPackages(ctx context.Context) error {
-	if err := b.createVenv(ctx); err != nil {
-		return err
-	}
-	args := []string{"pip", "install", "--requirements", "./" + b.recipe.main, "--constraints", packagesName, "--overrides", commitsName}
-	if b.recipe.main == lockFile {
-		args = []string{"sync", "--frozen", "--no-dev", "--no-install-local"}
-	}
-	_, err := b.runUV(ctx, append(args, "--compile-bytecode", "--python", venvName)...)
-	return errors.Join(err, os.RemoveAll(filepath.Join(b.dir, ".downloads")))
-}
-
-// runUV returns what uv prints. Each build has its own cache of downloads: with a common one, the
-// code that one job's packages run when they are built could change the packages of other jobs.
-func (b build) runUV(ctx context.Context, args ...string) (string, error) {
+// runOnce gives each build its own cache of downloads: with a common one, the code that one job's
+// packages run when they are built could change the packages of other jobs.
+func (r runner) runOnce(ctx context.Context, args []string) (string, error) {
 	uv, err := exec.LookPath("uv")
 	if err != nil {
 		return "", errors.New("this machine has no uv on its PATH; install it, as with pip install uv")
 	}
 	cmd := exec.CommandContext(ctx, uv, args...)
-	cmd.Dir = b.dir
-	cmd.Env = append(slices.Clone(b.Environment), "NO_COLOR=1", "UV_NO_PROGRESS=1", "UV_NO_WRAP=1", "VIRTUAL_ENV=",
-		"UV_PROJECT_ENVIRONMENT="+filepath.Join(b.dir, venvName),
-		"UV_CACHE_DIR="+filepath.Join(b.dir, ".downloads"), "UV_LINK_MODE=hardlink",
-		"UV_PYTHON_INSTALL_DIR="+filepath.Join(b.dir, ".python"))
-	if b.lock != nil {
-		cmd.ExtraFiles = []*os.File{b.lock}
+	cmd.Dir = r.dir
+	cmd.Env = append(slices.Clone(r.Environment), "NO_COLOR=1", "UV_NO_PROGRESS=1", "UV_NO_WRAP=1", ownVariable+"=",
+		"VIRTUAL_ENV="+r.venv(), "UV_PROJECT_ENVIRONMENT="+r.venv(),
+		"UV_CACHE_DIR="+filepath.Join(r.home, downloadsName), "UV_LINK_MODE=hardlink",
+		"UV_PYTHON_INSTALL_DIR="+filepath.Join(r.home, ".python"))
+	if r.lock != nil {
+		cmd.ExtraFiles = []*os.File{r.lock}
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
-	err = b.Sandbox.Run(cmd, sandbox.Access{Write: []string{b.dir}})
+	var out, printed bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &printed
+	err = r.Sandbox.Run(cmd, sandbox.Access{Read: r.access.Read, Write: append([]string{r.home}, r.access.Write...)})
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	if err != nil && complaint.Len() > 0 {
-		return "", fmt.Errorf("uv: %s", summarizeComplaint(complaint.String()))
+	if err != nil && printed.Len() > 0 {
+		return "", complaint(printed.String())
 	} else if err != nil {
-		return "", fmt.Errorf("run uv in %s: %w", b.dir, err)
+		return "", fmt.Errorf("run uv in %s: %w", r.dir, err)
 	}
 	return out.String(), nil
 }
 
-// maxComplaint is the number of characters of uv's output in an error.
-const maxComplaint = 800
-
-// summarizeComplaint makes one line of what uv has printed. It keeps the beginning, which names the
-// package, and the end, which has the cause.
-func summarizeComplaint(printed string) string {
-	text := []rune(printable.Escape(strings.Join(strings.Fields(printed), " ")))
-	if len(text) > maxComplaint {
-		text = slices.Concat(text[:maxComplaint/2], []rune(" ... "), text[len(text)-maxComplaint/2:])
+// chooseIndex returns the variables of uv. Variables precede files in uv, but the mirror of a
+// worker stands for PyPI, and must not replace the index that a job names.
+func (l *Layout) chooseIndex(variables []string) []string {
+	if l.index == "" && !l.settings.hasDefaultIndex() && !l.metadata.getTable("tool", "uv").hasDefaultIndex() {
+		return variables
 	}
-	return string(text)
+	variables = slices.DeleteFunc(slices.Clone(variables), func(entry string) bool {
+		return strings.HasPrefix(entry, "UV_DEFAULT_INDEX=") || strings.HasPrefix(entry, "UV_INDEX_URL=")
+	})
+	if l.index != "" && !strings.Contains(l.index, "${") { // /etc/uv/uv.toml would precede it too
+		variables = append(variables, "UV_DEFAULT_INDEX="+l.index)
+	}
+	return variables
 }

@@ -25,6 +25,7 @@ type Index struct {
 	wheels     map[string][]byte // by file name
 	downloads  int
 	onDownload func()
+	failures   int
 }
 
 // StartIndex starts an index, and sets the variables with which the test's processes find uv and
@@ -86,9 +87,21 @@ func (x *Index) OnDownload(f func()) {
 	x.onDownload = f
 }
 
+// Fail makes the index answer the next requests with the status 503.
+func (x *Index) Fail(requests int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.failures = requests
+}
+
 // ServeHTTP implements http.Handler.
 func (x *Index) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.mu.Lock()
+	if x.failures--; x.failures >= 0 {
+		x.mu.Unlock()
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
 	name, before := path.Base(r.URL.Path), x.onDownload
 	wheel, page := x.wheels[name], ""
 	for file, content := range x.wheels {

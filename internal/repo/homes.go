@@ -35,6 +35,7 @@ var moduleHomes = map[string][]string{
 	"gonum.org/v1/gonum":                {"dataset/importer/standin", "scoring", "evaluation"},
 	"gorgonia.org/cu":                   {"device/cuda", "device/cuda/emulation/planted"},
 	"github.com/bmatcuk/doublestar/v4":  {"internal/project"},
+	"github.com/BurntSushi/toml":        {"internal/pyenv"},
 	"go.yaml.in/yaml/v3":                {"job"},
 	"github.com/spf13/cobra":            {"cmd/..."},
 	"github.com/spf13/pflag":            {"cmd/..."},

@@ -1,0 +1,103 @@
+package pyenv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// ownVariable names the site-packages with a job's own packages to the shared Python.
+const ownVariable = "PROJECT_SITE_PACKAGES"
+
+// checkLock asks uv whether the lock file matches the project. If uv cannot tell, it returns a
+// note.
+func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note string, err error) {
+	args := append([]string{"lock", "--check"}, choosePython(python)...)
+	mend := "uv lock"
+	if l.script != "" {
+		args, mend = append(args, "--script", l.script), "uv lock --script "+l.script
+	}
+	// The lock was made with its author's settings, and a worker's mirror must not outdate it.
+	for _, p := range l.lock.getTables("package") {
+		if index := p.getTable("source").getText("registry"); strings.Contains(index, "://") || path.IsAbs(index) {
+			args = appendNew(args, "--index="+index)
+		}
+	}
+	options := l.lock.getTable("options")
+	for _, keys := range [][]string{
+		{"--resolution", "resolution-mode"}, {"--prerelease", "prerelease-mode"}, {"--fork-strategy", "fork-strategy"},
+		{"--exclude-newer", "exclude-newer-span", "exclude-newer"},
+	} {
+		if i := slices.IndexFunc(keys, func(key string) bool { return options.getText(key) != "" }); i > 0 {
+			args = append(args, keys[0]+"="+options.getText(keys[i]))
+		}
+	}
+	_, err = r.runUV(ctx, args...)
+	switch c, complained := errors.AsType[complaint](err); {
+	case !complained:
+		return "", err
+	case c.matches(lockDiffers) && !c.matches(buildFailed):
+		return "", staleError{fmt.Errorf("the lock file is out of date; run %s (%w)", mend, c)}
+	}
+	return fmt.Sprintf("%s is used as it is, and may be out of date: %v", l.main, err), nil
+}
+
+// staleError says that a lock file does not match its project.
+type staleError struct{ error }
+
+// listOwn returns the ways to install the local folders that the shared packages lack, as arguments
+// of uv. Each way has fewer packages than the one before: first all, then all but the project.
+func (l *Layout) listOwn(p *job.Program) (ways [][]string) {
+	if !l.isLocked() {
+		if l.main == projectFile && l.project.isPackage() {
+			ways = append(ways, []string{"pip", "install", "--no-deps", "--editable", "."})
+		}
+		return ways
+	}
+	folders, shared, absent := l.sortLocked()
+	if folders == nil {
+		return nil
+	}
+	all := slices.Concat([]string{"sync", "--active"}, l.selectLocked(p), repeatFlag("--no-install-package", slices.Concat(shared, absent)))
+	if l.script == "" && l.project.isPackage() && len(folders) > 1 {
+		return [][]string{all, append(slices.Clone(all), "--no-install-project")}
+	}
+	return [][]string{all}
+}
+
+// installOwn installs a job's local folders into an environment of its own, which sees the shared
+// packages. A package that cannot be built gets a note, because most programs import their modules
+// from the project's folder.
+func (r runner) installOwn(ctx context.Context, e *Environment, l *Layout, ways [][]string) error {
+	if _, err := r.runUV(ctx, "venv", "--no-project", "--python", e.Python(), r.venv()); err != nil {
+		return err
+	}
+	site, err := findSiteDir(os.DirFS(e.shared))
+	if err == nil {
+		err = r.addSiteDir(strconv.Quote(filepath.Join(e.shared, site)))
+	}
+	if err != nil {
+		return err
+	}
+	e.ownSite = filepath.Join(r.home, site)
+	for i, args := range ways {
+		attempt, what := r, "the local packages are"
+		if i == 0 && l.script == "" && l.project.isPackage() {
+			attempt.Patience, what = 0, "the project itself is" // few programs need it
+		}
+		_, err := attempt.runUV(ctx, append(args, "--compile-bytecode", "--python", r.venv())...)
+		if !errors.As(err, new(complaint)) {
+			return errors.Join(err, os.RemoveAll(filepath.Join(r.home, downloadsName)))
+		}
+		e.Notes = append(e.Notes[:len(e.Notes)-i], fmt.Sprintf("%s not installed: %v", what, err))
+	}
+	return nil
+}
