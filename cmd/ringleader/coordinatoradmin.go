@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -103,27 +102,5 @@ with the highest number.`,
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "DIR: directory of a stopped coordinator, instead of a running cluster")
 	cluster.registerFlags(cmd)
-	return cmd
-}
-
-func coordinatorRestore() *cobra.Command {
-	var dir string
-	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Make the directory of a new cluster's first coordinator from a backup",
-		Long: `
-Stop all coordinators of the old cluster first. Then start a coordinator on the
-new directory, and more of them on empty directories with --join. Workers reconnect
-automatically, and jobs continue.`,
-		Example: "  ringleader coordinator restore cluster.backup --data-dir /var/lib/ringleader-new",
-		RunE: func(_ *cobra.Command, args []string) error {
-			f, err := os.Open(args[0])
-			if err == nil {
-				defer f.Close()
-				err = coordinator.RestoreDir(dir, f)
-			}
-			return exitcode.With(exitcode.Input, err)
-		},
-	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "DIR: an empty directory for the coordinator (required)")
 	return cmd
 }

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/coordinator"
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+)
+
+func coordinatorRestore() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{
+		Use: "restore FILE", Short: "Make the directory of a new cluster's first coordinator from a backup",
+		Long: `
+Stop all coordinators of the old cluster first. Then start a coordinator on the
+new directory, and more of them on empty directories with --join. Workers reconnect
+automatically, and jobs continue.
+
+A restore undoes all that came after the backup, also revocations of tokens. The
+command says what you must repeat.`,
+		Example: "  ringleader coordinator restore cluster.backup --data-dir /var/lib/ringleader-new",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			backup, err := os.ReadFile(args[0])
+			if err == nil {
+				err = coordinator.RestoreDir(dir, bytes.NewReader(backup))
+			}
+			var restored *state.State
+			if err == nil {
+				restored, err = state.ReadSnapshot(bytes.NewReader(backup))
+			}
+			if err != nil {
+				return exitcode.With(exitcode.Input, err)
+			}
+			describeRestore(cmd.ErrOrStderr(), restored.View())
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&dir, "data-dir", "", "DIR: an empty directory for the coordinator (required)")
+	return cmd
+}
+
+// describeRestore tells what a backup has, and what a return to it undoes. A backup does not
+// record its time, but was made after its newest event.
+func describeRestore(w io.Writer, v state.View) {
+	var newestMS int64
+	var jobs, unfinished int
+	for j := range v.Jobs() {
+		jobs++
+		if !state.Ended(j) {
+			unfinished++
+		}
+		for _, e := range j.Events {
+			newestMS = max(newestMS, e.TimeMs)
+		}
+	}
+	var revoked []string
+	for t := range v.Revoked() {
+		newestMS = max(newestMS, t.TimeMs)
+		revoked = append(revoked, strings.TrimSpace(t.Serial+" "+t.Name))
+	}
+	fmt.Fprintf(w, "The backup has %d jobs; %d of them had not ended. Its newest event (UTC): %s. Its revocations: %s.\n",
+		jobs, unfinished, cmp.Or(formatMillis(newestMS), "none"), cmp.Or(strings.Join(revoked, ", "), "none"))
+	fmt.Fprint(w, `The restore undoes all that came after the backup:
+  * Tokens that were revoked since then work again, and so do names that were locked out.
+    Repeat "ringleader token revoke", or change the cluster key before you start the coordinator.
+  * Jobs that have ended, or were paused or cancelled since then, run again. Deleted jobs are back without their files.
+  * Later jobs are forgotten. Their stores stay, and --resume STORE continues them.
+  * Later changes of queues and of jobs are lost.
+`)
+}
