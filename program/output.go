@@ -17,7 +17,8 @@ const (
 	maxLineBytes = 2000
 )
 
-// output passes on what the processes of a program print: as text, and not too much of it.
+// output passes on what the processes of a program print: as text, without credentials, and
+// not too much of it.
 type output struct {
 	to  io.Writer
 	log *slog.Logger // gets the lines instead, unless it is nil
@@ -57,7 +58,7 @@ func (o *output) endLine() {
 	}
 	o.paid = o.paid.Add(lineInterval)
 	text := strings.ToValidUTF8(strings.ReplaceAll(string(line), "\t", "    "), "\uFFFD")
-	o.passOn(printable.Escape(text))
+	o.passOn(printable.Escape(printable.HideCredentials(text)))
 }
 
 func (o *output) passOn(line string) {

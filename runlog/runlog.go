@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // Dir is the directory of the logs in a run's store.
@@ -56,10 +57,10 @@ func New(to Target) *Log {
 	return l
 }
 
-// Write adds a line.
+// Write adds a line, without its credentials.
 func (l *Log) Write(line []byte) (int, error) {
 	l.mu.Lock()
-	l.lines = keepNewest(append(l.lines, line...))
+	l.lines = keepNewest(append(l.lines, printable.HideCredentials(string(line))...))
 	l.mu.Unlock()
 	l.wake()
 	return len(line), nil

@@ -3,11 +3,12 @@
 package daemonlog
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 const (
@@ -38,9 +39,9 @@ func NewWriter(out io.Writer) *Writer {
 	return w
 }
 
-// Write queues one line. It never returns an error.
+// Write queues one line, without its credentials. It never returns an error.
 func (w *Writer) Write(text []byte) (int, error) {
-	l := line{bytes.Clone(text), make(chan struct{})}
+	l := line{[]byte(printable.HideCredentials(string(text))), make(chan struct{})}
 	select {
 	case w.queue <- l:
 	default:
