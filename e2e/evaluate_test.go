@@ -22,11 +22,11 @@ func TestEvaluationWhileTraining(t *testing.T) {
 	}
 }
 
-// killingEvaluation kills its worker in its first call. The worker is the parent of the process
-// that forks the lanes.
+// killingEvaluation kills its worker in its first call. The worker is the parent of the
+// supervisor of the process that forks the lanes.
 const killingEvaluation = `
 import os, pathlib, signal
-worker = os.getppid()
+worker = int(pathlib.Path(f"/proc/{os.getppid()}/stat").read_text().rpartition(")")[2].split()[1])
 
 def evaluate(params, config):
     mark = pathlib.Path(__file__).with_name("killed")

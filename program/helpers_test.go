@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -19,6 +20,7 @@ import (
 const openUntilKilled = "PROGRAM_TEST_PYTHON"
 
 func TestMain(m *testing.M) {
+	sandbox.RunLauncher()
 	if python := os.Getenv(openUntilKilled); python != "" {
 		o := optionsFor(python, "import os, time; print(os.getpid()); time.sleep(1000)")
 		o.Log = nil // the test reads what the program prints

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
 // process is a Python process: the one that has opened the program, or a lane.
@@ -27,6 +28,7 @@ type process struct {
 	mu        sync.Mutex // held during a call: the process answers one request at a time
 	conn      *net.UnixConn
 	pid       int
+	tree      *sandbox.Tree // all processes of the program; signals reach no others
 	wait      func() string // collects the ended process, and says how it has ended
 	crashes   *os.File      // Python writes there where it was when a signal ended it
 	program   string        // the user's file, for errors
@@ -93,11 +95,12 @@ func (p *process) fork(o *Options) (*process, error) {
 		lane.close()
 		return nil, err
 	}
-	if forked.Pid <= 1 { // kill would end the worker's own group, or all processes
+	if !p.tree.Has(forked.Pid) { // the program's code can change the answer
 		lane.close()
-		return nil, fmt.Errorf("start a process for the program: it has the number %d", forked.Pid)
+		return nil, &Error{Text: fmt.Sprintf("%s: fork has returned %d, which is no process of the program; do not replace os.fork",
+			filepath.Base(p.program), forked.Pid)}
 	}
-	lane.pid, lane.threads, lane.sleeps = forked.Pid, p.threads, o.torchDevice() == "cuda"
+	lane.pid, lane.tree, lane.threads, lane.sleeps = forked.Pid, p.tree, p.threads, o.torchDevice() == "cuda"
 	lane.wait = func() string {
 		var ended struct {
 			How    string
@@ -117,18 +120,14 @@ func (p *process) close() {
 	_ = p.crashes.Close()
 }
 
-// kill ends the process and those that it has started.
-func (p *process) kill(s syscall.Signal) {
-	if syscall.Kill(-p.pid, s) != nil {
-		_ = syscall.Kill(p.pid, s) // a new lane has no group of its own yet
-	}
-}
+// kill ends the process and its group. Processes that have left the group end with the opener.
+func (p *process) kill(s syscall.Signal) { p.tree.SignalGroup(p.pid, s) }
 
 // end ends the process. It says where the program was if the process had crashed, and how the
 // process has ended.
 func (p *process) end() (_ crash, how string) {
 	defer p.close()
-	p.kill(syscall.SIGKILL) // until wait, no other process can have this number
+	p.kill(syscall.SIGKILL)
 	how = p.wait()
 	return findCrash(p.crashes, p.program), how
 }
@@ -223,6 +222,7 @@ func decodeAnswer(text []byte, answer any) error {
 	if err := json.Unmarshal(text, &failed); err != nil {
 		return fmt.Errorf("read the program's answer: %w", err)
 	}
+	failed.Error = printable.HideCredentials(failed.Error) // it becomes an event
 	if failed.Away {
 		return awayError{&Error{failed.Error, true}}
 	}

@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
@@ -63,14 +62,13 @@ func startPython(o *Options) (*process, error) {
 	cmd := exec.Command(python, "/proc/self/fd/3", "4", "5")
 	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's signals do not reach it
 	cmd.Dir = o.What.Program.Project
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
-	removeHome, err := box.Start(cmd, o.access)
+	p.tree, err = box.Start(cmd, o.access)
 	if err != nil {
 		log.Close(time.Second)
 		p.close()
@@ -86,9 +84,9 @@ func startPython(o *Options) (*process, error) {
 		}
 		return nil, fmt.Errorf("how.python: %w; %s", err, advice)
 	}
-	p.pid, p.wait = cmd.Process.Pid, func() string {
+	p.pid, p.wait = p.tree.First, func() string {
 		_ = cmd.Wait() // the state says more
-		removeHome()
+		p.tree.Release()
 		printed.endLine()
 		log.Close(time.Second)
 		if findCrash(p.crashes, p.program).place != "" && cmd.ProcessState.ExitCode() >= 0 {

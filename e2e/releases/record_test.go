@@ -84,7 +84,7 @@ func TestRecord(t *testing.T) {
 	r.Answers, r.Metrics = again.askAll(questions), again.listMetrics()
 	text, err := json.Marshal(r)
 	noError(t, err)
-	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here)) // answers name stores
+	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here))
 
 	archive := filepath.Join("testdata", strings.Fields(s.runCommand("version"))[1]+".tar.gz")
 	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
@@ -104,8 +104,8 @@ func (s *site) recordRuns(r *record, name, job string) {
 }
 
 // recordCluster leaves a queue and three copies of the job adamw: one has succeeded, one has failed
-// halfway, and one came over HTTP and waits for a label. A job with a project has succeeded, and a
-// sweep of it waits too. The processes are killed.
+// halfway, and one came over HTTP and waits for a label. A job with a project has succeeded, and
+// a sweep of it waits too. The processes are killed.
 func (s *site) recordCluster(r *record) {
 	s.writeFile("token", s.runCommand("token new"))
 	const validity = 2 * 365 * 24 * time.Hour

@@ -20,7 +20,8 @@ def try_reading(path: str) -> str:
 
 def dataset(config: dict[str, Any]) -> list[np.float32]:
     shared = Path(config["shared"])
-    if os.getppid() == config["worker"]:  # and not the command that submits
+    supervisor = Path(f"/proc/{os.getppid()}/status").read_text()
+    if f"\nPPid:\t{config['worker']}\n" in supervisor:  # and not the command that submits
         outcomes = {name: try_reading(path) for name, path in config["secrets"].items()}
         (shared / "report").write_text(json.dumps(outcomes))
         assert not [name for name in os.environ if name.startswith(("AWS_", "RINGLEADER_"))]

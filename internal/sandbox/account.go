@@ -8,7 +8,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -63,21 +62,10 @@ func (a account) setNames(environment []string) []string {
 	return environment
 }
 
-// start starts a command as this user.
-func (a account) start(cmd *exec.Cmd) error {
-	if a.other != nil {
-		if cmd.SysProcAttr == nil {
-			cmd.SysProcAttr = &syscall.SysProcAttr{}
-		}
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(a.uid), Gid: uint32(a.gid)}
-	}
-	return cmd.Start()
-}
-
 // startUnconfined starts a command with the user's own home. A user without one gets a temporary
-// home, which release removes.
-func (a account) startUnconfined(cmd *exec.Cmd) (release func(), err error) {
-	release = func() {}
+// home.
+func (a account) startUnconfined(cmd *exec.Cmd) (tree *Tree, err error) {
+	release := func() {}
 	if !a.canUse(lookUp(cmd.Env, "HOME")) {
 		// Most programs need no home, so they start without one if it cannot be made.
 		if home, failed := scratch.CreateTemp("ringleader-home"); failed == nil {
@@ -87,13 +75,14 @@ func (a account) startUnconfined(cmd *exec.Cmd) (release func(), err error) {
 		}
 	}
 	if err == nil {
-		err = a.start(cmd)
+		tree, err = startTree(cmd, a)
 	}
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return release, nil
+	tree.removeHome = release
+	return tree, nil
 }
 
 // canUse tells whether the user can write a home, or finds packages or models there, as in a

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -28,17 +26,16 @@ import (
 // parent. The next descriptor is the ruleset.
 const launcherName = "ringleader-sandbox"
 
-// order tells the launcher what to execute. The launcher itself has the environment and directory
-// of its parent, so that a job cannot choose the libraries that it loads.
+// order tells the launcher or the supervisor what to execute. These have the environment and
+// directory of their parent, so that a job cannot choose the libraries that they load.
 type order struct {
 	Path, Dir  string
 	Args, Env  []string
 	SwitchUser bool
 	UID, GID   int
-	Pdeathsig  syscall.Signal
 }
 
-// failure is the launcher's answer if it could not execute the command.
+// failure says why a command could not be executed.
 type failure struct {
 	Op, Path string
 	Errno    syscall.Errno
@@ -49,15 +46,18 @@ type failure struct {
 var canLaunch atomic.Bool
 
 // RunLauncher must be the first call of main, or of TestMain, in an executable that uses New. In a
-// launcher it does not return.
+// launcher or a supervisor it does not return.
 func RunLauncher() {
-	if len(os.Args) != 2 || os.Args[0] != launcherName {
+	if len(os.Args) != 2 || os.Args[0] != launcherName && os.Args[0] != supervisorName {
 		canLaunch.Store(true)
 		return
 	}
-	// Only this thread is confined. Exec ends all others, also those of C libraries.
+	// The launcher confines only this thread. Exec ends all others, also those of C libraries.
 	runtime.LockOSThread()
 	fd, _ := strconv.Atoi(os.Args[1]) // the parent has formatted it
+	if os.Args[0] == supervisorName {
+		endAs(supervise(fd))
+	}
 	parent := os.NewFile(uintptr(fd), "parent")
 	var o order
 	if gob.NewDecoder(parent).Decode(&o) == nil {
@@ -68,7 +68,7 @@ func RunLauncher() {
 
 // execute confines this thread and executes the command. It returns only if a step fails. Exec
 // closes the descriptors from socket on, among them those that the parent has inherited itself.
-func (o *order) execute(socket int) failure {
+func (o *order) execute(socket int) *failure {
 	for _, step := range []struct {
 		op, path string
 		do       func() error
@@ -76,15 +76,14 @@ func (o *order) execute(socket int) failure {
 		{"close files for", o.Path, func() error { return unix.CloseRange(uint(socket), math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) }},
 		{"change the user for", o.Path, o.switchUser},
 		{"drop capabilities for", o.Path, dropCapabilities},
-		{"tie to its parent", o.Path, func() error { return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(o.Pdeathsig), 0, 0, 0) }},
+		{"tie to its parent", o.Path, func() error { return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0) }},
 		{"confine", o.Path, func() error { return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) }},
 		{"confine", o.Path, func() error { return ll.LandlockRestrictSelf(socket+1, 0) }},
 		{"chdir", o.Dir, o.enterDir},
 		{"fork/exec", o.Path, func() error { return syscall.Exec(o.Path, o.Args, o.Env) }},
 	} {
 		if err := step.do(); err != nil {
-			errno, _ := errors.AsType[syscall.Errno](err)
-			return failure{step.op, step.path, errno}
+			return newFailure(step.op, step.path, err)
 		}
 	}
 	panic("exec has returned without an error")
@@ -123,40 +122,33 @@ func dropCapabilities() error {
 
 // startConfined starts a command through the launcher. Like cmd.Start it returns when the command
 // has been executed.
-func startConfined(cmd *exec.Cmd, who account, rules *os.File) error {
+func startConfined(cmd *exec.Cmd, who account, rules *os.File) (*Tree, error) {
 	if !canLaunch.Load() {
-		return errors.New("confine the program: main or TestMain has not called sandbox.RunLauncher")
+		return nil, errors.New("confine the program: main or TestMain has not called sandbox.RunLauncher")
 	}
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	here, there, err := openSockets()
 	if err != nil {
-		return fmt.Errorf("open a socket for the sandbox: %w", err)
+		return nil, err
 	}
-	here, there := os.NewFile(uintptr(fds[0]), "launcher"), os.NewFile(uintptr(fds[1]), "parent")
 	defer here.Close()
-	o := order{Path: cmd.Path, Dir: cmd.Dir, Args: cmd.Args, Env: cmd.Environ(), SwitchUser: who.other != nil, UID: who.uid, GID: who.gid}
-	if cmd.SysProcAttr != nil {
-		o.Pdeathsig = cmd.SysProcAttr.Pdeathsig // a change of the user clears it
-	}
-	files := cmd.ExtraFiles
-	cmd.Path, cmd.Dir, cmd.Env = "/proc/self/exe", "", nil
-	cmd.Args, cmd.ExtraFiles = []string{launcherName, strconv.Itoa(3 + len(files))}, append(slices.Clone(files), there, rules)
-	err = cmd.Start()
-	cmd.Path, cmd.Dir, cmd.Env, cmd.Args, cmd.ExtraFiles = o.Path, o.Dir, o.Env, o.Args, files
+	o, restore := replaceCommand(cmd, who, launcherName, there, rules)
+	tree, err := startTree(cmd, account{}) // the launcher changes the user
+	restore()
 	there.Close()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var failed failure
 	if err = gob.NewEncoder(here).Encode(o); err == nil {
 		err = gob.NewDecoder(here).Decode(&failed)
 	}
 	if err == io.EOF {
-		return nil // exec has closed the socket
+		return tree, nil // exec has closed the socket
 	}
-	_ = cmd.Process.Kill() // it ends anyway
+	_ = tree.kill() // it ends anyway
 	ended := cmd.Wait()
 	if err != nil {
-		return fmt.Errorf("start %s in the sandbox: %w (%v)", o.Path, err, ended)
+		return nil, fmt.Errorf("start %s in the sandbox: %w (%v)", o.Path, err, ended)
 	}
-	return &fs.PathError{Op: failed.Op, Path: failed.Path, Err: failed.Errno}
+	return nil, failed.asError()
 }

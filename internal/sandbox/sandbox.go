@@ -1,5 +1,6 @@
 // Package sandbox starts the code of jobs so that it cannot read the secrets of the worker or the
-// files of other jobs. The kernel enforces that with Landlock: see landlock(7).
+// files of other jobs. The kernel enforces that with Landlock: see landlock(7). No process of a
+// command outlives it.
 //
 // Begin with New and Sandbox.Start. docs/security.md says what is protected.
 package sandbox
@@ -81,9 +82,10 @@ type Access struct {
 }
 
 // Start starts a command as the sandbox's user, without the secret variables of cmd.Env (nil: of
-// this process). The caller calls cmd.Wait, and then release, which removes the command's home and
-// temporary folder. If cmd.Dir is hidden, access must name it.
-func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (release func(), err error) {
+// this process). If cmd.Dir is hidden, access must name it. The caller calls cmd.Wait, which waits
+// for all processes of the tree, and then Tree.Release. Start replaces cmd.SysProcAttr and
+// cmd.Cancel. Signals go through the tree, since cmd.Process is its supervisor.
+func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (*Tree, error) {
 	s = s.orUnconfined()
 	who, err := findAccount(s.config.User)
 	if err != nil {
@@ -97,16 +99,18 @@ func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (release func(), err error
 	if err != nil {
 		return nil, err
 	}
-	release = func() { _ = own.Remove() } // the next folder's creation removes what stays
-	if err := s.startIn(own.Path, cmd, who, access); err != nil {
+	release := func() { _ = own.Remove() } // the next folder's creation removes what stays
+	tree, err := s.startIn(own.Path, cmd, who, access)
+	if err != nil {
 		release()
 		return nil, err
 	}
-	return release, nil
+	tree.removeHome = release
+	return tree, nil
 }
 
 // startIn starts a command whose home and temporary folder lie in the empty folder own.
-func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access) error {
+func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access) (*Tree, error) {
 	hidden := s.findHidden()
 	home, temporary := own+"/home", own+"/tmp"
 	err := os.Mkdir(temporary, 0o700)
@@ -117,16 +121,16 @@ func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access)
 		err = who.chownTree(own)
 	}
 	if err != nil {
-		return fmt.Errorf("make a home for the program: %w", err)
+		return nil, fmt.Errorf("make a home for the program: %w", err)
 	}
 	cmd.Env = append(cmd.Env, "HOME="+home, "TMPDIR="+temporary, "TMP="+temporary, "TEMP="+temporary)
 	if s.abi == 0 {
-		return who.start(cmd)
+		return startTree(cmd, who)
 	}
 	access.Write = append(slices.Clone(access.Write), own)
 	rules, err := buildRuleset(s.abi, hidden, s.config.Allow, access)
 	if err != nil {
-		return fmt.Errorf("confine the program: %w", err)
+		return nil, fmt.Errorf("confine the program: %w", err)
 	}
 	defer rules.Close()
 	return startConfined(cmd, who, rules)
@@ -134,11 +138,11 @@ func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access)
 
 // Run starts a command as Start does, and waits for its end.
 func (s *Sandbox) Run(cmd *exec.Cmd, access Access) error {
-	release, err := s.Start(cmd, access)
+	tree, err := s.Start(cmd, access)
 	if err != nil {
 		return err
 	}
-	defer release()
+	defer tree.Release()
 	return cmd.Wait()
 }
 

@@ -71,11 +71,11 @@ func startShell(t *testing.T, s *Sandbox, dir string, access Access) shell {
 	noError(t, err)
 	out, err := cmd.StdoutPipe()
 	noError(t, err)
-	release, err := s.Start(cmd, access)
+	tree, err := s.Start(cmd, access)
 	noError(t, err)
 	end := sync.OnceFunc(func() {
 		noError(t, errors.Join(in.Close(), cmd.Wait()))
-		release()
+		tree.Release()
 	})
 	t.Cleanup(end)
 	answers := bufio.NewReader(out)

@@ -12,12 +12,10 @@ import (
 
 // killUpdate kills the process that holds the state of this worker's program, if there is one.
 func killUpdate() {
-	for _, opener := range listChildren("self") {
-		for _, lane := range listChildren(opener) {
-			name, _ := os.ReadFile("/proc/" + lane + "/comm") // it may have ended
-			if pid, err := strconv.Atoi(lane); err == nil && strings.TrimSpace(string(name)) == program.KeeperName {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-			}
+	for below := listChildren("self"); len(below) > 0; below = append(below[1:], listChildren(below[0])...) {
+		name, _ := os.ReadFile("/proc/" + below[0] + "/comm") // it may have ended
+		if pid, err := strconv.Atoi(below[0]); err == nil && strings.TrimSpace(string(name)) == program.KeeperName {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 }
