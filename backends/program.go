@@ -61,6 +61,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if w.Program.Files == "" {
 		w.Program.Files = project.ListHashes(p.Modules, ".")
 	}
+	if !elsewhere && w.Program.Environment == "" { // all workers build the same environment
+		w.Program.Files = project.WithImports(w.Program.Files, p.Imports)
+	}
 	w.Program.Packages = p.Packages()
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()

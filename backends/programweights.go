@@ -35,6 +35,17 @@ func (o Opener) ReadWholeModel(ctx context.Context, c *Checkpoint) ([]checkpoint
 	return tensors, WithStoreCode(err)
 }
 
+// ReadStateDict is ReadWholeModel for an export: see checkpoints.StateDict.
+func (o Opener) ReadStateDict(ctx context.Context, c *Checkpoint) (tensors []checkpoints.RawTensor, lacking []string, err error) {
+	store, dir, err := o.reopenCheckpoint(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer store.Close()
+	tensors, lacking, err = checkpoints.StateDict(ctx, store, dir, c.State)
+	return tensors, lacking, WithStoreCode(err)
+}
+
 // ExportProgram calls the function export of the program of a checkpoint, which has its job.
 func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (err error) {
 	w := &c.Job.What

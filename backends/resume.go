@@ -107,7 +107,7 @@ func (o Opener) checkMoments(ctx context.Context, next *job.Optimizer, c *Checkp
 		return nil
 	}
 	return exitcode.With(exitcode.Input, fmt.Errorf("it has the moments of %q, and what.optimizer.name is %s; "+
-		"want the same optimizer, or take the weights alone with `ringleader checkpoint export` and `import`",
+		"want the same optimizer, or --start-from for the weights alone",
 		earlier.Name, next.Name))
 }
 

@@ -22,6 +22,7 @@ type Frozen struct {
 	Constants []Constant
 	Aliases   map[string]string // further names of tensors, such as tied weights: alias to name
 	Source    *ConstantSource
+	Outline   Outline
 }
 
 // Constant is a tensor that has its first value: a frozen parameter, or a buffer.
@@ -101,7 +102,7 @@ func (f *Frozen) writeFiles(ctx context.Context, store Store, dir string) error 
 			f.Source.verified.Store(url, true)
 		}
 	}
-	return nil
+	return writeOutline(ctx, store, dir, f.Outline)
 }
 
 func (f *Frozen) writeFile(ctx context.Context, store Store, name string, constants []Constant) error {
@@ -184,12 +185,15 @@ func readIndex(ctx context.Context, store Store, dir string) (x index, err error
 	return x, err
 }
 
-// VerifyConstants reads the constants of the checkpoint in dir, which Load and Verify leave out,
-// and returns all problems.
+// VerifyConstants reads the constants and the outline of the checkpoint in dir, which Load and
+// Verify leave out, and returns all problems.
 func VerifyConstants(ctx context.Context, store Store, dir string) (problems []error) {
 	x, err := readIndex(ctx, store, dir)
 	if err != nil {
 		return []error{err}
+	}
+	if _, err := readOutline(ctx, store, dir); err != nil {
+		problems = append(problems, err)
 	}
 	files := groupConstants(dir, x.Constants)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -204,18 +208,15 @@ func VerifyConstants(ctx context.Context, store Store, dir string) (problems []e
 // returned for dir, the constants, and a copy of a tensor for each further name. Errors are those
 // of Load.
 func WholeModel(ctx context.Context, store Store, dir string, st *State) ([]RawTensor, error) {
-	x, err := readIndex(ctx, store, dir)
+	x, err := ReadFrozen(ctx, store, dir)
 	if err != nil {
-		return nil, fmt.Errorf("read model: %w", err)
+		return nil, err
 	}
-	model, files := slices.Clone(st.ModelTensors()), groupConstants(dir, x.Constants)
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		tensors, err := readConstants(ctx, store, name, files[name], true)
-		if err != nil {
-			return nil, fmt.Errorf("read model: %w", err)
-		}
-		model = append(model, tensors...)
+	constants, err := x.Source.Read(ctx, x.Constants)
+	if err != nil {
+		return nil, err
 	}
+	model := slices.Concat(st.ModelTensors(), constants)
 	for _, alias := range slices.Sorted(maps.Keys(x.Aliases)) {
 		i := slices.IndexFunc(model, func(t RawTensor) bool { return t.Name == x.Aliases[alias] })
 		if i < 0 {

@@ -132,15 +132,15 @@ func encodeJSON(what string, v any) ([]byte, error) {
 	return append(b, '\n'), nil
 }
 
-// encodeWithSum computes the sum and returns the complete JSON.
-func (j *manifestJSON) encodeWithSum() ([]byte, error) {
-	j.Sum = ""
-	b, err := encodeJSON("manifest", j)
+// encodeWithSum is encodeJSON for a pointer to a struct whose last field is sum, which it computes.
+func encodeWithSum(what string, v any, sum *string) ([]byte, error) {
+	*sum = ""
+	b, err := encodeJSON(what, v)
 	if err != nil {
 		return nil, err
 	}
-	j.Sum = hexSum(b)
-	return encodeJSON("manifest", j)
+	*sum = hexSum(b)
+	return encodeJSON(what, v)
 }
 
 // manifestEnd matches the end of a manifest of any version.
@@ -174,7 +174,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 		versionOf(m.Inputs, m.Gathered, files), m.Job.String(), int64(m.Step), m.State.String(), m.Numerics, m.Libraries,
 		m.Inputs, m.Gathered, files, v, "",
 	}
-	b, err := j.encodeWithSum()
+	b, err := encodeWithSum("manifest", &j, &j.Sum)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	}
 	j.Version = versionOf(j.Inputs, j.Gathered, j.Files)
 	// Two encodings of one manifest would have two hashes.
-	if again, err := j.encodeWithSum(); err != nil || !bytes.Equal(again, b) {
+	if again, err := encodeWithSum("manifest", &j, &j.Sum); err != nil || !bytes.Equal(again, b) {
 		return nil, fmt.Errorf("decode manifest: %w: its bytes differ from the canonical encoding of its content",
 			ErrCorrupt)
 	}

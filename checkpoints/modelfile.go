@@ -16,7 +16,7 @@ import (
 )
 
 // ModelFile is the whole model of a checkpoint as one safetensors file, with the bytes that
-// WriteTensors writes of WholeModel. It needs no memory for tensors, and does not read the
+// WriteTensors writes of StateDict. It needs no memory for tensors, and does not read the
 // optimizer's files.
 type ModelFile struct {
 	Manifest *Manifest
@@ -33,6 +33,7 @@ type source struct {
 	index  int       // among the entries of the file
 	entry  safetensors.Entry
 	sha256 string // of the elements of a constant
+	data   []byte // the elements, if there is no file
 }
 
 // OpenModelFile reads the manifest, the index and the headers of the checkpoint in dir. Errors are
@@ -49,7 +50,7 @@ func OpenModelFile(ctx context.Context, store Store, dir string) (*ModelFile, er
 	return f, nil
 }
 
-// listTensors finds the sources of all tensors, and returns the tensors in the order of WholeModel.
+// listTensors finds the sources of all tensors, and returns the tensors in the order of StateDict.
 func (f *ModelFile) listTensors(ctx context.Context, dir string) (entries []safetensors.Entry, err error) {
 	if f.Manifest, _, err = ReadManifest(ctx, f.store, dir); err != nil {
 		return nil, err
@@ -102,7 +103,12 @@ func (f *ModelFile) listTensors(ctx context.Context, dir string) (entries []safe
 		f.sources[alias] = s
 		entries = append(entries, safetensors.Entry{Name: alias, Type: s.entry.Type, Shape: s.entry.Shape})
 	}
-	return entries, nil
+	outline, err := readOutline(ctx, f.store, dir)
+	entries = slices.DeleteFunc(entries, func(e safetensors.Entry) bool { return slices.Contains(outline.Renamed, e.Name) })
+	for _, t := range outline.Extra {
+		f.sources[t.Name], entries = source{data: t.Data}, append(entries, safetensors.Entry{Name: t.Name, Type: t.Type, Shape: t.Shape})
+	}
+	return entries, err
 }
 
 // Size returns the size of the file in bytes.
@@ -142,6 +148,10 @@ func (f *ModelFile) Copy(ctx context.Context, w io.Writer) error {
 // copyRun writes tensors of one file, which are in the file's order, and verifies them.
 func (f *ModelFile) copyRun(ctx context.Context, w io.Writer, run []source) error {
 	file := run[0].file
+	if file == nil {
+		_, err := w.Write(run[0].data)
+		return err
+	}
 	part, err := openPart(ctx, f.store, file)
 	if err != nil {
 		return err

@@ -29,10 +29,10 @@ type OwnState struct {
 
 // RawTensor is a named array of any element type, row-major and little-endian.
 type RawTensor struct {
-	Name  string
-	Type  safetensors.DType
-	Shape []int
-	Data  []byte
+	Name  string            `json:"name"`
+	Type  safetensors.DType `json:"dtype"`
+	Shape []int             `json:"shape"`
+	Data  []byte            `json:"data"`
 }
 
 // OptimizerPrefix begins the names of the tensors of a program's optimizer.

@@ -66,7 +66,9 @@ func (r *Report) describeJob() api.Job {
 func (r *Report) listCurves() []api.Curve {
 	loss := api.Curve{Name: "loss"}
 	for _, s := range r.Trace {
-		loss.Steps, loss.Values = append(loss.Steps, int64(s.Step)), append(loss.Values, s.Loss)
+		if !s.Uncounted {
+			loss.Steps, loss.Values = append(loss.Steps, int64(s.Step)), append(loss.Values, s.Loss)
+		}
 	}
 	list := []api.Curve{loss, averageSpeed(r.Trace)}
 	for _, s := range r.curves {

@@ -63,11 +63,12 @@ type FaultCost struct {
 
 // CompletedStep is a step of the run, without repetitions after a fault.
 type CompletedStep struct {
-	At      time.Duration // since the job was submitted
-	Users   int64
-	Workers int
-	Step    ringleader.Step
-	Loss    float64
+	At        time.Duration // since the job was submitted
+	Users     int64
+	Workers   int
+	Step      ringleader.Step
+	Loss      float64
+	Uncounted bool // see worker.StepReport
 }
 
 // NewReport returns the report of a run that has not begun.
@@ -78,7 +79,7 @@ func (r *Report) addStep(at time.Duration, e Event) {
 	if e.Widened {
 		r.Widened++
 	}
-	r.Trace = append(r.Trace, CompletedStep{At: at, Users: e.Users, Workers: e.Size, Step: e.Step, Loss: e.Loss})
+	r.Trace = append(r.Trace, CompletedStep{At: at, Users: e.Users, Workers: e.Size, Step: e.Step, Loss: e.Loss, Uncounted: e.Uncounted})
 }
 
 // summarizeJob adds to the report what the coordinators know about the job.

@@ -213,7 +213,7 @@ func (r *run) handleMessage(ctx context.Context, m Message) error {
 	}
 	if m.Name == "step" && m.Step > r.report.Steps {
 		r.report.addStep(m.At.Sub(r.submitted), m.Event)
-		r.losses.AddRow(runs.LossRow{Step: m.Step, Loss: m.Loss, Users: m.Users,
+		r.losses.AddRow(runs.LossRow{Step: m.Step, Loss: m.Loss, Users: m.Users, Uncounted: m.Uncounted,
 			LearningRate: m.LearningRate, GradientNorm: m.GradientNorm,
 			UsersPerS: float64(m.Users) / max(m.Seconds, 1e-9)})
 		r.shown.Step, r.shown.Loss = m.Step, m.Loss

@@ -29,6 +29,7 @@ type Event struct {
 	Tokens     int64                 `json:"tokens"`
 	Seconds    float64               `json:"seconds"`
 	Widened    bool                  `json:"widened,omitempty"`
+	Uncounted  bool                  `json:"uncounted,omitempty"` // see worker.StepReport
 
 	LearningRate float64 `json:"learning_rate,omitempty"`
 	GradientNorm float64 `json:"gradient_norm,omitempty"`
@@ -114,6 +115,6 @@ func (s *Supervised) reportMembership(name string, m worker.Membership) {
 // Completed implements worker.Observer.
 func (s *Supervised) Completed(_ context.Context, r worker.StepReport) {
 	s.Report(Event{Name: "step", Generation: r.Generation, Rank: r.Rank, Size: r.Size, Step: r.Step,
-		Loss: r.Loss, Users: r.Users, Tokens: r.Tokens, Seconds: r.Seconds, Widened: r.Widened,
+		Loss: r.Loss, Users: r.Users, Tokens: r.Tokens, Seconds: r.Seconds, Widened: r.Widened, Uncounted: r.Uncounted,
 		LearningRate: r.LearningRate, GradientNorm: r.GradientNorm})
 }

@@ -46,8 +46,16 @@ type published struct {
 	Summed   []Tensor // nil: as before, and so are the settings
 	Settings json.RawMessage
 	Rate     *float64
+	Notes    []string
 	Norm     float64         // see training.Kept.RowsNorm
 	Proof    json.RawMessage // of an update that is checked
+}
+
+// forkRequest says that the state which a process loads is that of another job.
+type forkRequest struct {
+	Step      ringleader.Step `json:"step"`
+	Reseeded  bool            `json:"reseeded"`
+	Beginning json.RawMessage `json:"beginning"` // see checkpoints.Outline; nil: unknown
 }
 
 // updateRequest asks for an update.
@@ -94,6 +102,25 @@ func (k *keeper) Restore(ctx context.Context, st *checkpoints.OwnState) (trainin
 	if err := k.source.program.recallTables(ctx, st); err != nil {
 		return training.Kept{}, asTrainingError(err)
 	}
+	return k.loadState(ctx, st, nil)
+}
+
+// Fork implements training.Forker.
+func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.source.program.recallTables(ctx, nil); err != nil { // the new job begins as at step 0
+		return training.Kept{}, asTrainingError(err)
+	}
+	request := &forkRequest{Step: f.State.Step, Reseeded: f.Reseeded}
+	if f.State.Frozen != nil {
+		request.Beginning = f.State.Frozen.Outline.Beginning
+	}
+	return k.loadState(ctx, f.State.Own, request)
+}
+
+// loadState is startProcess for a state of this process. The caller holds mu.
+func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState, fork *forkRequest) (training.Kept, error) {
 	var file *os.File
 	if st != nil {
 		var err error
@@ -102,13 +129,13 @@ func (k *keeper) Restore(ctx context.Context, st *checkpoints.OwnState) (trainin
 		}
 		defer file.Close()
 	}
-	err := k.startProcess(ctx, file)
+	err := k.startProcess(ctx, file, fork)
 	return k.kept, asTrainingError(err)
 }
 
 // startProcess replaces the process by one that loads a state, or begins with the first one if
 // state is nil. The old process ends first, so that a GPU never holds two.
-func (k *keeper) startProcess(ctx context.Context, state *os.File) (err error) {
+func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkRequest) (err error) {
 	k.endProcess()
 	p := k.source.program
 	if k.process, err = p.fork(ctx); err != nil {
@@ -122,7 +149,7 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File) (err error) {
 	}
 	request := map[string]any{
 		"op": "start", "job": p.options.What.Digest().String(), "constants": constants,
-		"name": KeeperName, "alone": k.memory == nil, "restore": state != nil,
+		"name": KeeperName, "alone": k.memory == nil, "restore": state != nil, "fork": fork,
 	}
 	var answer published
 	k.process.starting = true
@@ -171,6 +198,9 @@ func (k *keeper) change(ctx context.Context, request, answer any, files ...*os.F
 
 // follow records a state that the process has published.
 func (k *keeper) follow(answer published) {
+	for _, text := range answer.Notes {
+		k.source.program.note(text)
+	}
 	k.kept.Hash, k.kept.HasRate, k.kept.RowsNorm = answer.Hash, answer.Rate != nil, answer.Norm
 	if k.kept.LearningRate = 0; answer.Rate != nil {
 		k.kept.LearningRate = *answer.Rate
@@ -226,26 +256,31 @@ func (k *keeper) Hash(ctx context.Context) (uint64, error) {
 func (k *keeper) Dump(ctx context.Context) (*checkpoints.OwnState, *checkpoints.Frozen, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	file, err := k.dumpState(ctx, true)
+	p := k.source.program
+	var present checkpoints.Outline
+	file, err := k.dumpState(ctx, true, &present)
 	if err != nil {
 		return nil, nil, asTrainingError(err)
 	}
 	defer file.Close()
-	p := k.source.program
 	st, err := p.readState(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	return st, p.frozenBeside(st.Model), nil
+	frozen := p.frozenBeside(st.Model) // its outline has a beginning
+	frozen.Outline.Extra = present.Extra
+	return st, frozen, nil
 }
 
 // dumpState returns a file with the state. Unless it is whole, it lacks the optimizer.
-func (k *keeper) dumpState(ctx context.Context, whole bool) (*os.File, error) {
+// outline, which may be nil, gets the present extra states of the layers.
+func (k *keeper) dumpState(ctx context.Context, whole bool, outline *checkpoints.Outline) (*os.File, error) {
 	file, err := memoryFile("state")
 	if err != nil {
 		return nil, err
 	}
-	if err := k.change(ctx, map[string]any{"op": "dump", "whole": whole}, nil, file); err != nil {
+	request := map[string]any{"op": "dump", "whole": whole, "outline": outline != nil && len(k.source.program.Outline.Extra) > 0}
+	if err := k.change(ctx, request, &outline, file); err != nil {
 		file.Close()
 		return nil, err
 	}
@@ -270,7 +305,7 @@ func (k *keeper) BeginEvaluation(ctx context.Context) (func(context.Context) (tr
 		}
 		return func(context.Context) (training.Evaluation, error) { return s.judgeNumbers(answer.list(), err) }, nil
 	}
-	file, err := k.dumpState(ctx, false)
+	file, err := k.dumpState(ctx, false, nil)
 	if err != nil {
 		return nil, asTrainingError(err)
 	}

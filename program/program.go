@@ -50,6 +50,8 @@ type Options struct {
 	Data *dataset.Dataset
 	// Advise fills in Description.Notes and DataSample, which takes some further shards' time.
 	Advise bool
+	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
+	Note func(text string)
 	// Checkpoint says which number of evaluate is the score.
 	Checkpoint job.Checkpoint
 	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
@@ -66,6 +68,7 @@ type Options struct {
 	// that is out of date.
 	Continues bool
 
+	imports   []string       // names of the packages to hash
 	sequences *sequences     // of Data
 	access    sandbox.Access // to the project and the environment
 }
@@ -87,6 +90,7 @@ type Description struct {
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen
+	Outline   checkpoints.Outline    `json:"outline"`
 	// With its own optimizer: all tensors of the model, without hashes, and the parts of the first
 	// gradient.
 	Model  []checkpoints.Constant `json:"model"`
@@ -99,6 +103,8 @@ type Description struct {
 	DataSample string   `json:"sample"` // see job.Program
 	// With Advise and without a project: the SHA-256 of the modules that it imports, by name.
 	Modules map[string]string `json:"modules"`
+	// With Advise: all packages that it imports from elsewhere. For a worker: those of the job.
+	Imports map[string]Import `json:"imports"`
 
 	inspection time.Duration // how long the first gradients took
 }
@@ -268,7 +274,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	lane.patience = p.patience
 	began := time.Now()
 	request = map[string]any{
-		"op": "inspect", "shards": shards, "advise": o.Advise,
+		"op": "inspect", "shards": shards, "advise": o.Advise, "imports": append([]string{}, o.imports...),
 		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard,
 	}
 	if err := lane.call(ctx, request, &d, file); err != nil {

@@ -55,7 +55,7 @@ func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *
 // updateTwice makes an update, and repeats it in a new process that has loaded the state from
 // before. That process refuses the program if it gets another state, and otherwise goes on.
 func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *os.File) (answer published, err error) {
-	state, err := k.dumpState(ctx, true)
+	state, err := k.dumpState(ctx, true, nil)
 	if err != nil {
 		return answer, err
 	}
@@ -74,7 +74,7 @@ func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *o
 	if err := k.change(ctx, request, &first, grad); err != nil {
 		return answer, err
 	}
-	if err := k.startProcess(ctx, state); err != nil {
+	if err := k.startProcess(ctx, state, nil); err != nil {
 		return answer, err
 	}
 	if repeat := k.repeat; repeat != nil && repeat.Step == request.Step {

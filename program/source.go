@@ -1,16 +1,20 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -36,12 +40,13 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 	if o.What.Program.Sparse {
 		return nil, &training.JobError{Err: errors.New("what.program.sparse is true; want false: this build compares no tables")}
 	}
+	o.imports = slices.Collect(maps.Keys(project.ReadImports(o.What.Program.Files)))
 	p, err := Open(ctx, o)
 	if err != nil {
 		return nil, asTrainingError(err)
 	}
 	var s *Source
-	if err = p.compare(&o.What); err == nil {
+	if err = cmp.Or(p.compareImports(&o.What), p.compare(&o.What)); err == nil {
 		s, err = newSource(p)
 	}
 	if err != nil {

@@ -90,10 +90,10 @@ func (p *Program) frozenBeside(state []checkpoints.RawTensor) *checkpoints.Froze
 		stored[t.Name] = true
 	}
 	constants := slices.DeleteFunc(slices.Clone(p.Constants), func(c checkpoints.Constant) bool { return stored[c.Name] })
-	if len(constants) == 0 && len(p.Aliases) == 0 {
+	if len(constants) == 0 && len(p.Aliases) == 0 && p.Outline.IsZero() {
 		return nil
 	}
-	return &checkpoints.Frozen{Constants: constants, Aliases: p.Aliases, Source: &p.constants}
+	return &checkpoints.Frozen{Constants: constants, Aliases: p.Aliases, Source: &p.constants, Outline: p.Outline}
 }
 
 // readConstants has a new process, whose tensors have their first values, write some of them.

@@ -10,10 +10,21 @@ import (
 )
 
 // DropFrozen returns the tensors of a whole model without those that the program makes itself:
-// further names of tensors, and constants that have their first values.
+// further names of tensors, extra states of layers, and constants that have their first values. A
+// tensor that comes only under an alias gets its first name.
 func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.RawTensor {
-	return slices.DeleteFunc(slices.Clone(model), func(t checkpoints.RawTensor) bool {
-		if _, isAlias := d.Aliases[t.Name]; isAlias {
+	model, given := slices.Clone(model), map[string]bool{}
+	for _, t := range model {
+		given[t.Name] = true
+	}
+	for i, t := range model {
+		if name, isAlias := d.Aliases[t.Name]; isAlias && !given[name] {
+			model[i].Name, given[name] = name, true
+		}
+	}
+	return slices.DeleteFunc(model, func(t checkpoints.RawTensor) bool {
+		isExtra := slices.ContainsFunc(d.Outline.Extra, func(x checkpoints.RawTensor) bool { return x.Name == t.Name })
+		if _, isAlias := d.Aliases[t.Name]; isAlias || isExtra {
 			return true
 		}
 		i := slices.IndexFunc(d.Constants, func(c checkpoints.Constant) bool { return c.Name == t.Name })

@@ -18,9 +18,19 @@ import (
 // ExportModel writes all tensors of a checkpoint's model to a new safetensors file, the frozen ones
 // too, and returns their number.
 func ExportModel(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, file string) (int, error) {
-	tensors, err := opener.ReadWholeModel(ctx, c)
+	return ExportStateDict(ctx, opener, c, file, io.Discard)
+}
+
+// ExportStateDict is ExportModel. It names on warn the entries of the model's state_dict() that the
+// file lacks.
+func ExportStateDict(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, file string, warn io.Writer) (int, error) {
+	tensors, lacking, err := opener.ReadStateDict(ctx, c)
 	if err != nil {
 		return 0, err
+	}
+	if len(lacking) > 0 {
+		fmt.Fprintf(warn, "note: the file lacks %d entries of state_dict(), first %q: they are no tensors, or a hook computes them; "+
+			"a function export and --dir can write them\n", len(lacking), lacking[0])
 	}
 	err = atomicfile.Write(file, 0o666, true, func(w io.Writer) error { return checkpoints.WriteTensors(w, tensors) })
 	if err != nil {

@@ -68,6 +68,7 @@ func (l *LossLog) writeText(line string) {
 type LossRow struct {
 	Step         ringleader.Step
 	Loss         float64
+	Uncounted    bool  // the step has no loss
 	Users        int64 // in the step
 	LearningRate float64
 	GradientNorm float64
@@ -81,7 +82,11 @@ func (l *LossLog) AddStep(step ringleader.Step, loss float64, users int64) {
 
 // AddRow writes a completed step.
 func (l *LossLog) AddRow(r LossRow) {
-	line := strconv.FormatInt(int64(r.Step), 10) + "," + strconv.FormatFloat(r.Loss, 'g', -1, 64) + "," + strconv.FormatInt(r.Users, 10)
+	loss := strconv.FormatFloat(r.Loss, 'g', -1, 64)
+	if r.Uncounted {
+		loss = ""
+	}
+	line := strconv.FormatInt(int64(r.Step), 10) + "," + loss + "," + strconv.FormatInt(r.Users, 10)
 	if !l.old {
 		for _, figure := range []float64{r.LearningRate, r.GradientNorm, r.UsersPerS} {
 			line += ","

@@ -20,7 +20,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	}
 	options := program.Options{
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
-		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log,
+		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
 		OpenStore: host.OpenStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
 	}

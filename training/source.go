@@ -119,4 +119,7 @@ type Host struct {
 	// workers take a worker whose heartbeat stands still for hung.
 	Heartbeat *atomic.Uint64
 	Log       *slog.Logger
+	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
+	// may call it.
+	Note func(text string)
 }

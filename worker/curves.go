@@ -43,7 +43,11 @@ func (g *generation) recordStep(s StepReport) {
 	if _, known := g.replica.LearningRate(); !known {
 		values = slices.Delete(values, 1, 2)
 	}
-	values = append(values, sortFigures(g.replica.Figures(g.trailer))...)
+	if s.Uncounted { // it has no means
+		values = values[1:]
+	} else {
+		values = append(values, sortFigures(g.replica.Figures(g.trailer))...)
+	}
 	g.agent.curves.AddStep(curves.Entry{Step: s.Step, Time: time.Now(), Values: values})
 	if s.Step == g.lastStep() {
 		g.agent.curves.StoreNow() // so that a job that has succeeded has its whole curves

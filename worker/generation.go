@@ -216,9 +216,11 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	tr := result.Trailer
 	g.trailer = tr
 	metrics.addStep(time.Since(began), tr.Pace(g.rank)*time.Duration(len(g.shards)), result.Updating)
-	if tr.ValidUsers() == 0 && g.rank == 0 {
+	if tr.ValidUsers() > 0 {
+		g.replica.loss = tr.Loss() / float64(tr.ValidUsers())
+	} else if g.rank == 0 {
 		if g.uncounted++; g.uncounted&(g.uncounted-1) == 0 { // ever more rarely
-			g.agent.cfg.Log.Warn("nothing counts in this step: the count of each shard is 0, and so is the loss",
+			g.agent.cfg.Log.Warn("nothing counts in this step: the count of each shard is 0, so it has no loss",
 				"job", g.assign.JobId, "step", g.replica.StateStep(), "such steps", g.uncounted)
 		}
 	}
@@ -226,7 +228,8 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	return StepReport{
 		Membership: g.membership(),
 		Step:       g.replica.StateStep(),
-		Loss:       tr.Loss() / float64(max(tr.ValidUsers(), 1)),
+		Loss:       g.replica.loss,
+		Uncounted:  tr.ValidUsers() == 0,
 		Users:      tr.Users(),
 		Tokens:     tr.Tokens(),
 		Seconds:    time.Since(began).Seconds(),

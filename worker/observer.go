@@ -61,11 +61,13 @@ type Membership struct {
 // StepReport is what every member knows about a completed step.
 type StepReport struct {
 	Membership
-	Step    ringleader.Step // completed steps, including this one
-	Loss    float64         // mean over the step's users
-	Users   int64           // of all shards of this step
-	Tokens  int64
-	Seconds float64
+	Step ringleader.Step // completed steps, including this one
+	Loss float64         // mean over the step's users
+	// Uncounted: nothing counts in the step, so it has no loss. Loss is that of an earlier step, or 0.
+	Uncounted bool
+	Users     int64 // of all shards of this step
+	Tokens    int64
+	Seconds   float64
 	// Widened: the step took a second pass, because a gradient was too large for the exponents of
 	// its blocks.
 	Widened      bool

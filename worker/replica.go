@@ -25,17 +25,19 @@ type replica struct {
 	what   job.What
 	source training.Source
 	*engine.Engine
-	evaluated atomic.Int64 // the step of this worker's newest evaluation
+	note      func(text string) // see training.Host
+	loss      float64           // of this worker's newest step in which something has counted
+	evaluated atomic.Int64      // the step of this worker's newest evaluation
 }
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
 // it is a *training.JobError.
-func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.JobID, spec job.Spec) (*replica, error) {
+func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.JobID, spec job.Spec, note func(string)) (*replica, error) {
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
 	}
 	log := cfg.Log.With("job", string(id))
-	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log})
+	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.J
 		source.Close()
 		return nil, err
 	}
-	return &replica{id: id, what: spec.What, source: source, Engine: e}, nil
+	return &replica{id: id, what: spec.What, source: source, Engine: e, note: note}, nil
 }
 
 // reserveLanes reserves lanes for some shards. Without memory for them, the lanes that the replica
@@ -90,7 +92,7 @@ func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job
 	if err := a.probeStore(ctx, spec.How); err != nil {
 		return nil, err
 	}
-	r, err := openReplica(ctx, &a.cfg, &a.heartbeat, id, spec)
+	r, err := openReplica(ctx, &a.cfg, &a.heartbeat, id, spec, a.newNoter(id))
 	if err != nil {
 		return nil, err
 	}

@@ -45,16 +45,20 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 		return fmt.Errorf("open store %s: %w", parent, err)
 	}
 	defer store.Close()
-	st, _, err := checkpoints.Load(ctx, store, dir)
+	st, manifest, err := checkpoints.Load(ctx, store, dir)
 	if err == nil && int64(st.Step) != as.ResumeStep {
 		err = fmt.Errorf("it is at step %d, the generation resumes at %d", st.Step, as.ResumeStep)
 	}
-	if err == nil {
+	if err == nil && !g.isFork(st) {
 		return g.replica.LoadState(st)
 	}
+	if err == nil {
+		if err = g.forkCheckpoint(ctx, store, dir, st, manifest); !isOutOfReach(err) && !checkpoints.IsDamage(err) {
+			return err
+		}
+	}
 	err = fmt.Errorf("load checkpoint %s: %w", as.ResumeUrl, err)
-	if errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrDenied) ||
-		errors.Is(err, checkpoints.ErrRefused) {
+	if isOutOfReach(err) {
 		return g.blameSelf(err) // the checkpoint may be good, and another worker may load it
 	}
 	if ctx.Err() == nil {
@@ -62,6 +66,10 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 			JobId: as.JobId, Generation: as.Generation, ResumeUrl: as.ResumeUrl, Error: err.Error()}}})
 	}
 	return err
+}
+
+func isOutOfReach(err error) bool {
+	return errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrDenied) || errors.Is(err, checkpoints.ErrRefused)
 }
 
 // checkStoreMounted returns an error if the generation resumes from a checkpoint of its own store,

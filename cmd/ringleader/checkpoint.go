@@ -163,7 +163,7 @@ the model in its own way, for example as an adapter of LoRA.`,
 			err = runs.ExportDirectory(cmd.Context(), opener, c, dir)
 		} else if err == nil {
 			var n int
-			n, err = runs.ExportModel(cmd.Context(), opener, c, out)
+			n, err = runs.ExportStateDict(cmd.Context(), opener, c, out, cmd.ErrOrStderr())
 			written = fmt.Sprintf("%s: %d tensors", out, n)
 		}
 		if err == nil {

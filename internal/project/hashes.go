@@ -81,7 +81,7 @@ func ReadHashes(text string) map[string]string {
 
 // ListChanged returns the sorted names whose hashes differ between two values of job.Program.Files.
 // A file that only one of them has is no change. A folder counts as changed if one has its hash,
-// and the other those of files in it.
+// and the other those of files in it. Imports do not count: a run may go on after an upgrade.
 func ListChanged(a, b string) (changed []string) {
 	compare := func(own, other map[string]string) {
 		for name, hash := range own {
@@ -93,6 +93,7 @@ func ListChanged(a, b string) (changed []string) {
 			}
 		}
 	}
+	a, b = WithImports(a, nil), WithImports(b, nil)
 	compare(ReadHashes(a), ReadHashes(b))
 	compare(ReadHashes(b), ReadHashes(a))
 	slices.Sort(changed)

@@ -26,10 +26,15 @@ type keptState struct {
 
 // restoreKept gives the keeper a state, or the first one if st.Own is nil.
 func (e *Engine) restoreKept(st *checkpoints.State) error {
+	return e.installKept(st, func() (training.Kept, error) { return e.kept.keeper.Restore(context.Background(), st.Own) })
+}
+
+// installKept takes step, scalars and exponents from st, and lets load give the keeper the rest.
+func (e *Engine) installKept(st *checkpoints.State, load func() (training.Kept, error)) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.step = NoState
-	written, err := e.kept.keeper.Restore(context.Background(), st.Own)
+	written, err := load()
 	if err == nil {
 		err = e.followKeeper(written)
 	}

@@ -9,15 +9,17 @@ from typing import Any
 
 import numpy
 
+from .arraycarry import carry_leaves, check_classes, list_classes
 from .arrayrecipe import ArrayRecipe
 from .arrays import Arrays, cut, list_names
+from .carryover import Fork, refuse_fork
 from .channel import map_memory
 from .errors import Refused
 from .hidden import Survey
 from .keeper import ArrayTable, Keeper, Place, State
-from .messages import KeeperOptions, Settings, ShardExtra
+from .messages import Beginning, KeeperOptions, Settings, ShardExtra
 from .pytrees import map_leaves, name_leaves
-from .tensorfile import TYPES, Stored, load_array, store_array
+from .tensorfile import OPTIMIZER, TYPES, Stored, load_array, store_array
 from .trees import refuse_value
 
 
@@ -60,6 +62,24 @@ class ArrayKeeper(Keeper):
 
     def restore_model(self, state: State) -> None:
         self.arrays = self.place(self.recipe.read_parameters(self.arrays, state))
+
+    def describe_beginning(self) -> Beginning:
+        return {"classes": dict(list_classes(self.state))}
+
+    def carry_over(self, state: State, fork: Fork) -> None:
+        shapes = self.recipe.shapes
+        for name, t in state.tensors.items():
+            if not name.startswith(OPTIMIZER) and shapes.get(name) != t.shape:
+                here = f"{name} as {shapes[name]}" if name in shapes else f"no {name}"
+                cause = f"returned {here}, and the source has {t.shape}"
+                raise refuse_fork("init", cause, "the parameters of the source")
+        new = (name for name in shapes if name not in state.tensors)
+        fork.note("the source lacks {}; the fork begins with the first values", new)
+        check_classes(self.state, fork)
+        self.restore_model(state)
+        first, now = self.decode_optimizer(state)
+        names = {*shapes, *state.tensors}
+        self.write_optimizer(carry_leaves(now, first, self.read_optimizer(), names, fork), None)
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> ArrayTable:
         return LeafTable(stored)

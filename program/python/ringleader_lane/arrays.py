@@ -15,7 +15,7 @@ from .errors import Refused
 from .fingerprint import checksum
 from .functions import Functions, Loss, split_loss
 from .memory import drop_writes
-from .messages import BindRequest, ShardExtra, ShardRequest
+from .messages import BindRequest, Outline, ShardExtra, ShardRequest
 from .pytrees import map_leaves, name_leaves
 from .tensorfile import TYPES, Stored, store_array
 
@@ -105,6 +105,41 @@ class ArrayProgram:
 
     def list_aliases(self) -> dict[str, str]:
         return {}
+
+    def outline_export(self) -> Outline:
+        return {}
+
+    def note_dropped(self, call: Callable[[], tuple[Loss, Any]]) -> None:
+        """Adds a note about arrays that no gradient reaches, such as running statistics.
+
+        call computes a shard. Parameters of 0 block gradients too, so it also gets other ones.
+        """
+
+        def list_unreached() -> list[str]:
+            gradients = self.name_gradients(call()[1]).items()
+            return [name for name, x in gradients if numpy.size(x) and not numpy.any(x)]
+
+        if not (unreached := list_unreached()):
+            return
+        tree, draw = self.parameters, numpy.random.default_rng(0)
+        leaves = name_leaves(tree, "init")
+        self.parameters = self.fill_form(
+            {
+                n: leaves[n] + draw.uniform(0, 0.1, s).astype("float32")
+                for n, s in self.shapes.items()
+            }
+        )
+        try:
+            unreached = [name for name in list_unreached() if name in unreached]
+        finally:
+            self.parameters = tree
+        more = f" and {len(unreached) - 1} more arrays" if unreached[1:] else ""
+        text = (
+            "gets no gradient, and is trained as a weight: decay shrinks it, and gradient cannot "
+            "give it new values, as running statistics need; want constants outside of init, and "
+            "a normalization without statistics"
+        )
+        self.notes += (("init", f"{name}{more} {text}") for name in unreached[:1])
 
     def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""

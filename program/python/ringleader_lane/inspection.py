@@ -12,6 +12,7 @@ from .channel import map_memory
 from .errors import Code, Refused, advise_step, refuse_global
 from .fingerprint import checksum, checksum_globals, fingerprint
 from .hidden import Survey, list_changes
+from .imports import hash_package
 from .keeper import read_state
 from .keepers import open_keeper
 from .messages import Constant, Description, InspectRequest, ShardAnswer, ShardRequest, Tensor
@@ -45,6 +46,10 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     results, first_hash = check_gradients(program, shards, gradient)
     answer |= {
         "aliases": network.list_aliases(),
+        "outline": {**answer.get("outline", {}), **network.outline_export()},
+        "imports": {
+            name: {"hash": hash_package(name), "direct": False} for name in request["imports"]
+        },
         "versions": f"python {sys.version.split()[0]} {network.describe_versions()}",
         "gradient": first_hash[:16],
         "extras": any("extra" in result for result in results),
@@ -54,6 +59,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "files": list_read(),
     }
     if request["advise"]:
+        answer["imports"] = program.modules.list_imports(program.source)
         answer["notes"] = list_notes(program, shards, results)
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     if request["advise"] or request["sample"]:
@@ -101,8 +107,11 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
         "fingerprint": fingerprint_program(program, hashes),
     }
     program.begin_call(0, program.seed)
-    keeper = open_keeper(network, {"job": "", "constants": {}}, None, read_state(None))
+    keeper = open_keeper(
+        network, {"job": "", "constants": {}, "fork": None}, None, read_state(None)
+    )
     model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
+    answer["outline"] = {"beginning": keeper.beginning}
     answer["summed"] = summed = keeper.describe()["summed"]
     answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]
     answer["model"] = [describe_tensor(name, t) for name, t in keeper.list_model().items()]

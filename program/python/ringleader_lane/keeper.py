@@ -8,13 +8,22 @@ import json
 from collections.abc import Iterable
 from typing import Any, NamedTuple, TypedDict
 
+from .carryover import Fork
 from .errors import Refused
 from .functions import Functions
 from .hidden import Survey, list_changes
 from .memory import hash_memory
-from .messages import KeeperOptions, Proof, Published, Settings, ShardExtra, UpdateRequest
+from .messages import (
+    Beginning,
+    KeeperOptions,
+    Proof,
+    Published,
+    Settings,
+    ShardExtra,
+    UpdateRequest,
+)
 from .tensorfile import OPTIMIZER, Stored, read_file, write_file
-from .trees import decode_tree, encode_tree, follow_settings, put_number
+from .trees import decode_tree, encode_tree, put_number
 
 Place = dict[str, Any]  # what an ArrayTable needs to make an array again: its name, strides, device
 
@@ -79,6 +88,8 @@ class Keeper(abc.ABC):
         self.functions, self.file = functions, functions.module.__file__ or ""
         self.job, self.constants = options["job"], options["constants"]
         self.function = "update" if functions.has("update") else "optimizer"  # to blame
+        self.fork = options["fork"]
+        self.notes: list[str] = []  # that the worker has not got yet
         self.settings: Settings = {}  # that the lanes need beside the tensors
 
     @abc.abstractmethod
@@ -110,6 +121,14 @@ class Keeper(abc.ABC):
 
     @abc.abstractmethod
     def restore_model(self, state: State) -> None: ...
+
+    @abc.abstractmethod
+    def describe_beginning(self) -> Beginning:
+        """Describes a model and an optimizer that have loaded no state."""
+
+    @abc.abstractmethod
+    def carry_over(self, state: State, fork: Fork) -> None:
+        """Takes what the state of another job has learned."""
 
     @abc.abstractmethod
     def make_table(self, stored: dict[str, Stored] | None = None) -> ArrayTable: ...
@@ -147,7 +166,12 @@ class Keeper(abc.ABC):
     def begin(self, state: State) -> None:
         """Ends the start of a process whose optimizer is new: loads the state, and publishes it."""
         self.first = encode_tree(self.read_optimizer(), OPTIMIZER[:-1], put_number)
-        if state.tree:
+        self.beginning = self.describe_beginning()
+        if state.tree and self.fork:
+            fork = Fork(self.fork, self.functions.steps_per_epoch)
+            self.carry_over(state, fork)
+            self.notes += fork.list_notes()
+        elif state.tree:
             self.restore(state)
         self.settings = self.publish("optimizer")
 
@@ -161,11 +185,16 @@ class Keeper(abc.ABC):
                     "model",
                 )
         self.restore_model(state)
-        optimizer = decode_tree(tree["optimizer"], self.make_table(state.tensors).get)
-        if tree["job"] != self.job:
-            old, new = (decode_tree(first, lambda x: x) for first in (tree["first"], self.first))
-            optimizer = follow_settings(optimizer, old, new, OPTIMIZER[:-1])
-        self.write_optimizer(optimizer, tree["parts"])
+        self.write_optimizer(self.decode_optimizer(state)[1], tree["parts"])
+
+    def decode_optimizer(self, state: State) -> tuple[Any, Any]:
+        """Returns the optimizer's first state, without its arrays, and its present one."""
+        first = decode_tree(state.tree["first"], lambda number: number)
+        return first, decode_tree(state.tree["optimizer"], self.make_table(state.tensors).get)
+
+    def take_notes(self) -> list[str]:
+        notes, self.notes = self.notes, []
+        return notes
 
     def describe(self) -> Published:
         """Returns what the worker must know of the published state."""

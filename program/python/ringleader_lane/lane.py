@@ -24,6 +24,7 @@ from .messages import (
     ExportRequest,
     InspectRequest,
     ItemsRequest,
+    Outline,
     Published,
     ReadAnswer,
     ReadRequest,
@@ -135,7 +136,7 @@ class Lane:
         self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.watch_compiler()
         release_memory()  # of the copies that loading a state makes
-        return self.keeper.describe()
+        return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
 
     def rows(self, request: RowsRequest) -> Published:
         return {"hash": cast("TorchKeeper", self.keeper).take_rows(request)}
@@ -143,14 +144,14 @@ class Lane:
     def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)
         self.program.begin_call(request["step"], request["seed"])
-        return self.keeper.update(request)
+        return {**self.keeper.update(request), "notes": self.keeper.take_notes()}
 
     def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.combine(self.keeper.read_hashes())}
 
-    def dump(self, request: DumpRequest, file: int) -> Empty:
+    def dump(self, request: DumpRequest, file: int) -> Outline:
         self.keeper.dump(file, request["whole"])
-        return {}
+        return self.program.network.outline_export() if request["outline"] else {}
 
     def evaluate(self, request: EvaluateRequest) -> Evaluated:
         return self.program.evaluate(request["step"])

@@ -197,6 +197,7 @@ class InspectRequest(TypedDict):
     advise: bool  # the answer must have notes, modules and a sample
     sample: int  # examples to hash; 0: as many as the limits allow
     batch: int  # examples of a shard
+    imports: list[str]  # packages to hash, unless the answer has all of them for advise
 
 
 class Constant(TypedDict, total=False):
@@ -208,9 +209,44 @@ class Constant(TypedDict, total=False):
     sha256: str
 
 
+class Beginning(TypedDict, total=False):
+    """How a program with its own optimizer begins. A fork tells by it what update has changed."""
+
+    trained: list[str]  # as in Settings
+    resting: list[str]
+    extra: Any  # without its arrays
+    constants: dict[str, str]  # SHA-256 of the small tensors that are not trained
+    classes: dict[str, str]  # of the nodes in the state of an Optax transformation, by place
+
+
+class RawTensor(TypedDict):
+    name: str
+    dtype: str
+    shape: list[int]
+    data: str  # base64
+
+
+class Outline(TypedDict, total=False):
+    """See checkpoints.Outline."""
+
+    beginning: Beginning
+    renamed: list[str]
+    extra: list[RawTensor]
+    lacking: list[str]
+
+
+class Import(TypedDict):
+    """A package from outside of the program's folder."""
+
+    hash: str  # empty: this machine has no such package
+    direct: bool  # the program imports it, and not only an installed package
+
+
 class Description(TypedDict, total=False):
     """See Description in program.go."""
 
+    outline: Outline
+    imports: dict[str, Import]
     tensors: list[Tensor]
     fingerprint: str
     versions: str
@@ -238,7 +274,16 @@ class ConstantsRequest(TypedDict):
 # The process that holds the state of a program with its own optimizer.
 
 
+class ForkRequest(TypedDict):
+    """Says that a state is that of another job. See training.Fork."""
+
+    step: int
+    reseeded: bool
+    beginning: Beginning | None  # None: the checkpoint is of an earlier version
+
+
 class KeeperOptions(TypedDict):
+    fork: ForkRequest | None
     job: str  # its digest
     constants: dict[str, str]  # SHA-256 of large frozen tensors
 
@@ -283,12 +328,14 @@ class Published(TypedDict, total=False):
     summed: list[Tensor]
     settings: Settings
     rate: float
+    notes: list[str]  # for the job's history
     norm: float  # of the tables' mean gradient
     proof: Proof
 
 
 class DumpRequest(TypedDict):
     whole: bool  # with the optimizer
+    outline: bool  # the answer must have the present extra states of layers
 
 
 # Uses of a trained model.

@@ -11,6 +11,8 @@ from importlib.machinery import SourceFileLoader
 from types import CodeType
 
 from .errors import Code, Refused, is_own
+from .imports import list_imports
+from .messages import Import
 
 
 class Modules:
@@ -20,6 +22,7 @@ class Modules:
         """submitted has the beginning of the SHA-256 of files, by their path relative to file."""
         self.file, self.submitted = file, submitted
         self.imported: dict[str, bytes] = {}  # by path
+        self.before = set(sys.modules)
         get_code = SourceFileLoader.get_code
 
         def check_and_get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
@@ -46,6 +49,15 @@ class Modules:
 
     def hash_modules(self, source: str) -> dict[str, str]:
         """Returns the SHA-256 of the modules that are imported, or that a function may import."""
+        texts = self.read_modules(source)
+        del texts[self.file]
+        return {self.name_file(p): hashlib.sha256(text).hexdigest() for p, text in texts.items()}
+
+    def list_imports(self, source: str) -> dict[str, Import]:
+        """Returns the packages from outside of the program's folder."""
+        return list_imports(self.read_modules(source).values(), self.before)
+
+    def read_modules(self, source: str) -> dict[str, bytes]:
         texts = {**self.imported, self.file: source.encode()}
         unread = list(texts)
         while unread:
@@ -55,8 +67,7 @@ class Modules:
                     with open(other, "rb") as module:
                         texts[other] = module.read()
                     unread.append(other)
-        del texts[self.file]
-        return {self.name_file(p): hashlib.sha256(text).hexdigest() for p, text in texts.items()}
+        return texts
 
     def find_imports(self, path: str, text: bytes) -> Iterator[str]:
         """Yields the files of the folder that the import statements of a module may mean."""

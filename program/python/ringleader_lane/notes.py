@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import sys
+from collections.abc import Iterator
+from typing import Any
 
 from .errors import describe_hidden, find_function
 from .messages import ShardAnswer, ShardRequest
@@ -21,6 +24,14 @@ def list_notes(
         "because the name may be that of a credential; pass the value in what.program.config"
         for name in sorted(program.withheld)
     ]
+    notes += [
+        f"{find_function(file, function)}: {function} gives the buffer {name} another value in each "
+        "shard, and a step keeps only that of the first shard; to learn from all examples, want a "
+        "parameter, or a write in update"
+        for name in list_racing_buffers(program, shards)[:4]
+    ]
+    with probe_program():
+        program.network.note_dropped(lambda: program.call_network(shards[0]))
     notes += [f"{find_function(file, at)}: {text}" for at, text in program.network.notes]
     notes += filter(None, map(describe_hidden, list(sys.modules)))
     for name in ("optimizer", "update"):
@@ -32,7 +43,7 @@ def list_notes(
     if not any(result["count"] for result in results):
         notes.append(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
-            "shards; a step in which nothing counts has the loss 0"
+            "shards; a step in which nothing counts has no loss"
         )
     elif is_mean(program, shards[0]):
         notes.append(
@@ -42,23 +53,50 @@ def list_notes(
     return notes
 
 
-def is_mean(program: Program, shard: ShardRequest) -> bool:
-    """Tells whether the losses of two halves of a shard add up to twice that of the whole.
-
-    A program may work only with full batches, so an error proves nothing.
-    """
-    indices = shard["indices"]
-    half = len(indices) // 2
-    if not half:
-        return False
+@contextlib.contextmanager
+def probe_program() -> Iterator[None]:
+    """Surrounds calls that no step makes. An error proves nothing: a batch may have to be full."""
     with contextlib.ExitStack() as block:
         block.enter_context(contextlib.suppress(Exception))
         block.enter_context(contextlib.redirect_stdout(None))
         if "torch._dynamo" in sys.modules:  # other shapes would be compiled again
             block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
+        yield
+
+
+def list_racing_buffers(program: Program, shards: list[ShardRequest]) -> list[str]:
+    """Returns the buffers to which two shards give other values. A step keeps those of one."""
+    if not program.has_recipe or len(shards) < 2 or not getattr(program.network, "pristine", None):
+        return []
+    written = []
+    for shard in shards:
+        answer = program.add_gradient({**shard, "lowest": True}, program.load_batch(shard))
+        written.append(json.loads(answer["extra"])["buffers"])
+    averaged = getattr(program.network, "running", ())
+    names = sorted({*written[0], *written[1]}.difference(averaged))
+    return [name for name in names if written[0].get(name) != written[1].get(name)]
+
+
+def is_mean(program: Program, shard: ShardRequest) -> bool:
+    """Tells whether the losses of two halves of a shard add up to twice that of the whole.
+
+    A softmax over the batch falls with the batch's size, so its halves add up to less. Its mean
+    shows in a half that comes twice, which would at least double a sum.
+    """
+    indices = shard["indices"]
+    half = len(indices) // 2
+    if not half:
+        return False
+
+    def compute(part: list[int]) -> Any:
+        return program.compute_loss({**shard, "indices": part}).total
+
+    with probe_program():
         whole = program.compute_loss(shard)
         if whole.divisor is None:
-            parts = indices[:half], indices[half:]
-            total = sum(program.compute_loss({**shard, "indices": p}).total for p in parts)
-            return bool(1.6 < total / whole.total < 2.4)
+            first = compute(indices[:half])
+            ratio = (first + compute(indices[half:])) / whole.total
+            if 1.15 < ratio <= 1.6:
+                return bool(compute(2 * indices[:half]) / first < 1.7)
+            return bool(1.6 < ratio < 2.4)
     return False

@@ -13,14 +13,26 @@ from typing import Any
 import numpy
 import torch
 
+from .carryover import Fork
 from .channel import map_memory
-from .errors import Refused
+from .errors import Refused, find_function
 from .hidden import Survey
 from .intervals import note_missing_interval
 from .keeper import Keeper, State
-from .messages import KeeperOptions, Published, RowsRequest, Settings, ShardExtra, UpdateRequest
+from .messages import (
+    Beginning,
+    KeeperOptions,
+    Published,
+    RowsRequest,
+    Settings,
+    ShardExtra,
+    UpdateRequest,
+)
 from .tensorfile import Stored
+from .torchcarry import Carrier, Source
+from .torchfork import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .torchgradient import lay_out_dense
+from .torchnotes import Accumulation
 from .torchparts import Parts, TensorTable
 from .torchrecipe import TorchRecipe, is_like
 from .torchrows import list_declared, refuse_dense
@@ -75,6 +87,7 @@ class TorchKeeper(Keeper):
         if not self.functions.has("update"):
             recipe.notes += note_missing_interval(returned, self.parts.intervals)
         self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
+        self.accumulation = Accumulation()
         self.begin(state)
         recipe.release_first()
 
@@ -82,11 +95,25 @@ class TorchKeeper(Keeper):
         settings = state.tree["settings"]
         self.stored, self.summed = set(settings["stored"]), set(settings["summed"])
         self.stored |= self.tables
-        if state.tree["job"] == self.job:  # a fork finds its own tables
-            self.tables.update(settings.get("tables", ()))
+        self.tables.update(settings.get("tables", ()))  # a fork finds its own
         self.move_home()
         load_tensors(self.network, state.tensors)
         apply_settings(self.network, settings)
+
+    def describe_beginning(self) -> Beginning:
+        return describe_beginning(self.network, self.recipe.first)
+
+    def carry_over(self, state: State, fork: Fork) -> None:
+        tensors = carry_tensors(self.recipe.first, state, fork)
+        now, new, parts = state.tree["settings"], read_settings(self.network), state.tree["parts"]
+        source = Source(*self.decode_optimizer(state), parts["classes"], parts["groups"])
+        old, has_update = None, self.functions.has("update")
+        if has_update:
+            old = fork.beginning or infer_beginning(now, new, source, self.parts, fork)
+        settings = carry_settings(now, new, old, self.network, fork)
+        settings["stored"] = [*self.stored, *tensors]
+        self.restore_model(State(tensors, {"settings": settings}))
+        Carrier(self.parts, source, fork, has_update).load_parts()
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
         return (SparseTable if self.recipe.rows else TensorTable)(self.device, stored)
@@ -262,7 +289,8 @@ class TorchKeeper(Keeper):
         made_dense = set() if self.recipe.rows else self.sparse_layers
         with explain_dense(self.function, made_dense), self.check_rows():
             if self.functions.has("update"):
-                self.functions.call("update", self.network, self.parts.returned)
+                with self.accumulation.watch_update():
+                    self.functions.call("update", self.network, self.parts.returned)
             else:
                 self.parts.step(self.functions.step, self.functions.steps_per_epoch)
         # The next shard overwrites the gradient, of which the optimizer may have kept a view.
@@ -300,6 +328,11 @@ class TorchKeeper(Keeper):
             t = self.tensors[name]
             if t.isnan().any() or (name in self.summed and t.isinf().any()):
                 raise self.refuse_value(function, name)
+        summed = (self.tensors[name] for name in (*self.touched, *self.rows))
+        if function == "update" and self.accumulation.is_left(
+            summed, self.touched.keys() & self.changed
+        ):
+            self.notes.append(f"{find_function(self.file, function)}: {self.accumulation.NOTE}")
         known = self.parts.list_known()
         for name in self.touched.keys() - self.changed if known is not None else ():
             if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():

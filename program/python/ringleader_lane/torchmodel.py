@@ -13,8 +13,11 @@ import torch
 
 from .errors import Refused
 from .functions import Functions, Loss, split_loss
+from .messages import Outline
 from .spans import Spans
 from .tensorfile import Stored
+from .torchexport import outline_state_dict
+from .torchnotes import note_outsiders, note_views
 from .torchrows import note_sparse
 from .torchtensors import (
     CPU,
@@ -104,6 +107,7 @@ class TorchModel:
                 "the model and each batch are moved to the GPU"
             )
         self.first = {name: t.detach() for name, t in list_tensors(self.network)[0].items()}
+        self.notes += note_views(functions.module, self.network, functions.has("update"))
         self.gradients: dict[str, torch.Tensor] = {}
         self.spans: Spans | None = None  # set in a lane
 
@@ -120,6 +124,13 @@ class TorchModel:
 
     def list_aliases(self) -> dict[str, str]:
         return {a: n for a, n in list_aliases(self.network).items() if can_store(self.first[n])}
+
+    def outline_export(self) -> Outline:
+        return outline_state_dict(self.network)
+
+    def note_dropped(self, call: Callable[[], tuple[Loss, Any]]) -> None:
+        """Adds notes about gradients that reach no weight. call computes the loss of a shard."""
+        self.notes += note_outsiders(self.functions.module, self.network, call()[0].total)
 
     def move_network(self) -> None:
         if self.device.type == "cuda" and not torch.cuda.is_available():

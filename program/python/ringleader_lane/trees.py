@@ -91,27 +91,3 @@ def decode_tree(value: Any, get: Callable[[Any], Any]) -> Any:
 def put_number(_: str, array: Any) -> Any:
     """A put for the settings of an optimizer: it keeps only arrays that are one number."""
     return float(array) if array.shape == () else None
-
-
-def follow_settings(now: Any, old: Any, new: Any, path: str) -> Any:
-    """Returns the state now of a fork, whose optimizer begins with new settings instead of old.
-
-    load_state_dict would bring back the old learning rate. So a setting that has kept its first
-    value takes the new one, and a float that has moved since, as by a schedule, is scaled.
-    """
-    if isinstance(now, dict) and isinstance(old, dict) and isinstance(new, dict):
-        for key in (key for key in now if key in old and key in new):
-            now[key] = follow_settings(now[key], old[key], new[key], f"{path}/{key}")
-        return now
-    if all(isinstance(x, (list, tuple)) and len(x) == len(now) for x in (now, old, new)):
-        parts = enumerate(zip(now, old, new, strict=True))
-        return type(now)(follow_settings(*x, f"{path}/{i}") for i, x in parts)
-    if old == new or path.endswith("/params"):
-        return now
-    is_array = getattr(now, "shape", None) == ()
-    current = float(now) if is_array else now
-    if current != old and not (isinstance(current, float) and old and new is not None):
-        return now  # a counter
-    value = new if current == old else current * new / old
-    print(f"the fork changes {path} from {current} to {value}")
-    return now * 0 + value if is_array else value

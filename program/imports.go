@@ -1,0 +1,44 @@
+package program
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Import is a package that a program imports from outside of its folder.
+type Import = project.Import
+
+// compareImports refuses a program that imports other code than it did where the job was submitted.
+// A difference in what only its installed packages import, and a package that this machine lacks,
+// get a note: most of those compute nothing.
+func (p *Program) compareImports(w *job.What) error {
+	file, submitted := filepath.Base(w.Program.File), project.ReadImports(w.Program.Files)
+	for _, name := range slices.Sorted(maps.Keys(submitted)) {
+		there, here := submitted[name], p.Imports[name]
+		switch name = printable.Escape(name); {
+		case here.Equal(there):
+		case here.Hash == "":
+			p.note(fmt.Sprintf("%s: a worker lacks the package %s, which the program could import where the job was submitted", file, name))
+		case there.Direct && w.Mixed != "allow":
+			return fmt.Errorf("%s: the package %s has other code on this worker than where the job was submitted; "+
+				"want the same version on all workers, job submit --open-on-worker, or what.program.environment", file, name)
+		default:
+			p.note(fmt.Sprintf("%s: the package %s has other code on a worker than where the job was submitted; "+
+				"the result may depend on the workers if it computes", file, name))
+		}
+	}
+	return nil
+}
+
+// note adds a note to the job's history.
+func (p *Program) note(text string) {
+	if p.options.Note != nil {
+		p.options.Note(text)
+	}
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// ForkState is LoadState for the source of a fork: it takes what was learned, and leaves all
+// settings to this job. It returns notes about what differs from the source. A source that cannot be
+// continued is a *training.JobError; other errors may come from the source's store.
+func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
+	st := f.State
+	if e.kept == nil && st.Own == nil {
+		if st, notes, err = e.matchSource(ctx, f); err != nil {
+			return nil, err
+		}
+	} else if e.kept != nil && st.Own != nil {
+		if forker, ok := e.kept.keeper.(training.Forker); ok {
+			return nil, e.installKept(st, func() (training.Kept, error) { return forker.Fork(context.Background(), f) })
+		}
+	}
+	return notes, e.LoadState(st)
+}
+
+// matchSource returns the state of a fork with a built-in optimizer, whose tensors it finds by name.
+// A tensor that the source kept frozen gets moments of 0.
+func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoints.State, notes []string, err error) {
+	old, st := f.State, *f.State
+	var constants []checkpoints.Constant
+	if e.model.Frozen != nil {
+		constants = e.model.Frozen.Constants
+	}
+	var changed, thawed []string
+	for _, c := range constants {
+		if slices.ContainsFunc(old.Params, func(t checkpoints.Tensor) bool { return t.Name == c.Name }) {
+			return nil, nil, refuseFork("the source has trained %q, which model returns frozen, and a built-in optimizer "+
+				"keeps no value of a frozen tensor; want lr: 0 for it in what.optimizer.groups", c.Name)
+		}
+		if was, found := findConstant(old.Frozen, c.Name); found && was.SHA256 != c.SHA256 {
+			changed = append(changed, c.Name)
+		}
+	}
+	if len(changed) > 0 && f.Reseeded {
+		return nil, nil, refuseFork("the frozen tensor %q has another value than in the source; want the source's what.seed", changed[0])
+	}
+	places := map[string]int{}
+	for i, t := range old.Params {
+		places[t.Name] = i
+	}
+	st.Params, st.Moment1, st.Moment2 = nil, nil, nil
+	for _, t := range e.namedTensors(nil) {
+		param, m1, m2 := t, t, t
+		if i, found := places[t.Name]; found {
+			param, m1, m2 = old.Params[i], old.Moment1[i], old.Moment2[i]
+			delete(places, t.Name)
+		} else if param, err = readThawed(ctx, old.Frozen, t); err != nil {
+			return nil, nil, err
+		} else {
+			m1.Data = make([]float32, len(param.Data))
+			m2.Data, thawed = m1.Data, append(thawed, t.Name)
+		}
+		if !slices.Equal(param.Shape, t.Shape) {
+			return nil, nil, refuseFork("the source has %q as %v, and the model as %v; want the model of the source", t.Name, param.Shape, t.Shape)
+		}
+		st.Params, st.Moment1, st.Moment2 = append(st.Params, param), append(st.Moment1, m1), append(st.Moment2, m2)
+	}
+	for _, t := range old.Params {
+		if _, isLeft := places[t.Name]; isLeft {
+			return nil, nil, refuseFork("the source has trained %q, which the model lacks; want the model of the source", t.Name)
+		}
+	}
+	if len(st.Exponents) != e.exponents.count() {
+		st.Exponents = nil
+	}
+	if len(changed) > 0 {
+		notes = append(notes, "the fork takes the new values of "+listSome(changed)+", which training has never changed")
+	}
+	if len(thawed) > 0 {
+		notes = append(notes, "the fork trains "+listSome(thawed)+", unlike its source")
+	}
+	return &st, notes, nil
+}
+
+func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, bool) {
+	if f != nil {
+		if i := slices.IndexFunc(f.Constants, func(c checkpoints.Constant) bool { return c.Name == name }); i >= 0 {
+			return f.Constants[i], true
+		}
+	}
+	return checkpoints.Constant{}, false
+}
+
+// readThawed returns the value that a source has for a tensor which it did not train. The count of a
+// batch normalization is an integer there.
+func readThawed(ctx context.Context, f *checkpoints.Frozen, t checkpoints.Tensor) (checkpoints.Tensor, error) {
+	c, found := findConstant(f, t.Name)
+	if !found || c.Type != safetensors.F32 && c.Type != safetensors.I64 {
+		return t, refuseFork("the source has no float32 tensor %q; want the model of the source", t.Name)
+	}
+	raw, err := f.Source.Read(ctx, []checkpoints.Constant{c})
+	if err != nil {
+		return t, err
+	}
+	t.Shape = c.Shape
+	for b := range slices.Chunk(raw[0].Data, c.Type.Size()) {
+		if c.Type == safetensors.F32 {
+			t.Data = append(t.Data, math.Float32frombits(binary.LittleEndian.Uint32(b)))
+		} else {
+			t.Data = append(t.Data, float32(int64(binary.LittleEndian.Uint64(b))))
+		}
+	}
+	return t, nil
+}
+
+func refuseFork(format string, args ...any) error {
+	return &training.JobError{Err: fmt.Errorf("--fork: "+format+", or --start-from for the weights alone", args...)}
+}
+
+// listSome joins the first names, and counts the others.
+func listSome(names []string) string {
+	const named = 4
+	if len(names) <= named {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:named], ", "), len(names)-named)
+}

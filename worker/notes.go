@@ -1,0 +1,25 @@
+package worker
+
+import (
+	"sync"
+
+	"github.com/ringleader-dev/ringleader"
+)
+
+// maxNotes is how many notes a worker adds to the history of a job. A program chooses their texts.
+const maxNotes = 32
+
+// newNoter returns a function that adds a note to a job's history and log, once for each text.
+func (a *agent) newNoter(id ringleader.JobID) func(text string) {
+	var mu sync.Mutex
+	sent := map[string]bool{}
+	return func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if sent[text] || len(sent) == maxNotes {
+			return
+		}
+		sent[text] = true
+		a.cfg.Log.Info("note: "+text, "job", id)
+	}
+}
