@@ -24,7 +24,7 @@ func Parse(doc []byte, dir string, assignments ...string) (Spec, error) {
 }
 
 // ParseWithNotes is like Parse. It also returns a line for each value that an earlier version named
-// in another way.
+// in another way, and for each key that an assignment adds to what.program.config.
 func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, notes []string, _ error) {
 	root, err := readTree(doc)
 	if err != nil {
@@ -55,6 +55,7 @@ func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, note
 		// fields that could not be read have defaults now, which might not suit the others
 		return Spec{}, nil, errors.Join(errs...)
 	}
+	notes = append(notes, noteNewKeys(root, spec.What.Program.Config)...)
 	spec.setDependentDefaults(given)
 	spec.resolvePlaces(dir)
 	if errs = append(errs, spec.findProblems(given)...); errors.Join(errs...) != nil {
