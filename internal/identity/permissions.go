@@ -25,6 +25,10 @@ var permissions = map[string][]Role{
 	rpcpb.ProjectService_FindProject_FullMethodName:  {Submitter, Admin},
 	rpcpb.ProjectService_StoreProject_FullMethodName: {Submitter, Admin},
 
+	rpcpb.UpkeepService_PlanDeletion_FullMethodName: {Submitter, Admin},
+	rpcpb.UpkeepService_DeleteJobs_FullMethodName:   {Submitter, Admin},
+	rpcpb.UpkeepService_GetUsage_FullMethodName:     {Viewer, Submitter, Admin},
+
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},
 

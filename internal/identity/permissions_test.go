@@ -17,11 +17,11 @@ import (
 var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
 	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
-	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues"},
+	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject"},
+		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject",
+		"FindStore", "ListFiles", "ReadFile", "FindProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
 	"": nil, // a caller that has proved nothing
 }

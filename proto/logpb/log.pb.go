@@ -168,6 +168,11 @@ type Command struct {
 	//	*Command_JobRetried
 	//	*Command_JobChanged
 	//	*Command_QueueChanged
+	//	*Command_UpkeepBegan
+	//	*Command_UsageCounted
+	//	*Command_JobsArchived
+	//	*Command_DeletionBegan
+	//	*Command_DeletionEnded
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -395,6 +400,51 @@ func (x *Command) GetQueueChanged() *QueueChanged {
 	return nil
 }
 
+func (x *Command) GetUpkeepBegan() *UpkeepBegan {
+	if x != nil {
+		if x, ok := x.Command.(*Command_UpkeepBegan); ok {
+			return x.UpkeepBegan
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUsageCounted() *UsageCounted {
+	if x != nil {
+		if x, ok := x.Command.(*Command_UsageCounted); ok {
+			return x.UsageCounted
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetJobsArchived() *JobsArchived {
+	if x != nil {
+		if x, ok := x.Command.(*Command_JobsArchived); ok {
+			return x.JobsArchived
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeletionBegan() *DeletionBegan {
+	if x != nil {
+		if x, ok := x.Command.(*Command_DeletionBegan); ok {
+			return x.DeletionBegan
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeletionEnded() *DeletionEnded {
+	if x != nil {
+		if x, ok := x.Command.(*Command_DeletionEnded); ok {
+			return x.DeletionEnded
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -475,6 +525,26 @@ type Command_QueueChanged struct {
 	QueueChanged *QueueChanged `protobuf:"bytes,28,opt,name=queue_changed,json=queueChanged,proto3,oneof"`
 }
 
+type Command_UpkeepBegan struct {
+	UpkeepBegan *UpkeepBegan `protobuf:"bytes,40,opt,name=upkeep_began,json=upkeepBegan,proto3,oneof"`
+}
+
+type Command_UsageCounted struct {
+	UsageCounted *UsageCounted `protobuf:"bytes,41,opt,name=usage_counted,json=usageCounted,proto3,oneof"`
+}
+
+type Command_JobsArchived struct {
+	JobsArchived *JobsArchived `protobuf:"bytes,42,opt,name=jobs_archived,json=jobsArchived,proto3,oneof"`
+}
+
+type Command_DeletionBegan struct {
+	DeletionBegan *DeletionBegan `protobuf:"bytes,43,opt,name=deletion_began,json=deletionBegan,proto3,oneof"`
+}
+
+type Command_DeletionEnded struct {
+	DeletionEnded *DeletionEnded `protobuf:"bytes,44,opt,name=deletion_ended,json=deletionEnded,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -512,6 +582,16 @@ func (*Command_JobRetried) isCommand_Command() {}
 func (*Command_JobChanged) isCommand_Command() {}
 
 func (*Command_QueueChanged) isCommand_Command() {}
+
+func (*Command_UpkeepBegan) isCommand_Command() {}
+
+func (*Command_UsageCounted) isCommand_Command() {}
+
+func (*Command_JobsArchived) isCommand_Command() {}
+
+func (*Command_DeletionBegan) isCommand_Command() {}
+
+func (*Command_DeletionEnded) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -1992,6 +2072,7 @@ type JobEvaluated struct {
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Score         float64                `protobuf:"fixed64,4,opt,name=score,proto3" json:"score,omitempty"`
 	Detail        *Detail                `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"` // set only after UpkeepBegan; earlier workers report none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2061,6 +2142,370 @@ func (x *JobEvaluated) GetDetail() *Detail {
 	return nil
 }
 
+func (x *JobEvaluated) GetMetric() *Metric {
+	if x != nil {
+		return x.Metric
+	}
+	return nil
+}
+
+// Metric says what the scores of a job are.
+type Metric struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Lowest        bool                   `protobuf:"varint,2,opt,name=lowest,proto3" json:"lowest,omitempty"`   // the lowest value is best, and a score is the negated value
+	Guessed       bool                   `protobuf:"varint,3,opt,name=guessed,proto3" json:"guessed,omitempty"` // lowest follows from the name and the sign of a value, not from the job file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Metric) Reset() {
+	*x = Metric{}
+	mi := &file_logpb_log_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Metric) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Metric) ProtoMessage() {}
+
+func (x *Metric) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Metric.ProtoReflect.Descriptor instead.
+func (*Metric) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Metric) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Metric) GetLowest() bool {
+	if x != nil {
+		return x.Lowest
+	}
+	return false
+}
+
+func (x *Metric) GetGuessed() bool {
+	if x != nil {
+		return x.Guessed
+	}
+	return false
+}
+
+// UpkeepBegan says that all coordinators know the commands below. From here on the state counts
+// usage, and the leader chooses the jobs to archive.
+type UpkeepBegan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpkeepBegan) Reset() {
+	*x = UpkeepBegan{}
+	mi := &file_logpb_log_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpkeepBegan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpkeepBegan) ProtoMessage() {}
+
+func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpkeepBegan.ProtoReflect.Descriptor instead.
+func (*UpkeepBegan) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+}
+
+// UsageCounted adds the time of all gangs until now to the usage.
+type UsageCounted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageCounted) Reset() {
+	*x = UsageCounted{}
+	mi := &file_logpb_log_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageCounted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageCounted) ProtoMessage() {}
+
+func (x *UsageCounted) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageCounted.ProtoReflect.Descriptor instead.
+func (*UsageCounted) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+}
+
+// JobsArchived archives ended jobs, whose records the leader has stored.
+type JobsArchived struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	EndedMs       map[string]int64       `protobuf:"bytes,1,rep,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by id. A job that has been retried since stays as it is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobsArchived) Reset() {
+	*x = JobsArchived{}
+	mi := &file_logpb_log_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobsArchived) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobsArchived) ProtoMessage() {}
+
+func (x *JobsArchived) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobsArchived.ProtoReflect.Descriptor instead.
+func (*JobsArchived) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *JobsArchived) GetEndedMs() map[string]int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return nil
+}
+
+// DeletionBegan marks ended jobs, all or none. They give up their keys, and no job can use their
+// stores until DeletionEnded.
+type DeletionBegan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobIds        []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	Forgotten     []*Job                 `protobuf:"bytes,2,rep,name=forgotten,proto3" json:"forgotten,omitempty"` // archived form of the jobs that only a stored record has
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletionBegan) Reset() {
+	*x = DeletionBegan{}
+	mi := &file_logpb_log_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletionBegan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletionBegan) ProtoMessage() {}
+
+func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletionBegan.ProtoReflect.Descriptor instead.
+func (*DeletionBegan) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *DeletionBegan) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *DeletionBegan) GetForgotten() []*Job {
+	if x != nil {
+		return x.Forgotten
+	}
+	return nil
+}
+
+// DeletionEnded removes marked jobs from the state, after the leader has removed their files.
+type DeletionEnded struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobIds        []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletionEnded) Reset() {
+	*x = DeletionEnded{}
+	mi := &file_logpb_log_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletionEnded) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletionEnded) ProtoMessage() {}
+
+func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletionEnded.ProtoReflect.Descriptor instead.
+func (*DeletionEnded) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DeletionEnded) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+// Usage is the time for which one person's jobs in one queue had one kind of device on one day.
+type Usage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Day           string                 `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"` // 2026-01-31, in UTC; empty: all days that are no longer kept apart
+	Person        string                 `protobuf:"bytes,2,opt,name=person,proto3" json:"person,omitempty"`
+	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Device        string                 `protobuf:"bytes,4,opt,name=device,proto3" json:"device,omitempty"`
+	DeviceMs      int64                  `protobuf:"varint,5,opt,name=device_ms,json=deviceMs,proto3" json:"device_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Usage) Reset() {
+	*x = Usage{}
+	mi := &file_logpb_log_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Usage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Usage) ProtoMessage() {}
+
+func (x *Usage) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Usage.ProtoReflect.Descriptor instead.
+func (*Usage) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Usage) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *Usage) GetPerson() string {
+	if x != nil {
+		return x.Person
+	}
+	return ""
+}
+
+func (x *Usage) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Usage) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *Usage) GetDeviceMs() int64 {
+	if x != nil {
+		return x.DeviceMs
+	}
+	return 0
+}
+
 // StatesDiffered means that members of the current generation held different states of one step.
 // It has either a dispute, in which no state had a majority, or doubted ranks.
 type StatesDiffered struct {
@@ -2075,7 +2520,7 @@ type StatesDiffered struct {
 
 func (x *StatesDiffered) Reset() {
 	*x = StatesDiffered{}
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2532,7 @@ func (x *StatesDiffered) String() string {
 func (*StatesDiffered) ProtoMessage() {}
 
 func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2545,7 @@ func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatesDiffered.ProtoReflect.Descriptor instead.
 func (*StatesDiffered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+	return file_logpb_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StatesDiffered) GetJobId() string {
@@ -2144,7 +2589,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2601,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2614,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TokenRevoked) GetSerial() string {
@@ -2203,18 +2648,20 @@ func (x *TokenRevoked) GetTimeMs() int64 {
 // Snapshot is the whole state. On disk it is followed by its CRC32C.
 type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`    // of the last applied entry
-	Jobs          []*Job                 `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`       // in order of submission
-	Workers       []*Worker              `protobuf:"bytes,3,rep,name=workers,proto3" json:"workers,omitempty"` // in order of id
-	Revoked       []*TokenRevoked        `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"` // oldest first, bounded. Invariant: no serial twice
-	Queues        []*Queue               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`   // by ascending name
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`                           // of the last applied entry
+	Jobs          []*Job                 `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`                              // in order of submission
+	Workers       []*Worker              `protobuf:"bytes,3,rep,name=workers,proto3" json:"workers,omitempty"`                        // in order of id
+	Revoked       []*TokenRevoked        `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`                        // oldest first, bounded. Invariant: no serial twice
+	Queues        []*Queue               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`                          // by ascending name
+	Usage         []*Usage               `protobuf:"bytes,20,rep,name=usage,proto3" json:"usage,omitempty"`                           // by day, person, queue and device; bounded
+	CountedMs     int64                  `protobuf:"varint,21,opt,name=counted_ms,json=countedMs,proto3" json:"counted_ms,omitempty"` // time of UpkeepBegan or the newest UsageCounted; 0: none yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2673,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2686,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Snapshot) GetIndex() uint64 {
@@ -2275,6 +2722,20 @@ func (x *Snapshot) GetQueues() []*Queue {
 		return x.Queues
 	}
 	return nil
+}
+
+func (x *Snapshot) GetUsage() []*Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *Snapshot) GetCountedMs() int64 {
+	if x != nil {
+		return x.CountedMs
+	}
+	return 0
 }
 
 // Job is one training run.
@@ -2315,16 +2776,19 @@ type Job struct {
 	Request *Request `protobuf:"bytes,24,opt,name=request,proto3" json:"request,omitempty"`
 	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
 	// the fields that may change.
-	ChangedSpec   []byte `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
-	Changes       int32  `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged
-	WishReason    string `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
+	ChangedSpec   []byte   `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
+	Changes       int32    `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged
+	WishReason    string   `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
+	Metric        *Metric  `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
+	Outcome       *Outcome `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
+	Deleting      bool     `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2800,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2813,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Job) GetId() string {
@@ -2541,6 +3005,88 @@ func (x *Job) GetWishReason() string {
 	return ""
 }
 
+func (x *Job) GetMetric() *Metric {
+	if x != nil {
+		return x.Metric
+	}
+	return nil
+}
+
+func (x *Job) GetOutcome() *Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+func (x *Job) GetDeleting() bool {
+	if x != nil {
+		return x.Deleting
+	}
+	return false
+}
+
+// Outcome is what the state keeps of the spec and the histories of an archived job.
+type Outcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Newest        *Checkpoint            `protobuf:"bytes,1,opt,name=newest,proto3" json:"newest,omitempty"`
+	Best          *Checkpoint            `protobuf:"bytes,2,opt,name=best,proto3" json:"best,omitempty"`
+	Archive       string                 `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"` // what.program.archive
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outcome) Reset() {
+	*x = Outcome{}
+	mi := &file_logpb_log_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outcome) ProtoMessage() {}
+
+func (x *Outcome) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
+func (*Outcome) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Outcome) GetNewest() *Checkpoint {
+	if x != nil {
+		return x.Newest
+	}
+	return nil
+}
+
+func (x *Outcome) GetBest() *Checkpoint {
+	if x != nil {
+		return x.Best
+	}
+	return nil
+}
+
+func (x *Outcome) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
 // Request is what a caller submitted that could not read the data.
 type Request struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2552,7 +3098,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +3110,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +3123,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+	return file_logpb_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -2611,7 +3157,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +3169,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +3182,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+	return file_logpb_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Worker) GetId() string {
@@ -2726,7 +3272,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +3284,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +3297,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+	return file_logpb_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -2893,7 +3439,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +3451,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +3464,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{28}
+	return file_logpb_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -2967,7 +3513,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3525,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3538,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Checkpoint) GetStep() int64 {
@@ -3072,7 +3618,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3630,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3643,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Dispute) GetGeneration() uint64 {
@@ -3146,7 +3692,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3704,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3717,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
+	return file_logpb_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Score) GetStep() int64 {
@@ -3200,7 +3746,7 @@ type Retired struct {
 
 func (x *Retired) Reset() {
 	*x = Retired{}
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3212,7 +3758,7 @@ func (x *Retired) String() string {
 func (*Retired) ProtoMessage() {}
 
 func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3225,7 +3771,7 @@ func (x *Retired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retired.ProtoReflect.Descriptor instead.
 func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{32}
+	return file_logpb_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Retired) GetDirectory() string {
@@ -3259,7 +3805,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3817,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3830,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{33}
+	return file_logpb_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Mark) GetGeneration() uint64 {
@@ -3356,7 +3902,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3914,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3927,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{34}
+	return file_logpb_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -3428,7 +3974,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3986,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3999,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{35}
+	return file_logpb_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Detail) GetKind() string {
@@ -3509,7 +4055,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\"\xb9\v\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\"\xa4\x0e\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3537,7 +4083,12 @@ const file_logpb_log_proto_rawDesc = "" +
 	"jobRetried\x12@\n" +
 	"\vjob_changed\x18\x1b \x01(\v2\x1d.ringleader.log.v1.JobChangedH\x00R\n" +
 	"jobChanged\x12F\n" +
-	"\rqueue_changed\x18\x1c \x01(\v2\x1f.ringleader.log.v1.QueueChangedH\x00R\fqueueChangedB\t\n" +
+	"\rqueue_changed\x18\x1c \x01(\v2\x1f.ringleader.log.v1.QueueChangedH\x00R\fqueueChanged\x12C\n" +
+	"\fupkeep_began\x18( \x01(\v2\x1e.ringleader.log.v1.UpkeepBeganH\x00R\vupkeepBegan\x12F\n" +
+	"\rusage_counted\x18) \x01(\v2\x1f.ringleader.log.v1.UsageCountedH\x00R\fusageCounted\x12F\n" +
+	"\rjobs_archived\x18* \x01(\v2\x1f.ringleader.log.v1.JobsArchivedH\x00R\fjobsArchived\x12I\n" +
+	"\x0edeletion_began\x18+ \x01(\v2 .ringleader.log.v1.DeletionBeganH\x00R\rdeletionBegan\x12I\n" +
+	"\x0edeletion_ended\x18, \x01(\v2 .ringleader.log.v1.DeletionEndedH\x00R\rdeletionEndedB\t\n" +
 	"\acommand\"\xfb\x02\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -3683,13 +4234,36 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\bJobNoted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x121\n" +
-	"\x06detail\x18\x03 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\x96\x01\n" +
+	"\x06detail\x18\x03 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\xc9\x01\n" +
 	"\fJobEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05score\x18\x04 \x01(\x01R\x05score\x121\n" +
-	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\x97\x01\n" +
+	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\x121\n" +
+	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\"N\n" +
+	"\x06Metric\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
+	"\aguessed\x18\x03 \x01(\bR\aguessed\"\r\n" +
+	"\vUpkeepBegan\"\x0e\n" +
+	"\fUsageCounted\"\x93\x01\n" +
+	"\fJobsArchived\x12G\n" +
+	"\bended_ms\x18\x01 \x03(\v2,.ringleader.log.v1.JobsArchived.EndedMsEntryR\aendedMs\x1a:\n" +
+	"\fEndedMsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"^\n" +
+	"\rDeletionBegan\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x124\n" +
+	"\tforgotten\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\tforgotten\"(\n" +
+	"\rDeletionEnded\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"|\n" +
+	"\x05Usage\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x16\n" +
+	"\x06person\x18\x02 \x01(\tR\x06person\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06device\x18\x04 \x01(\tR\x06device\x12\x1b\n" +
+	"\tdevice_ms\x18\x05 \x01(\x03R\bdeviceMs\"\x97\x01\n" +
 	"\x0eStatesDiffered\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x124\n" +
 	"\adispute\x18\x02 \x01(\v2\x1a.ringleader.log.v1.DisputeR\adispute\x12\x1e\n" +
@@ -3701,13 +4275,16 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06person\x18\x03 \x01(\tR\x06person\x12\x17\n" +
-	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"\xee\x01\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"\xbd\x02\n" +
 	"\bSnapshot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\x04jobs\x123\n" +
 	"\aworkers\x18\x03 \x03(\v2\x19.ringleader.log.v1.WorkerR\aworkers\x129\n" +
 	"\arevoked\x18\x04 \x03(\v2\x1f.ringleader.log.v1.TokenRevokedR\arevoked\x120\n" +
-	"\x06queues\x18\x05 \x03(\v2\x18.ringleader.log.v1.QueueR\x06queues\"\xbe\b\n" +
+	"\x06queues\x18\x05 \x03(\v2\x18.ringleader.log.v1.QueueR\x06queues\x12.\n" +
+	"\x05usage\x18\x14 \x03(\v2\x18.ringleader.log.v1.UsageR\x05usage\x12\x1d\n" +
+	"\n" +
+	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\"\xc3\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3740,7 +4317,14 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\fchanged_spec\x18\x19 \x01(\fR\vchangedSpec\x12\x18\n" +
 	"\achanges\x18\x1a \x01(\x05R\achanges\x12\x1f\n" +
 	"\vwish_reason\x18\x1b \x01(\tR\n" +
-	"wishReason\"I\n" +
+	"wishReason\x121\n" +
+	"\x06metric\x18( \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\x124\n" +
+	"\aoutcome\x18) \x01(\v2\x1a.ringleader.log.v1.OutcomeR\aoutcome\x12\x1a\n" +
+	"\bdeleting\x18* \x01(\bR\bdeleting\"\x8d\x01\n" +
+	"\aOutcome\x125\n" +
+	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
+	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
+	"\aarchive\x18\x03 \x01(\tR\aarchive\"I\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vspec_sha256\x18\x01 \x01(\fR\n" +
 	"specSha256\x12\x1d\n" +
@@ -3874,7 +4458,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -3899,23 +4483,32 @@ var file_logpb_log_proto_goTypes = []any{
 	(*JobFailed)(nil),           // 20: ringleader.log.v1.JobFailed
 	(*JobNoted)(nil),            // 21: ringleader.log.v1.JobNoted
 	(*JobEvaluated)(nil),        // 22: ringleader.log.v1.JobEvaluated
-	(*StatesDiffered)(nil),      // 23: ringleader.log.v1.StatesDiffered
-	(*TokenRevoked)(nil),        // 24: ringleader.log.v1.TokenRevoked
-	(*Snapshot)(nil),            // 25: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 26: ringleader.log.v1.Job
-	(*Request)(nil),             // 27: ringleader.log.v1.Request
-	(*Worker)(nil),              // 28: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 29: ringleader.log.v1.Generation
-	(*Member)(nil),              // 30: ringleader.log.v1.Member
-	(*Checkpoint)(nil),          // 31: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),             // 32: ringleader.log.v1.Dispute
-	(*Score)(nil),               // 33: ringleader.log.v1.Score
-	(*Retired)(nil),             // 34: ringleader.log.v1.Retired
-	(*Mark)(nil),                // 35: ringleader.log.v1.Mark
-	(*Event)(nil),               // 36: ringleader.log.v1.Event
-	(*Detail)(nil),              // 37: ringleader.log.v1.Detail
-	nil,                         // 38: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 39: ringleader.log.v1.Worker.LabelEntry
+	(*Metric)(nil),              // 23: ringleader.log.v1.Metric
+	(*UpkeepBegan)(nil),         // 24: ringleader.log.v1.UpkeepBegan
+	(*UsageCounted)(nil),        // 25: ringleader.log.v1.UsageCounted
+	(*JobsArchived)(nil),        // 26: ringleader.log.v1.JobsArchived
+	(*DeletionBegan)(nil),       // 27: ringleader.log.v1.DeletionBegan
+	(*DeletionEnded)(nil),       // 28: ringleader.log.v1.DeletionEnded
+	(*Usage)(nil),               // 29: ringleader.log.v1.Usage
+	(*StatesDiffered)(nil),      // 30: ringleader.log.v1.StatesDiffered
+	(*TokenRevoked)(nil),        // 31: ringleader.log.v1.TokenRevoked
+	(*Snapshot)(nil),            // 32: ringleader.log.v1.Snapshot
+	(*Job)(nil),                 // 33: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 34: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 35: ringleader.log.v1.Request
+	(*Worker)(nil),              // 36: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 37: ringleader.log.v1.Generation
+	(*Member)(nil),              // 38: ringleader.log.v1.Member
+	(*Checkpoint)(nil),          // 39: ringleader.log.v1.Checkpoint
+	(*Dispute)(nil),             // 40: ringleader.log.v1.Dispute
+	(*Score)(nil),               // 41: ringleader.log.v1.Score
+	(*Retired)(nil),             // 42: ringleader.log.v1.Retired
+	(*Mark)(nil),                // 43: ringleader.log.v1.Mark
+	(*Event)(nil),               // 44: ringleader.log.v1.Event
+	(*Detail)(nil),              // 45: ringleader.log.v1.Detail
+	nil,                         // 46: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 47: ringleader.log.v1.JobsArchived.EndedMsEntry
+	nil,                         // 48: ringleader.log.v1.Worker.LabelEntry
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3931,55 +4524,68 @@ var file_logpb_log_proto_depIdxs = []int32{
 	20, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
 	21, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
 	22, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
-	23, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
-	24, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
+	30, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
+	31, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	11, // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
 	8,  // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
-	4,  // 19: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	31, // 20: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	38, // 21: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	4,  // 22: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 23: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 24: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	9,  // 25: ringleader.log.v1.QueueChanged.queue:type_name -> ringleader.log.v1.Queue
-	10, // 26: ringleader.log.v1.Queue.quotas:type_name -> ringleader.log.v1.Quota
-	28, // 27: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	29, // 28: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	31, // 29: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	35, // 30: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 31: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	37, // 32: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	37, // 33: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	37, // 34: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	37, // 35: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	32, // 36: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	26, // 37: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	28, // 38: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	24, // 39: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	9,  // 40: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	4,  // 41: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 42: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 43: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	35, // 44: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	29, // 45: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	31, // 46: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	34, // 47: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	36, // 48: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	33, // 49: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	32, // 50: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	31, // 51: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	27, // 52: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	39, // 53: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	30, // 54: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	37, // 55: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	37, // 56: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	24, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
+	25, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
+	26, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
+	27, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
+	28, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
+	4,  // 24: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	39, // 25: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	46, // 26: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	4,  // 27: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 28: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 29: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	9,  // 30: ringleader.log.v1.QueueChanged.queue:type_name -> ringleader.log.v1.Queue
+	10, // 31: ringleader.log.v1.Queue.quotas:type_name -> ringleader.log.v1.Quota
+	36, // 32: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	37, // 33: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	39, // 34: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	43, // 35: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 36: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	45, // 37: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	45, // 38: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	45, // 39: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	45, // 40: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	23, // 41: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	47, // 42: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	33, // 43: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	40, // 44: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	33, // 45: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	36, // 46: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	31, // 47: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	9,  // 48: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	29, // 49: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	4,  // 50: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 51: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 52: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	43, // 53: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	37, // 54: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	39, // 55: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	42, // 56: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	44, // 57: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	41, // 58: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	40, // 59: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	39, // 60: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	35, // 61: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	23, // 62: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	34, // 63: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	39, // 64: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	39, // 65: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	48, // 66: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	38, // 67: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	45, // 68: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	45, // 69: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4007,15 +4613,20 @@ func file_logpb_log_proto_init() {
 		(*Command_JobRetried)(nil),
 		(*Command_JobChanged)(nil),
 		(*Command_QueueChanged)(nil),
+		(*Command_UpkeepBegan)(nil),
+		(*Command_UsageCounted)(nil),
+		(*Command_JobsArchived)(nil),
+		(*Command_DeletionBegan)(nil),
+		(*Command_DeletionEnded)(nil),
 	}
-	file_logpb_log_proto_msgTypes[29].OneofWrappers = []any{}
+	file_logpb_log_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   38,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -141,27 +141,33 @@ func (JobAction) EnumDescriptor() ([]byte, []int) {
 
 // JobInfo describes a job to users.
 type JobInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	State         JobState               `protobuf:"varint,3,opt,name=state,proto3,enum=ringleader.rpc.v1.JobState" json:"state,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // for the state: "waiting: 1 of min 2 workers with cpu"
-	Spec          []byte                 `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`     // canonical JSON of job.Spec
-	JobDigest     string                 `protobuf:"bytes,6,opt,name=job_digest,json=jobDigest,proto3" json:"job_digest,omitempty"`
-	SubmittedMs   int64                  `protobuf:"varint,7,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`
-	EndedMs       int64                  `protobuf:"varint,8,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
-	Steps         int64                  `protobuf:"varint,9,opt,name=steps,proto3" json:"steps,omitempty"` // of the whole job
-	Progress      *Progress              `protobuf:"bytes,10,opt,name=progress,proto3" json:"progress,omitempty"`
-	Generations   []*GenerationInfo      `protobuf:"bytes,11,rep,name=generations,proto3" json:"generations,omitempty"`
-	Checkpoints   []*CheckpointInfo      `protobuf:"bytes,12,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
-	Events        []*Event               `protobuf:"bytes,13,rep,name=events,proto3" json:"events,omitempty"`
-	Owner         string                 `protobuf:"bytes,14,opt,name=owner,proto3" json:"owner,omitempty"` // name of the person who submitted
-	Key           string                 `protobuf:"bytes,15,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key of the submission, or empty
-	MaxWorkers    int32                  `protobuf:"varint,16,opt,name=max_workers,json=maxWorkers,proto3" json:"max_workers,omitempty"`
-	Losses        []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"`                        // recent course of the loss, for lists with a limit
-	ReasonDetail  *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"` // earlier versions send none
-	Queue         string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: the default queue; earlier versions send none
-	Unpinned      bool                   `protobuf:"varint,30,opt,name=unpinned,proto3" json:"unpinned,omitempty"`                            // a worker still has to open the job: see SubmitJobRequest
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Id           string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name         string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	State        JobState               `protobuf:"varint,3,opt,name=state,proto3,enum=ringleader.rpc.v1.JobState" json:"state,omitempty"`
+	Reason       string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // for the state: "waiting: 1 of min 2 workers with cpu"
+	Spec         []byte                 `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`     // canonical JSON of job.Spec
+	JobDigest    string                 `protobuf:"bytes,6,opt,name=job_digest,json=jobDigest,proto3" json:"job_digest,omitempty"`
+	SubmittedMs  int64                  `protobuf:"varint,7,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`
+	EndedMs      int64                  `protobuf:"varint,8,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	Steps        int64                  `protobuf:"varint,9,opt,name=steps,proto3" json:"steps,omitempty"` // of the whole job
+	Progress     *Progress              `protobuf:"bytes,10,opt,name=progress,proto3" json:"progress,omitempty"`
+	Generations  []*GenerationInfo      `protobuf:"bytes,11,rep,name=generations,proto3" json:"generations,omitempty"`
+	Checkpoints  []*CheckpointInfo      `protobuf:"bytes,12,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	Events       []*Event               `protobuf:"bytes,13,rep,name=events,proto3" json:"events,omitempty"`
+	Owner        string                 `protobuf:"bytes,14,opt,name=owner,proto3" json:"owner,omitempty"` // name of the person who submitted
+	Key          string                 `protobuf:"bytes,15,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key of the submission, or empty
+	MaxWorkers   int32                  `protobuf:"varint,16,opt,name=max_workers,json=maxWorkers,proto3" json:"max_workers,omitempty"`
+	Losses       []float64              `protobuf:"fixed64,17,rep,packed,name=losses,proto3" json:"losses,omitempty"`                        // recent course of the loss, for lists with a limit
+	ReasonDetail *Detail                `protobuf:"bytes,18,opt,name=reason_detail,json=reasonDetail,proto3" json:"reason_detail,omitempty"` // earlier versions send none
+	Queue        string                 `protobuf:"bytes,19,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: the default queue; earlier versions send none
+	Unpinned     bool                   `protobuf:"varint,30,opt,name=unpinned,proto3" json:"unpinned,omitempty"`                            // a worker still has to open the job: see SubmitJobRequest
+	Metric       *Metric                `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                                 // of the scores; absent if no worker has named it
+	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`                                     // the checkpoint that keep_best keeps first; absent without scores
+	// The coordinators keep only the job's outcome in memory. Spec and history come from its stored
+	// record, and are missing without one.
+	Archived      bool `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
+	Deleting      bool `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"` // the leader removes the job's files, and then the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +342,95 @@ func (x *JobInfo) GetUnpinned() bool {
 	return false
 }
 
+func (x *JobInfo) GetMetric() *Metric {
+	if x != nil {
+		return x.Metric
+	}
+	return nil
+}
+
+func (x *JobInfo) GetBest() *CheckpointInfo {
+	if x != nil {
+		return x.Best
+	}
+	return nil
+}
+
+func (x *JobInfo) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
+func (x *JobInfo) GetDeleting() bool {
+	if x != nil {
+		return x.Deleting
+	}
+	return false
+}
+
+// Metric says what the scores of a job are.
+type Metric struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Lowest        bool                   `protobuf:"varint,2,opt,name=lowest,proto3" json:"lowest,omitempty"`   // the lowest value is best, and a score is the negated value
+	Guessed       bool                   `protobuf:"varint,3,opt,name=guessed,proto3" json:"guessed,omitempty"` // lowest follows from the name and the sign of a value, not from the job file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Metric) Reset() {
+	*x = Metric{}
+	mi := &file_rpcpb_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Metric) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Metric) ProtoMessage() {}
+
+func (x *Metric) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Metric.ProtoReflect.Descriptor instead.
+func (*Metric) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Metric) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Metric) GetLowest() bool {
+	if x != nil {
+		return x.Lowest
+	}
+	return false
+}
+
+func (x *Metric) GetGuessed() bool {
+	if x != nil {
+		return x.Guessed
+	}
+	return false
+}
+
 // GenerationInfo is one membership of the gang.
 type GenerationInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -351,7 +446,7 @@ type GenerationInfo struct {
 
 func (x *GenerationInfo) Reset() {
 	*x = GenerationInfo{}
-	mi := &file_rpcpb_job_proto_msgTypes[1]
+	mi := &file_rpcpb_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -363,7 +458,7 @@ func (x *GenerationInfo) String() string {
 func (*GenerationInfo) ProtoMessage() {}
 
 func (x *GenerationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[1]
+	mi := &file_rpcpb_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -376,7 +471,7 @@ func (x *GenerationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationInfo.ProtoReflect.Descriptor instead.
 func (*GenerationInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{1}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GenerationInfo) GetNumber() uint64 {
@@ -436,7 +531,7 @@ type CheckpointInfo struct {
 
 func (x *CheckpointInfo) Reset() {
 	*x = CheckpointInfo{}
-	mi := &file_rpcpb_job_proto_msgTypes[2]
+	mi := &file_rpcpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +543,7 @@ func (x *CheckpointInfo) String() string {
 func (*CheckpointInfo) ProtoMessage() {}
 
 func (x *CheckpointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[2]
+	mi := &file_rpcpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +556,7 @@ func (x *CheckpointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointInfo.ProtoReflect.Descriptor instead.
 func (*CheckpointInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{2}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CheckpointInfo) GetStep() int64 {
@@ -526,7 +621,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_rpcpb_job_proto_msgTypes[3]
+	mi := &file_rpcpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +633,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[3]
+	mi := &file_rpcpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +646,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{3}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Event) GetTimeMs() int64 {
@@ -598,7 +693,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_rpcpb_job_proto_msgTypes[4]
+	mi := &file_rpcpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +705,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[4]
+	mi := &file_rpcpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +718,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{4}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Detail) GetKind() string {
@@ -700,7 +795,7 @@ type SubmitJobRequest struct {
 
 func (x *SubmitJobRequest) Reset() {
 	*x = SubmitJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[5]
+	mi := &file_rpcpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +807,7 @@ func (x *SubmitJobRequest) String() string {
 func (*SubmitJobRequest) ProtoMessage() {}
 
 func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[5]
+	mi := &file_rpcpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +820,7 @@ func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobRequest.ProtoReflect.Descriptor instead.
 func (*SubmitJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{5}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SubmitJobRequest) GetKey() string {
@@ -808,7 +903,7 @@ type SubmitJobResponse struct {
 
 func (x *SubmitJobResponse) Reset() {
 	*x = SubmitJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[6]
+	mi := &file_rpcpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +915,7 @@ func (x *SubmitJobResponse) String() string {
 func (*SubmitJobResponse) ProtoMessage() {}
 
 func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[6]
+	mi := &file_rpcpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +928,7 @@ func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
 func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{6}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SubmitJobResponse) GetJob() *JobInfo {
@@ -864,7 +959,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +971,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +984,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListJobsRequest) GetLimit() int32 {
@@ -935,13 +1030,14 @@ type JobFilter struct {
 	Sweep string                 `protobuf:"bytes,3,opt,name=sweep,proto3" json:"sweep,omitempty"` // key of a sweep: the keys of its jobs begin with SWEEP:NAME=
 	// Words. Each begins the job's id, or is part of its name, key, owner or queue, in any case.
 	Search        string `protobuf:"bytes,4,opt,name=search,proto3" json:"search,omitempty"`
+	Archived      bool   `protobuf:"varint,10,opt,name=archived,proto3" json:"archived,omitempty"` // the archived jobs, in the place of the others
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1049,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1062,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobFilter) GetName() string {
@@ -997,6 +1093,13 @@ func (x *JobFilter) GetSearch() string {
 	return ""
 }
 
+func (x *JobFilter) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*JobInfo             `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
@@ -1009,7 +1112,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1124,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1137,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobInfo {
@@ -1075,7 +1178,7 @@ type JobCount struct {
 
 func (x *JobCount) Reset() {
 	*x = JobCount{}
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1190,7 @@ func (x *JobCount) String() string {
 func (*JobCount) ProtoMessage() {}
 
 func (x *JobCount) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1203,7 @@ func (x *JobCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCount.ProtoReflect.Descriptor instead.
 func (*JobCount) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobCount) GetState() JobState {
@@ -1128,7 +1231,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1243,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1256,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -1180,7 +1283,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1295,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1308,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetJobResponse) GetJob() *JobInfo {
@@ -1235,7 +1338,7 @@ type CurvePoint struct {
 
 func (x *CurvePoint) Reset() {
 	*x = CurvePoint{}
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1350,7 @@ func (x *CurvePoint) String() string {
 func (*CurvePoint) ProtoMessage() {}
 
 func (x *CurvePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1363,7 @@ func (x *CurvePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CurvePoint.ProtoReflect.Descriptor instead.
 func (*CurvePoint) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CurvePoint) GetStep() int64 {
@@ -1301,7 +1404,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1416,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1429,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1352,7 +1455,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1467,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1480,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchJobResponse) GetJob() *JobInfo {
@@ -1397,7 +1500,7 @@ type ControlJobRequest struct {
 
 func (x *ControlJobRequest) Reset() {
 	*x = ControlJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1512,7 @@ func (x *ControlJobRequest) String() string {
 func (*ControlJobRequest) ProtoMessage() {}
 
 func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1525,7 @@ func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobRequest.ProtoReflect.Descriptor instead.
 func (*ControlJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ControlJobRequest) GetId() string {
@@ -1448,7 +1551,7 @@ type ControlJobResponse struct {
 
 func (x *ControlJobResponse) Reset() {
 	*x = ControlJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1563,7 @@ func (x *ControlJobResponse) String() string {
 func (*ControlJobResponse) ProtoMessage() {}
 
 func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1576,7 @@ func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobResponse.ProtoReflect.Descriptor instead.
 func (*ControlJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ControlJobResponse) GetJob() *JobInfo {
@@ -1494,7 +1597,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1609,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1622,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChangeJobRequest) GetId() string {
@@ -1545,7 +1648,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1660,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1673,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeJobResponse) GetJob() *JobInfo {
@@ -1594,7 +1697,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1709,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1722,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Queue) GetName() string {
@@ -1670,7 +1773,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1785,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1798,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Quota) GetDevice() string {
@@ -1736,7 +1839,7 @@ type ChangeQueueRequest struct {
 
 func (x *ChangeQueueRequest) Reset() {
 	*x = ChangeQueueRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1851,7 @@ func (x *ChangeQueueRequest) String() string {
 func (*ChangeQueueRequest) ProtoMessage() {}
 
 func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1864,7 @@ func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ChangeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeQueueRequest) GetQueue() *Queue {
@@ -1786,7 +1889,7 @@ type ChangeQueueResponse struct {
 
 func (x *ChangeQueueResponse) Reset() {
 	*x = ChangeQueueResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1901,7 @@ func (x *ChangeQueueResponse) String() string {
 func (*ChangeQueueResponse) ProtoMessage() {}
 
 func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1914,7 @@ func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ChangeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 type ListQueuesRequest struct {
@@ -1822,7 +1925,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1937,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1950,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 type ListQueuesResponse struct {
@@ -1859,7 +1962,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1974,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1987,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1903,7 +2006,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2018,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2031,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -1947,7 +2050,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2062,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2075,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryJobResponse) GetJob() *JobInfo {
@@ -2003,7 +2106,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2118,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2131,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Progress) GetJobId() string {
@@ -2119,7 +2222,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xc7\x05\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xe9\x06\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2143,7 +2246,15 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06losses\x18\x11 \x03(\x01R\x06losses\x12>\n" +
 	"\rreason_detail\x18\x12 \x01(\v2\x19.ringleader.rpc.v1.DetailR\freasonDetail\x12\x14\n" +
 	"\x05queue\x18\x13 \x01(\tR\x05queue\x12\x1a\n" +
-	"\bunpinned\x18\x1e \x01(\bR\bunpinned\"\xcb\x01\n" +
+	"\bunpinned\x18\x1e \x01(\bR\bunpinned\x121\n" +
+	"\x06metric\x18( \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\x125\n" +
+	"\x04best\x18) \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\x04best\x12\x1a\n" +
+	"\barchived\x18* \x01(\bR\barchived\x12\x1a\n" +
+	"\bdeleting\x18+ \x01(\bR\bdeleting\"N\n" +
+	"\x06Metric\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
+	"\aguessed\x18\x03 \x01(\bR\aguessed\"\xcb\x01\n" +
 	"\x0eGenerationInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x1d\n" +
@@ -2202,12 +2313,14 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x123\n" +
 	"\x06states\x18\x03 \x03(\x0e2\x1b.ringleader.rpc.v1.JobStateR\x06states\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x124\n" +
-	"\x06filter\x18\x05 \x01(\v2\x1c.ringleader.rpc.v1.JobFilterR\x06filter\"c\n" +
+	"\x06filter\x18\x05 \x01(\v2\x1c.ringleader.rpc.v1.JobFilterR\x06filter\"\x7f\n" +
 	"\tJobFilter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05sweep\x18\x03 \x01(\tR\x05sweep\x12\x16\n" +
-	"\x06search\x18\x04 \x01(\tR\x06search\"\xa7\x01\n" +
+	"\x06search\x18\x04 \x01(\tR\x06search\x12\x1a\n" +
+	"\barchived\x18\n" +
+	" \x01(\bR\barchived\"\xa7\x01\n" +
 	"\x10ListJobsResponse\x12.\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1a.ringleader.rpc.v1.JobInfoR\x04jobs\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x123\n" +
@@ -2310,71 +2423,74 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
 	(*JobInfo)(nil),             // 2: ringleader.rpc.v1.JobInfo
-	(*GenerationInfo)(nil),      // 3: ringleader.rpc.v1.GenerationInfo
-	(*CheckpointInfo)(nil),      // 4: ringleader.rpc.v1.CheckpointInfo
-	(*Event)(nil),               // 5: ringleader.rpc.v1.Event
-	(*Detail)(nil),              // 6: ringleader.rpc.v1.Detail
-	(*SubmitJobRequest)(nil),    // 7: ringleader.rpc.v1.SubmitJobRequest
-	(*SubmitJobResponse)(nil),   // 8: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsRequest)(nil),     // 9: ringleader.rpc.v1.ListJobsRequest
-	(*JobFilter)(nil),           // 10: ringleader.rpc.v1.JobFilter
-	(*ListJobsResponse)(nil),    // 11: ringleader.rpc.v1.ListJobsResponse
-	(*JobCount)(nil),            // 12: ringleader.rpc.v1.JobCount
-	(*GetJobRequest)(nil),       // 13: ringleader.rpc.v1.GetJobRequest
-	(*GetJobResponse)(nil),      // 14: ringleader.rpc.v1.GetJobResponse
-	(*CurvePoint)(nil),          // 15: ringleader.rpc.v1.CurvePoint
-	(*WatchJobRequest)(nil),     // 16: ringleader.rpc.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),    // 17: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobRequest)(nil),   // 18: ringleader.rpc.v1.ControlJobRequest
-	(*ControlJobResponse)(nil),  // 19: ringleader.rpc.v1.ControlJobResponse
-	(*ChangeJobRequest)(nil),    // 20: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),   // 21: ringleader.rpc.v1.ChangeJobResponse
-	(*Queue)(nil),               // 22: ringleader.rpc.v1.Queue
-	(*Quota)(nil),               // 23: ringleader.rpc.v1.Quota
-	(*ChangeQueueRequest)(nil),  // 24: ringleader.rpc.v1.ChangeQueueRequest
-	(*ChangeQueueResponse)(nil), // 25: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesRequest)(nil),   // 26: ringleader.rpc.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 27: ringleader.rpc.v1.ListQueuesResponse
-	(*RetryJobRequest)(nil),     // 28: ringleader.rpc.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),    // 29: ringleader.rpc.v1.RetryJobResponse
-	(*Progress)(nil),            // 30: ringleader.rpc.v1.Progress
+	(*Metric)(nil),              // 3: ringleader.rpc.v1.Metric
+	(*GenerationInfo)(nil),      // 4: ringleader.rpc.v1.GenerationInfo
+	(*CheckpointInfo)(nil),      // 5: ringleader.rpc.v1.CheckpointInfo
+	(*Event)(nil),               // 6: ringleader.rpc.v1.Event
+	(*Detail)(nil),              // 7: ringleader.rpc.v1.Detail
+	(*SubmitJobRequest)(nil),    // 8: ringleader.rpc.v1.SubmitJobRequest
+	(*SubmitJobResponse)(nil),   // 9: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsRequest)(nil),     // 10: ringleader.rpc.v1.ListJobsRequest
+	(*JobFilter)(nil),           // 11: ringleader.rpc.v1.JobFilter
+	(*ListJobsResponse)(nil),    // 12: ringleader.rpc.v1.ListJobsResponse
+	(*JobCount)(nil),            // 13: ringleader.rpc.v1.JobCount
+	(*GetJobRequest)(nil),       // 14: ringleader.rpc.v1.GetJobRequest
+	(*GetJobResponse)(nil),      // 15: ringleader.rpc.v1.GetJobResponse
+	(*CurvePoint)(nil),          // 16: ringleader.rpc.v1.CurvePoint
+	(*WatchJobRequest)(nil),     // 17: ringleader.rpc.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),    // 18: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobRequest)(nil),   // 19: ringleader.rpc.v1.ControlJobRequest
+	(*ControlJobResponse)(nil),  // 20: ringleader.rpc.v1.ControlJobResponse
+	(*ChangeJobRequest)(nil),    // 21: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),   // 22: ringleader.rpc.v1.ChangeJobResponse
+	(*Queue)(nil),               // 23: ringleader.rpc.v1.Queue
+	(*Quota)(nil),               // 24: ringleader.rpc.v1.Quota
+	(*ChangeQueueRequest)(nil),  // 25: ringleader.rpc.v1.ChangeQueueRequest
+	(*ChangeQueueResponse)(nil), // 26: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesRequest)(nil),   // 27: ringleader.rpc.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 28: ringleader.rpc.v1.ListQueuesResponse
+	(*RetryJobRequest)(nil),     // 29: ringleader.rpc.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),    // 30: ringleader.rpc.v1.RetryJobResponse
+	(*Progress)(nil),            // 31: ringleader.rpc.v1.Progress
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
-	30, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
-	3,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
-	4,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	5,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
-	6,  // 5: ringleader.rpc.v1.JobInfo.reason_detail:type_name -> ringleader.rpc.v1.Detail
-	6,  // 6: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
-	6,  // 7: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
-	4,  // 8: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	2,  // 9: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	0,  // 10: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	10, // 11: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
-	2,  // 12: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	12, // 13: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 14: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 15: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	15, // 16: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 17: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 18: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 19: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 20: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	23, // 21: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	22, // 22: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	22, // 23: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 24: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	31, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
+	4,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
+	5,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	6,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
+	7,  // 5: ringleader.rpc.v1.JobInfo.reason_detail:type_name -> ringleader.rpc.v1.Detail
+	3,  // 6: ringleader.rpc.v1.JobInfo.metric:type_name -> ringleader.rpc.v1.Metric
+	5,  // 7: ringleader.rpc.v1.JobInfo.best:type_name -> ringleader.rpc.v1.CheckpointInfo
+	7,  // 8: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
+	7,  // 9: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
+	5,  // 10: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
+	2,  // 11: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	0,  // 12: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
+	11, // 13: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 14: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	13, // 15: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 16: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 17: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	16, // 18: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 19: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 20: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 21: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 22: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	24, // 23: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	23, // 24: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	23, // 25: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 26: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2382,14 +2498,14 @@ func file_rpcpb_job_proto_init() {
 	if File_rpcpb_job_proto != nil {
 		return
 	}
-	file_rpcpb_job_proto_msgTypes[2].OneofWrappers = []any{}
+	file_rpcpb_job_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
