@@ -115,7 +115,8 @@ func keepLiveFields(spec job.Spec, assignments []string) (live []string, err err
 const (
 	changesVersion  = 1 // JobChanged, QueueChanged
 	replacesVersion = 2 // JobSubmitted.replaces, Demand.fork
-	logVersion      = replacesVersion
+	upkeepVersion   = 3 // UpkeepBegan and what follows it
+	logVersion      = upkeepVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

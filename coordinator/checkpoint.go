@@ -240,12 +240,21 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 // onEvaluated records the score, which retention uses to choose the checkpoints to keep.
 func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	l.partsOf(j).evaluated[m.Step] = true
-	line := history.Evaluation(m.Step, state.BoundText(m.Text))
-	if m.Score == nil {
+	var metric *logpb.Metric
+	// A coordinator of an earlier version would ignore the metric, and keep other checkpoints.
+	if m.Metric.GetName() != "" && l.c.fsm.View().HasUpkeep() {
+		metric = &logpb.Metric{Name: state.BoundText(m.Metric.Name), Lowest: m.Metric.Lowest, Guessed: m.Metric.Guessed}
+	}
+	text, scored := m.Text, m.Score != nil
+	if metric != nil && j.Metric != nil && metric.Name != j.Metric.Name {
+		text, scored = text+"; no score: the job's metric is "+j.Metric.Name+", which is not the first number", false
+	}
+	line := history.Evaluation(m.Step, state.BoundText(text))
+	if !scored {
 		return l.noteOnce(m.JobId, line)
 	}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
-		JobId: m.JobId, Step: m.Step, Text: state.BoundText(line.Text), Score: *m.Score, Detail: line.ToLog(),
+		JobId: m.JobId, Step: m.Step, Text: state.BoundText(line.Text), Score: *m.Score, Detail: line.ToLog(), Metric: metric,
 	}}})
 }
 

@@ -16,7 +16,7 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 	for _, g := range j.Generations {
 		i.Generations = append(i.Generations, describeGeneration(g))
 	}
-	for _, c := range j.Checkpoints {
+	for _, c := range state.ListCheckpoints(j) {
 		if c.Refused == "" {
 			i.Checkpoints = append(i.Checkpoints, describeCheckpoint(c))
 		}
@@ -67,6 +67,13 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
+		Archived: state.IsArchived(j), Deleting: j.Deleting,
+	}
+	if m := j.Metric; m != nil {
+		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}
+	}
+	if c := state.BestCheckpoint(j); c != nil {
+		i.Best = describeCheckpoint(c)
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
 	reason := p.explainState(j)
@@ -95,6 +102,9 @@ func (k *knowledge) explainState(j *logpb.Job) history.Line {
 			Kind: history.KindWaiting, Cause: w.Cause, Worker: w.Worker, Job: w.Job,
 			Step: reason.Step, Generation: state.Current(j).GetNumber(),
 		}}
+	}
+	if j.Deleting {
+		reason.Text = "being deleted; " + reason.Text
 	}
 	switch j.Wish {
 	case logpb.JobAction_JOB_ACTION_PAUSE:

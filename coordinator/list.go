@@ -75,7 +75,7 @@ func newMatcher(req *rpcpb.ListJobsRequest) func(*logpb.Job) bool {
 	words := slices.Compact(slices.Sorted(strings.FieldsSeq(strings.ToLower(f.GetSearch()))))
 	is := func(want, have string) bool { return want == "" || want == have }
 	return func(j *logpb.Job) bool {
-		return !state.IsArchived(j) && is(req.Owner, j.Owner) && is(f.GetName(), j.Demand.Name) &&
+		return state.IsArchived(j) == f.GetArchived() && is(req.Owner, j.Owner) && is(f.GetName(), j.Demand.Name) &&
 			is(f.GetQueue(), j.Demand.Queue) && is(f.GetSweep(), sweep.Of(j.Key)) && hasWords(j, words)
 	}
 }
@@ -96,11 +96,11 @@ func (s *service) GetJob(ctx context.Context, req *rpcpb.GetJobRequest) (*rpcpb.
 	if err != nil {
 		return nil, err
 	}
-	j, err := s.findJob(req.Id)
+	j, err := s.findJob(ctx, req.Id)
 	if err != nil {
 		return nil, err
 	}
-	out := &rpcpb.GetJobResponse{Job: l.describeJob(j)}
+	out := &rpcpb.GetJobResponse{Job: l.describeJob(s.c.recallJob(ctx, j))}
 	if req.Curve {
 		out.Curve = l.curves.read(j.Id)
 	}

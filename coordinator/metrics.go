@@ -51,7 +51,7 @@ var (
 // Describe implements prometheus.Collector.
 func (m nodeMetrics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftLeader, raftTerm, raftApplied, raftContact, jobsByState, workers,
-		workersWanted, jobStep, jobStepTime, jobLoss, jobWorkers, jobUsers, jobTokens, jobGangs, jobCheckpoint} {
+		workersWanted, jobStep, jobStepTime, jobLoss, jobWorkers, jobUsers, jobTokens, jobGangs, jobCheckpoint, deviceSeconds} {
 		out <- d
 	}
 	m.c.queueWait.Describe(out)
@@ -78,6 +78,7 @@ func (m nodeMetrics) Collect(out chan<- prometheus.Metric) {
 	m.c.queueWait.Collect(out)
 	l.collectJobs(gauge, out)
 	l.collectWorkers(gauge)
+	l.collectUsage(out)
 }
 
 func oneIf(yes bool) float64 {

@@ -18,7 +18,7 @@ func (c *Coordinator) isRevoked(serial string) bool { return c.fsm.View().IsRevo
 
 // findOwnJob returns the job with this id or key if the caller may control the job.
 func (s *service) findOwnJob(ctx context.Context, name string) (*logpb.Job, error) {
-	j, err := s.findJob(name)
+	j, err := s.findJob(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -76,8 +76,11 @@ func grpcError(err error) error {
 }
 
 // findJob returns the job with this id or key.
-func (s *service) findJob(name string) (*logpb.Job, error) {
+func (s *service) findJob(ctx context.Context, name string) (*logpb.Job, error) {
 	if j := s.c.fsm.View().FindJob(name); j != nil {
+		return j, nil
+	}
+	if j := s.c.findForgotten(ctx, name); j != nil {
 		return j, nil
 	}
 	return nil, status.Errorf(codes.NotFound, "job %.300q: %v", name, state.ErrNotFound)
@@ -151,7 +154,7 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 	var sent *rpcpb.JobInfo
 	for reminded := false; ; {
 		changed := s.c.changed.nextChange()
-		j, err := s.findJob(req.Id)
+		j, err := s.findJob(ctx, req.Id)
 		if err != nil {
 			return err
 		}

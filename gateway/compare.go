@@ -1,13 +1,11 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
-	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -77,7 +75,8 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 			v.Data.Curves = append(v.Data.Curves, namedCurve{c, v.Jobs[i].Name + " " + v.Jobs[i].ID})
 		}
 	}
-	commonKind(v.Jobs).titlePlots(v.Plots)
+	kind, _ := commonKind(v.Jobs)
+	kind.titlePlots(v.Plots)
 	return writePage(w, http.StatusOK, "compare", v)
 }
 
@@ -122,19 +121,6 @@ func getJobs(ctx context.Context, s *session, ids []string) ([]api.Job, error) {
 	return jobs, calls.Wait()
 }
 
-// commonKind returns the kind that all jobs have, or anyKind.
-func commonKind(jobs []api.Job) jobKind {
-	common := anyKind
-	for i, j := range jobs {
-		kind := readKind(j.Spec)
-		if i > 0 && kind != common {
-			return anyKind
-		}
-		common = kind
-	}
-	return common
-}
-
 // compareJobs returns the outcome of the jobs, and the fields of their specs in which they differ.
 func compareJobs(jobs []api.Job) []comparedRow {
 	var rows []comparedRow
@@ -154,7 +140,8 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		}
 		return "–"
 	})
-	add("best "+commonKind(jobs).Score, false, func(i int) string { return bestScore(jobs[i].Checkpoints) })
+	kind, alike := commonKind(jobs)
+	add("best "+kind.Score, false, func(i int) string { return formatBest(jobs[i], alike) })
 	add("job digest", true, func(i int) string { return jobs[i].JobDigest })
 	add("state digest", true, func(i int) string {
 		if c := lastOf(jobs[i].Checkpoints); len(c) > 0 {
@@ -194,24 +181,6 @@ func findDifferences(jobs []api.Job) iter.Seq2[string, []string] {
 
 func differ(values []string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
-}
-
-// findBestScore returns the highest score of the checkpoints, or NaN.
-func findBestScore(checkpoints []api.Checkpoint) float64 {
-	best := math.NaN()
-	for _, c := range checkpoints {
-		if c.Score != nil && cmp.Less(best, *c.Score) {
-			best = *c.Score
-		}
-	}
-	return best
-}
-
-func bestScore(checkpoints []api.Checkpoint) string {
-	if best := findBestScore(checkpoints); !math.IsNaN(best) {
-		return fmt.Sprintf("%.4f", best)
-	}
-	return "–"
 }
 
 // flattenJSON adds the values of an object under their paths: what.optimizer.lr.

@@ -76,7 +76,7 @@ func addScores(all []api.Curve, j *rpcpb.JobInfo) []api.Curve {
 	if slices.ContainsFunc(all, func(c api.Curve) bool { return curves.IsScore(c.Name) }) {
 		return all
 	}
-	c := api.Curve{Name: readKind(j.Spec).scoreCurve, Steps: []int64{}, Values: []float64{}}
+	c := api.Curve{Name: readKind(api.Job{Spec: j.Spec}).scoreCurve, Steps: []int64{}, Values: []float64{}}
 	for _, p := range j.Checkpoints {
 		if p.Score != nil {
 			c.Steps, c.Values = append(c.Steps, p.Step), append(c.Values, *p.Score)

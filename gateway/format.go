@@ -13,7 +13,7 @@ var formats = template.FuncMap{
 	"count":  formatCount,
 	"number": formatNumber,
 	"rate":   func(x float64) string { return formatNumber(float64(int64(x + .5))) },
-	"score":  func(x *float64) string { return fmt.Sprintf("%.4f", *x) },
+	"score":  formatScore,
 	"ago":    func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
 	"date":   func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },
@@ -39,6 +39,14 @@ func formatNumber(x float64) string {
 		return strconv.FormatFloat(x, 'e', 2, 64)
 	}
 	return strconv.FormatFloat(x, 'g', 4, 64)
+}
+
+// formatScore writes the value of a metric with four decimals, or with four digits if it is small.
+func formatScore(x float64) string {
+	if size := math.Abs(x); size > 0 && size < .01 {
+		return strconv.FormatFloat(x, 'g', 4, 64)
+	}
+	return fmt.Sprintf("%.4f", x)
 }
 
 // formatDuration writes the largest units: 45 s, 3 min 10 s, 25 min, 2 h 5 min, 3 d 4 h.

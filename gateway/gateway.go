@@ -119,6 +119,7 @@ func (g *Gateway) newRoutes() http.Handler {
 		"GET /v1/queues":                inJSON(listQueues),
 		"PUT /v1/queues/{name}":         inJSON(putQueue),
 		"DELETE /v1/queues/{name}":      inJSON(deleteQueue),
+		"GET /v1/usage":                 inJSON(getUsage),
 		"GET /v1/coordinators":          inJSON(listCoordinators),
 		"GET /v1/openapi.json":          getSpecification,
 		"GET /metrics":                  g.getMetrics,

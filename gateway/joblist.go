@@ -18,8 +18,8 @@ const (
 	maxJobs     = 1000 // in an answer
 )
 
-// filterNames are the parameters of a list of jobs that select by a text.
-var filterNames = []string{"owner", "name", "queue", "sweep", "search"}
+// filterNames are the parameters of a list of jobs that select jobs, besides state.
+var filterNames = []string{"owner", "name", "queue", "sweep", "search", "archived"}
 
 // readListRequest reads the query of a list of jobs.
 func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
@@ -30,6 +30,10 @@ func readListRequest(q url.Values) (*rpcpb.ListJobsRequest, error) {
 		if text := q.Get(name); len(text) > maxFilter || !utf8.ValidString(text) {
 			return nil, refuseValue(name, text, fmt.Sprintf("at most %d bytes of UTF-8", maxFilter))
 		}
+	}
+	var err error
+	if req.Filter.Archived, err = readSwitch(q, "archived"); err != nil {
+		return nil, err
 	}
 	for _, name := range q["state"] {
 		i := slices.Index(api.StateNames(), name)

@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -40,6 +41,8 @@ type submission struct {
 	file    []byte // the job file, in the place of Job
 	set     []string
 	project []byte
+
+	notes []string // about the job file, from makeRequest
 }
 
 // submitJob submits a job whose data the caller need not be able to read: the first worker reports
@@ -62,6 +65,9 @@ func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) 
 	if err != nil {
 		return err
 	}
+	for _, note := range body.notes[:min(len(body.notes), maxWarnings)] {
+		w.Header().Add(warningHeader, printable.Escape(note))
+	}
 	req.Key = r.Header.Get("Idempotency-Key")
 	done, err := s.SubmitOnce(r.Context(), req)
 	if err != nil {
@@ -82,8 +88,8 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 			return nil, err
 		}
 	}
-	spec, err := job.Parse(b.file, "", b.set...)
-	if err != nil {
+	var spec job.Spec
+	if spec, b.notes, err = job.ParseWithNotes(b.file, "", b.set...); err != nil {
 		return nil, describeJobErrors(err)
 	}
 	resume, err := b.findResume(ctx, s)

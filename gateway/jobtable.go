@@ -30,6 +30,8 @@ type column struct {
 	Order        string // ascending, descending, or empty if another column sorts the table
 	Link         string
 	highFirst    bool   // the order after the first click
+	negated      bool   // the cells sort by scores, and show values of which the lowest is best
+	mixed        bool   // the cells have different metrics
 	cells        []cell // by job
 }
 
@@ -59,7 +61,7 @@ func newJobTable(jobs []api.Job, q url.Values) *jobTable {
 		t.Title = "Sweep " + key
 	}
 	by, descending := chooseOrder(t.Columns, q.Get("sort"))
-	by.Order = map[bool]string{false: "ascending", true: "descending"}[descending]
+	by.Order = map[bool]string{false: "ascending", true: "descending"}[descending != by.negated]
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		same.Set("sort", c.Name)
@@ -89,20 +91,25 @@ func (t *jobTable) listFirstJobs() (jobs []api.Job) {
 
 // listColumns returns the columns: job, state, step, loss, score, and the fields that differ.
 func listColumns(jobs []api.Job) []column {
+	kind, alike := commonKind(jobs)
 	columns := []column{
 		{Name: "job", Title: "Job"}, {Name: "state", Title: "State"},
 		{Name: "step", Title: "Step", Numeric: true, highFirst: true},
 		{Name: "loss", Title: "Last loss", Numeric: true},
-		{Name: "score", Title: "Best " + commonKind(jobs).Score, Numeric: true, highFirst: true},
+		{Name: "score", Title: "Best " + kind.Score, Numeric: true, highFirst: true, negated: kind.Lowest, mixed: !alike},
 	}
 	for _, j := range jobs {
 		loss := numberCell(math.NaN(), "–")
 		if j.Progress != nil {
 			loss = numberCell(j.Progress.Loss, formatNumber(j.Progress.Loss))
 		}
+		best := numberCell(findBestValue(j), formatBest(j, alike))
+		if kind.Lowest || !alike && readKind(j).Lowest {
+			best.number = -best.number
+		}
 		for i, c := range []cell{
 			textCell(cmp.Or(sweep.ChosenKey(j.Key), j.ID)), textCell(j.State), numberCell(float64(j.Step), formatCount(j.Step)),
-			loss, numberCell(findBestScore(j.Checkpoints), bestScore(j.Checkpoints)),
+			loss, best,
 		} {
 			columns[i].cells = append(columns[i].cells, c)
 		}
@@ -162,14 +169,14 @@ func textCell(text string) cell {
 }
 
 // chooseOrder returns the column that sorts the table. Unless the query names one, the best score
-// comes first, or the lowest loss if no job has a score.
+// comes first, or the lowest loss if no job has a score or their metrics differ.
 func chooseOrder(columns []column, asked string) (by *column, descending bool) {
 	find := func(name string) int { return slices.IndexFunc(columns, func(c column) bool { return c.Name == name }) }
 	name, descending := strings.CutPrefix(asked, "-")
 	if i := find(name); i >= 0 {
 		return &columns[i], descending
 	}
-	if score := &columns[find("score")]; slices.ContainsFunc(score.cells, func(c cell) bool { return !c.missing }) {
+	if score := &columns[find("score")]; !score.mixed && slices.ContainsFunc(score.cells, func(c cell) bool { return !c.missing }) {
 		return score, true
 	}
 	return &columns[find("loss")], false

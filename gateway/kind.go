@@ -1,23 +1,28 @@
 package gateway
 
 import (
+	"cmp"
 	"encoding/json"
+	"math"
+	"slices"
 
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
 // jobKind has the words in which pages differ between recommenders, rankers and programs.
 type jobKind struct {
 	Examples   string // what a step trains
-	Score      string // what a checkpoint's score is
-	scoreCurve string // name of the curve of these scores
+	Score      string // name of the metric
+	Lowest     bool   // its lowest value is best
+	scoreCurve string // name of the curve of the scores
 }
 
 // anyKind has words that are true for all jobs.
-var anyKind = jobKind{"Examples", "score", "score"}
+var anyKind = jobKind{Examples: "Examples", Score: "score", scoreCurve: "score"}
 
-// readKind returns the kind of a job. Without a spec, it returns anyKind.
-func readKind(spec []byte) jobKind {
+// readKind returns the kind of a job. The spec names the metric until a worker has done so.
+func readKind(j api.Job) jobKind {
 	var known struct {
 		What struct {
 			Task    string
@@ -25,19 +30,66 @@ func readKind(spec []byte) jobKind {
 		}
 		How struct{ Checkpoint struct{ Best job.Best } }
 	}
-	if json.Unmarshal(spec, &known) != nil || known.What.Program != nil {
-		kind := anyKind
-		if best := known.How.Checkpoint.Best; best.Min != "" {
-			kind.Score = "−" + best.Min // a higher score is better
-		} else if best.Max != "" {
-			kind.Score = best.Max
+	kind := anyKind
+	switch {
+	case json.Unmarshal(j.Spec, &known) != nil || known.What.Program != nil:
+		best := known.How.Checkpoint.Best
+		kind.Score, kind.Lowest = cmp.Or(best.Min, best.Max, kind.Score), best.Min != ""
+	case known.What.Task == job.TaskRank:
+		kind.Examples = "Users"
+	default:
+		kind = jobKind{Examples: "Users", Score: "Recall@10", scoreCurve: "recall@10"}
+	}
+	if m := j.Metric; m != nil {
+		kind.Score, kind.Lowest = titleOf(m.Name), m.Lowest
+	}
+	return kind
+}
+
+// commonKind returns the words that are true for all jobs. Only jobs with a score decide the metric,
+// if there are any. alike reports that they have the same one.
+func commonKind(jobs []api.Job) (common jobKind, alike bool) {
+	if scored := slices.DeleteFunc(slices.Clone(jobs), func(j api.Job) bool { return math.IsNaN(findBestValue(j)) }); len(scored) > 0 {
+		jobs = scored
+	}
+	common = anyKind
+	for i, j := range jobs {
+		kind := readKind(j)
+		if i > 0 && (kind.Score != common.Score || kind.Examples != common.Examples) {
+			return anyKind, false
 		}
-		return kind
+		// A loss that has been below 0 all the time counts as negated, unless another job's is above 0.
+		kind.Lowest = kind.Lowest || common.Lowest
+		common = kind
 	}
-	if known.What.Task == job.TaskRank {
-		return jobKind{"Users", "score", "score"}
+	return common, true
+}
+
+// findBestValue returns the value of the metric at the job's best checkpoint, or NaN.
+func findBestValue(j api.Job) float64 {
+	best := math.NaN()
+	for _, c := range j.Checkpoints {
+		if c.Score != nil && cmp.Less(best, *c.Score) {
+			best = *c.Score
+		}
 	}
-	return jobKind{"Users", "Recall@10", "recall@10"}
+	return readKind(j).Value(best)
+}
+
+// Value returns the value of the metric that a score stands for.
+func (k jobKind) Value(score float64) float64 { return api.Metric{Lowest: k.Lowest}.Value(score) }
+
+// formatBest returns the best value of a job, with the name of its metric unless the jobs beside it
+// have the same.
+func formatBest(j api.Job, alike bool) string {
+	switch best := findBestValue(j); {
+	case math.IsNaN(best):
+		return "–"
+	case alike:
+		return formatScore(best)
+	default:
+		return readKind(j).Score + " " + formatScore(best)
+	}
 }
 
 // titlePlots puts the kind's words into the titles of plots.

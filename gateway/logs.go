@@ -15,8 +15,9 @@ import (
 // lines until the job ends.
 func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) error {
 	ctx, q := r.Context(), r.URL.Query()
-	if text := q.Get("follow"); text != "" && text != "true" && text != "false" {
-		return refuseValue("follow", text, "true or false")
+	follow, err := readSwitch(q, "follow")
+	if err != nil {
+		return err
 	}
 	j, err := s.Get(ctx, r.PathValue("id"))
 	if err != nil {
@@ -28,7 +29,7 @@ func (g *Gateway) getLogs(w http.ResponseWriter, r *http.Request, s *session) er
 	}
 	defer closeLogs()
 	var hasEnded func() (bool, error)
-	if q.Get("follow") == "true" {
+	if follow {
 		hasEnded = func() (bool, error) {
 			now, err := s.Get(ctx, j.Id)
 			return api.HasEnded(api.StateName(now.GetState())), err

@@ -42,6 +42,7 @@ func (g *Gateway) addPages(m *http.ServeMux) {
 		"GET /workers/live":          g.followCluster,
 		"POST /workers/{id}/drain":   drainFromPage,
 		"POST /workers/{id}/undrain": undrainFromPage,
+		"GET /usage":                 g.showUsage,
 		"GET /compare":               g.showComparison,
 		"/": func(_ http.ResponseWriter, r *http.Request, _ *session) error {
 			return refuse(http.StatusNotFound, "there is no page %s", r.URL.Path)

@@ -56,6 +56,14 @@ func refuseValue(field, value, allowed string) error {
 
 const maxShown = 100 // bytes of a value in an error
 
+// readSwitch reads true or false in a query. A missing one is false.
+func readSwitch(q url.Values, name string) (bool, error) {
+	if text := q.Get(name); text != "" && text != "true" && text != "false" {
+		return false, refuseValue(name, text, "true or false")
+	}
+	return q.Get(name) == "true", nil
+}
+
 // readNumber reads a number of a query. preset stands for a missing one.
 func readNumber(q url.Values, name string, preset, lowest, highest int) (int, error) {
 	text := q.Get(name)

@@ -30,15 +30,16 @@ type jobView struct {
 	Job      api.Job
 	SameBits []api.Job // other jobs with the same digest
 	specText
-	Ended    bool
-	CanSteer bool
-	Files    filesView
-	Left     string // time until the end, or the time that the job took
-	Speed    float64
+	Ended     bool
+	Forgotten bool // the job is archived, and has no record
+	CanSteer  bool
+	Files     filesView
+	Left      string // time until the end, or the time that the job took
+	Speed     float64
 	jobKind
 	Workers     int
 	Generation  uint64
-	Best        string // score of a checkpoint
+	Best        string // value of the metric
 	Plots       []plot
 	Lanes       *lanes
 	History     []historyLine
@@ -81,8 +82,8 @@ var titles = []struct{ name, title string }{
 }
 
 func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
-	v := &jobView{Job: j, Ended: api.HasEnded(j.State), Lanes: drawLanes(&j, now), Best: bestScore(j.Checkpoints)}
-	v.Title = j.Name
+	v := &jobView{Job: j, Ended: api.HasEnded(j.State), Lanes: drawLanes(&j, now), Best: formatBest(j, true)}
+	v.Title, v.Forgotten = j.Name, j.Archived && len(j.Spec) == 0
 	if n := len(j.Generations); n > 0 {
 		v.Generation = j.Generations[n-1].Number
 		if j.State == "running" || j.State == "finishing" {
@@ -107,7 +108,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 		v.Data.Curves = append(v.Data.Curves, namedCurve{Curve: c})
 	}
 	v.specText = showSpec(j.Spec)
-	v.jobKind = readKind(j.Spec)
+	v.jobKind = readKind(j)
 	v.titlePlots(v.Plots)
 	return v
 }

@@ -97,7 +97,7 @@ func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluatio
 		}
 	}
 	var remark string
-	e.Score, remark = s.chooseScore(numbers)
+	e.Score, e.Metric, remark = s.chooseScore(numbers)
 	e.Text = strings.Join(texts, ", ")
 	if remark != "" && s.program.options.Checkpoint.KeepBest > 0 {
 		e.Text += "; " + remark
@@ -112,27 +112,27 @@ var (
 )
 
 // chooseScore returns the score by how.checkpoint.best, and what keep_best makes of it if the user
-// may not expect that.
-func (s *Source) chooseScore(numbers []Number) (score float64, remark string) {
+// may not expect that. The score does not depend on keep_best, which may change while the job runs.
+func (s *Source) chooseScore(numbers []Number) (score float64, m training.Metric, remark string) {
 	best, n := s.program.options.Checkpoint.Best, numbers[0]
 	if name := best.Min + best.Max; name != "" {
 		i := slices.IndexFunc(numbers, func(n Number) bool { return n.Name == name })
 		if i < 0 {
-			return math.NaN(), fmt.Sprintf("no score: how.checkpoint.best names %s, which evaluate has not returned", name)
+			return math.NaN(), m, fmt.Sprintf("no score: how.checkpoint.best names %s, which evaluate has not returned", name)
 		}
 		n = numbers[i]
 	}
 	switch {
 	case !isFinite(n.Value):
-		return math.NaN(), "no score: " + n.Name + " is not finite"
+		return math.NaN(), m, "no score: " + n.Name + " is not finite"
 	case best.Min != "":
-		return -n.Value, ""
+		return -n.Value, training.Metric{Name: n.Name, Lowest: true}, ""
 	// A loss below 0 has probably been negated, so that the highest is best.
-	case s.program.options.Checkpoint.KeepBest > 0 && best.Max == "" && n.Value > 0 &&
-		lossName.MatchString(n.Name) && !negatedName.MatchString(n.Name):
-		return -n.Value, "the lowest " + n.Name + " counts as best, unless how.checkpoint.best says otherwise"
+	case best.Max == "" && n.Value > 0 && lossName.MatchString(n.Name) && !negatedName.MatchString(n.Name):
+		return -n.Value, training.Metric{Name: n.Name, Lowest: true, Guessed: true},
+			"the lowest " + n.Name + " counts as best, unless how.checkpoint.best says otherwise"
 	}
-	return n.Value, ""
+	return n.Value, training.Metric{Name: n.Name}, ""
 }
 
 func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }

@@ -134,9 +134,19 @@ func TestBestNumber(t *testing.T) {
 		{job.Best{Min: "cost"}, []Number{{"accuracy", math.NaN()}, {"cost", -3}}, 3},
 		{job.Best{Min: "cost"}, []Number{{"accuracy", 2}}, math.NaN()},
 	} {
-		s := &Source{program: &Program{options: Options{Checkpoint: job.Checkpoint{KeepBest: 1, Best: c.best}}}}
-		if got, _ := s.chooseScore(c.numbers); got != c.want && !(math.IsNaN(got) && math.IsNaN(c.want)) {
-			t.Errorf("%+v of %v: score %g, want %g", c.best, c.numbers, got, c.want)
+		for keep := range 2 {
+			s := &Source{program: &Program{options: Options{Checkpoint: job.Checkpoint{KeepBest: keep, Best: c.best}}}}
+			got, m, _ := s.chooseScore(c.numbers)
+			if math.IsNaN(got) && math.IsNaN(c.want) {
+				continue
+			}
+			named := Number{m.Name, got}
+			if m.Lowest {
+				named.Value = -got
+			}
+			if got != c.want || !slices.Contains(c.numbers, named) {
+				t.Errorf("%+v of %v, keep_best %d: score %g of %+v, want %g", c.best, c.numbers, keep, got, m, c.want)
+			}
 		}
 	}
 }

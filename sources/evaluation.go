@@ -36,7 +36,7 @@ func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e tr
 	}
 	text := fmt.Sprintf("Recall@10 %.4f (%.4f-%.4f), new only %.4f (%.4f-%.4f)",
 		r.RecallAt10, r.Interval[0], r.Interval[1], r.NewOnly.RecallAt10, r.NewOnly.Interval[0], r.NewOnly.Interval[1])
-	return training.Evaluation{Text: text, Score: r.RecallAt10, Figures: map[string]float64{
+	return training.Evaluation{Text: text, Score: r.RecallAt10, Metric: training.Metric{Name: curves.Recall}, Figures: map[string]float64{
 		curves.Recall:                      r.RecallAt10,
 		curves.Recall + curves.Low:         r.Interval[0],
 		curves.Recall + curves.High:        r.Interval[1],
@@ -62,7 +62,7 @@ func (d *dataSet) measureAUC(ctx context.Context, params []checkpoints.Tensor) (
 		return e, err
 	}
 	var texts []string
-	e.Figures = map[string]float64{}
+	e.Metric, e.Figures = training.Metric{Name: "mean_auc"}, map[string]float64{}
 	for l, label := range shown.Meta.Labels {
 		area := shown.AUC(scores, l)
 		texts = append(texts, fmt.Sprintf("%s %.4f", label, area))

@@ -88,11 +88,19 @@ type Result struct {
 
 // Evaluation is the score of a state.
 type Evaluation struct {
-	Text  string  // for the job's history
-	Score float64 // higher is better, NaN: none; retention chooses the checkpoints to keep by it
+	Text   string  // for the job's history
+	Score  float64 // higher is better, NaN: none; retention chooses the checkpoints to keep by it
+	Metric Metric  // what Score is
 	// Figures are points of further curves of the run, by name. Names that end in _low and _high
 	// are the ends of an interval.
 	Figures map[string]float64
+}
+
+// Metric names the number of an evaluation that decides which state is best.
+type Metric struct {
+	Name    string
+	Lowest  bool // the lowest value is best, and the score is the negated value
+	Guessed bool // Lowest follows from the name and the sign of the value, not from the job file
 }
 
 type stepKey struct{}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. It skips
@@ -22,7 +23,7 @@ func (g *generation) startEvaluation() error {
 		return nil
 	}
 	if g.evaluating.Load() > 0 && !last {
-		g.reportEvaluation(step, "skipped: the one before it is still running", nil)
+		g.reportEvaluation(step, training.Evaluation{Text: "skipped: the one before it is still running", Score: math.NaN()})
 		return nil
 	}
 	evaluate, err := r.BeginEvaluation(g.ctx)
@@ -37,13 +38,9 @@ func (g *generation) startEvaluation() error {
 		switch e, err := evaluate(g.ctx); {
 		case g.ctx.Err() != nil:
 		case err != nil:
-			g.reportEvaluation(step, "failed: "+err.Error(), nil)
+			g.reportEvaluation(step, training.Evaluation{Text: "failed: " + err.Error(), Score: math.NaN()})
 		default:
-			score := &e.Score
-			if math.IsNaN(e.Score) {
-				score = nil
-			}
-			g.reportEvaluation(step, e.Text, score)
+			g.reportEvaluation(step, e)
 			g.recordEvaluation(step, e)
 			r.evaluated.Store(int64(step))
 		}
@@ -51,7 +48,10 @@ func (g *generation) startEvaluation() error {
 	return nil
 }
 
-func (g *generation) reportEvaluation(step ringleader.Step, text string, score *float64) {
-	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: &rpcpb.Evaluated{
-		JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(step), Text: text, Score: score}}})
+func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation) {
+	m := &rpcpb.Evaluated{JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(step), Text: e.Text}
+	if !math.IsNaN(e.Score) {
+		m.Score, m.Metric = &e.Score, &rpcpb.Metric{Name: e.Metric.Name, Lowest: e.Metric.Lowest, Guessed: e.Metric.Guessed}
+	}
+	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})
 }

@@ -44,6 +44,7 @@ func jobList() *cobra.Command {
 	f.StringVar(&choice.filter.Queue, "queue", "", "NAME: only jobs in this queue")
 	f.StringVar(&choice.filter.Sweep, "sweep", "", "KEY: only the jobs of the sweep with this key")
 	f.StringVar(&choice.filter.Search, "search", "", "WORDS: only jobs that have each word in their name, key, owner or queue, or at the start of their id")
+	f.BoolVar(&choice.filter.Archived, "archived", false, "list the jobs that ended before the newest 1,000, in the place of the others")
 	f.IntVar(&choice.limit, "limit", 0, "N: only the newest N of these jobs (default: all)")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
@@ -111,6 +112,18 @@ func formatStep(j api.Job, separator string) string {
 	return fmt.Sprint(j.Step, separator, j.Steps)
 }
 
+// formatBest describes the job's best checkpoint. It returns nothing if the job names no metric.
+func formatBest(j api.Job) string {
+	if j.Best == nil || j.Metric == nil {
+		return ""
+	}
+	direction := "highest"
+	if j.Metric.Lowest {
+		direction = "lowest"
+	}
+	return fmt.Sprintf("%s %s %.4g at step %d", direction, j.Metric.Name, *j.Best.Value, j.Best.Step)
+}
+
 func jobShow() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -148,6 +161,9 @@ func printJob(w io.Writer, j api.Job) error {
 			}
 			fmt.Fprintf(t, "rank %d\t%s%s\n", rank, id, speed)
 		}
+	}
+	if best := formatBest(j); best != "" {
+		fmt.Fprintf(t, "best\t%s\n", best)
 	}
 	for _, c := range j.Checkpoints {
 		fmt.Fprintf(t, "checkpoint\tstep %d, state digest %s, %s\n", c.Step, c.StateDigest, c.Directory)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -38,6 +39,7 @@ func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*
 	err := followSweep(ctx, cl, jobs, w.newSweepDisplay(cmd, jobs))
 	switch left := len(jobs) - countJobs(jobs, (*sweepJob).hasEnded); {
 	case err == nil:
+		printNotes(cmd.ErrOrStderr(), noteIdleFields(jobs))
 		return judgeSweep(jobs)
 	case cmd.Context().Err() != nil:
 		err = exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %d of %d jobs have not ended", left, len(jobs)))
@@ -113,6 +115,9 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*sweepJob) func(*
 		outcome := ""
 		if d.State == "succeeded" && d.Progress != nil {
 			outcome = fmt.Sprintf(", loss %.4g", d.Progress.Loss)
+			if best := formatBest(d); best != "" {
+				outcome += ", " + best
+			}
 		} else if d.State != "running" {
 			outcome = ": " + d.Reason
 		}
@@ -120,6 +125,22 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*sweepJob) func(*
 			countJobs(jobs, (*sweepJob).hasEnded), len(jobs), d.ID, j.Key, d.State, outcome)
 		return err
 	}
+}
+
+// noteIdleFields names the swept fields of "what" that seem to change nothing.
+func noteIdleFields(jobs []*sweepJob) (notes []string) {
+	var results []sweep.Result
+	for _, j := range jobs {
+		// State digests differ between jobs in any case.
+		if p := j.sent.Progress; j.sent.State == rpcpb.JobState_JOB_STATE_SUCCEEDED && p != nil {
+			outcome := fmt.Sprint(p.Step, p.Users, p.Loss, j.sent.Best.GetScore())
+			results = append(results, sweep.Result{Assignments: j.Assignments, Outcome: outcome})
+		}
+	}
+	for _, field := range sweep.FindIdleFields(results) {
+		notes = append(notes, field+" seems to change nothing: jobs that differ only in this field have ended with the same loss, bit for bit")
+	}
+	return notes
 }
 
 // judgeSweep returns an error unless all jobs have succeeded.

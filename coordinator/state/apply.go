@@ -31,9 +31,15 @@ func (s *State) Apply(index uint64, cmd *logpb.Command) (Result, error) {
 		return Result{}, fmt.Errorf("apply entry %d: %w: entry %d is applied already", index, ErrInvalid, s.view.Index)
 	}
 	s.view.Index = index
+	before := s.view
 	r, err := s.applyCommand(index, cmd)
 	if err != nil {
 		return Result{Index: index}, err
+	}
+	if r.Job != nil {
+		if old := before.Job(r.Job.Id); gangNumber(old) != gangNumber(r.Job) {
+			s.view.countGang(old, cmd.GetTimeMs())
+		}
 	}
 	r.Index = index
 	return r, nil
@@ -105,6 +111,17 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 			}
 			return s.recordDispute(j, r, at, c.StatesDiffered.Dispute)
 		})
+	case *logpb.Command_UpkeepBegan:
+		return s.beginUpkeep(at)
+	case *logpb.Command_UsageCounted:
+		s.view.countUsage(at.ms)
+		return Result{}, nil
+	case *logpb.Command_JobsArchived:
+		return s.archiveJobs(c.JobsArchived)
+	case *logpb.Command_DeletionBegan:
+		return s.beginDeletion(c.DeletionBegan)
+	case *logpb.Command_DeletionEnded:
+		return s.endDeletion(c.DeletionEnded)
 	case *logpb.Command_JobNoted:
 		return s.editJob(c.JobNoted.JobId, func(j *logpb.Job, _ *Result) error {
 			addEvent(j, at, lineOf(c.JobNoted.Detail, c.JobNoted.Text))
@@ -161,8 +178,7 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 	if old != nil {
 		s.releaseKey(old)
 	}
-	s.archiveOldJobs()
-	s.forgetOldJobs()
+	s.boundEndedJobs()
 	s.view.putJob(nil, j)
 	return Result{Job: j}, nil
 }

@@ -43,3 +43,30 @@ func TestKeysOutliveOldJobs(t *testing.T) {
 		t.Errorf("%d jobs are kept; the first one is %v", n, m.view.JobByKey("key"))
 	}
 }
+
+// TestJobsAreArchivedAsTheyEnded: the job that was submitted first ends last.
+func TestJobsAreArchivedAsTheyEnded(t *testing.T) {
+	archiveLimit = 1
+	t.Cleanup(func() { archiveLimit = MaxArchived })
+	m := newCheckedState(t, upkeepCommand(), submitCommand("long", "", newDemand()))
+	for i := range int64(MaxEndedJobs + 2) {
+		id := fmt.Sprint("x", i)
+		for _, c := range []*logpb.Command{submitCommand(id, "", newDemand()), atSecond(i, controlCommand(id, cancelAction))} {
+			if _, err := m.Apply(m.view.Index+1, c); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	m.mustApply(atSecond(9999, controlCommand("long", cancelAction)))
+	archived := &logpb.JobsArchived{EndedMs: map[string]int64{}}
+	for _, j := range m.view.JobsToArchive() {
+		archived.EndedMs[j.Id] = j.EndedMs
+	}
+	// The leader stores the records meanwhile.
+	m.mustApply(&logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: &logpb.JobRetried{JobId: "x2"}}})
+	m.mustApply(atSecond(9999, controlCommand("x2", cancelAction)))
+	m.mustApply(&logpb.Command{Command: &logpb.Command_JobsArchived{JobsArchived: archived}})
+	if v := m.view; len(archived.EndedMs) != 3 || v.Job("x0") != nil || !IsArchived(v.Job("x1")) || IsArchived(v.Job("x2")) || IsArchived(v.Job("long")) {
+		t.Errorf("after archiving %v: %v, %v, %v, %v", archived, v.Job("x0"), v.Job("x1"), v.Job("x2"), v.Job("long"))
+	}
+}

@@ -64,6 +64,9 @@ func checkJob(j *logpb.Job) (errs []error) {
 	if Ended(j) != (j.EndedMs > 0) {
 		bad("%s, ended at %d", StateName(j.State), j.EndedMs)
 	}
+	if j.Deleting && !Ended(j) {
+		bad("%s and being deleted", StateName(j.State))
+	}
 	if Live(j) && Current(j) == nil {
 		bad("%s without a generation", StateName(j.State))
 	}

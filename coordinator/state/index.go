@@ -12,7 +12,7 @@ type index struct {
 	ids    table[string, uint64] // by job id
 	keys   table[string, uint64] // by idempotency key
 	seats  table[string, Seat]   // by the id of each member of a live job's gang
-	stores table[string, int]    // by each of listPlaces: how often unfinished jobs name it
+	stores table[string, int]    // by each of listPlaces: how often unfinished jobs and deletions name it
 
 	unfinished, archived int // numbers of jobs
 }
@@ -107,16 +107,20 @@ func (v *View) removeGang(j *logpb.Job) {
 func (x *index) countJob(j *logpb.Job, n int) {
 	switch {
 	case j == nil:
+		return
 	case IsArchived(j):
 		x.archived += n
 	case !Ended(j):
 		x.unfinished += n
-		for _, place := range listPlaces(j.Demand) {
-			if users, _ := x.stores.get(place); users+n == 0 {
-				x.stores = x.stores.without(place)
-			} else {
-				x.stores = x.stores.with(place, users+n)
-			}
+	}
+	if Ended(j) && !j.Deleting {
+		return
+	}
+	for _, place := range listPlaces(j.Demand) {
+		if users, _ := x.stores.get(place); users+n == 0 {
+			x.stores = x.stores.without(place)
+		} else {
+			x.stores = x.stores.with(place, users+n)
 		}
 	}
 }

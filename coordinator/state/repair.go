@@ -10,7 +10,7 @@ import (
 // newView returns the view that a snapshot contains. A job that violates an invariant costs only
 // this job: it fails. A job whose id or place another job has cannot be kept.
 func newView(snap *logpb.Snapshot) View {
-	v := View{Index: snap.Index, revoked: snap.Revoked}
+	v := View{Index: snap.Index, revoked: snap.Revoked, countedMs: snap.CountedMs}
 	for _, w := range snap.Workers {
 		if v.WorkerCount() < MaxWorkers {
 			v.workers = v.workers.with(w.Id, w)
@@ -19,6 +19,11 @@ func newView(snap *logpb.Snapshot) View {
 	for _, q := range snap.Queues {
 		v.queues = v.queues.with(q.Name, q)
 	}
+	rows := make([]entry[string, *logpb.Usage], len(snap.Usage))
+	for i, u := range snap.Usage {
+		rows[i] = entry[string, *logpb.Usage]{usageKey(u), u}
+	}
+	v.usage = v.usage.withAll(rows...)
 	for _, j := range snap.Jobs {
 		if _, taken := v.jobs.get(j.SubmittedIndex); taken || v.Job(j.Id) != nil || v.JobByKey(j.Key) != nil {
 			continue

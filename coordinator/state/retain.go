@@ -1,9 +1,6 @@
 package state
 
 import (
-	"cmp"
-	"fmt"
-	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -75,44 +72,9 @@ func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 			scored = append(scored, c)
 		}
 	}
-	// The sort is stable and newer checkpoints come first, so of equal scores the newer one wins.
-	slices.SortStableFunc(scored, func(a, b *logpb.Checkpoint) int { return cmp.Compare(b.GetScore(), a.GetScore()) })
+	slices.SortStableFunc(scored, compareScores)
 	for _, c := range scored[:min(len(scored), int(max(0, d.KeepBest)))] {
 		keep[c.Step] = true
 	}
 	return keep
-}
-
-// recordScore stores a score with the checkpoint of its step, or until that checkpoint is
-// committed.
-func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
-	if math.IsNaN(e.Score) || e.Step < 0 {
-		return fmt.Errorf("evaluate step %d: %w: the score is %g", e.Step, ErrInvalid, e.Score)
-	}
-	addEvent(j, at, lineOf(e.Detail, e.Text))
-	if i, found := checkpointAt(j, e.Step); found {
-		j.Checkpoints[i].Score = &e.Score
-		return nil
-	}
-	takeScore(j, e.Step)
-	i, _ := scoreAt(j, e.Step)
-	j.Scores = lastN(slices.Insert(j.Scores, i, &logpb.Score{Step: e.Step, Score: e.Score}), MaxScores)
-	return nil
-}
-
-// takeScore removes and returns the score of a step, or returns nil if there is no score.
-func takeScore(j *logpb.Job, step int64) *float64 {
-	at, found := scoreAt(j, step)
-	if !found {
-		return nil
-	}
-	score := j.Scores[at].Score
-	j.Scores = slices.Delete(j.Scores, at, at+1)
-	return &score
-}
-
-func scoreAt(j *logpb.Job, step int64) (int, bool) {
-	return slices.BinarySearchFunc(j.Scores, step, func(s *logpb.Score, step int64) int {
-		return cmp.Compare(s.Step, step)
-	})
 }

@@ -13,6 +13,8 @@ import (
 // Any other job may still succeed or has succeeded, so a repeated retry has no effect.
 func (s *State) retryJob(j *logpb.Job, r *Result, at stamp, person string) error {
 	switch {
+	case j.Deleting:
+		return fmt.Errorf("retry: %w: it is being deleted", ErrState)
 	case j.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
 		j.Wish = logpb.JobAction_JOB_ACTION_UNSPECIFIED
 		addEvent(j, at, history.CancelWithdrawn(person))
@@ -44,6 +46,9 @@ func (s *State) checkRoom(d *logpb.Demand, conflicts func(*logpb.Job) bool) erro
 			continue
 		}
 		for j := range s.view.Jobs() {
+			if j.Deleting && SameStore(j.Demand, d) {
+				return fmt.Errorf("%w: how.store %s is being deleted with job %s; try again later", ErrState, d.GetStore(), j.Id)
+			}
 			if !Ended(j) && conflicts(j) {
 				return fmt.Errorf("%w: how.store %s belongs to job %s, which has not ended; want a store for each job",
 					ErrState, d.GetStore(), j.Id)

@@ -43,6 +43,7 @@ const (
 	MaxDisputes    = 64    // per job, newest
 	MaxSpec        = 256 << 10
 	MaxQueues      = 100
+	MaxUsage       = 100_000              // rows; older days are merged
 	MaxRevoked     = 1_000                // tokens
 	MaxTokenMs     = 2 * 366 * 86_400_000 // life of a token; revoked ones are forgotten afterwards
 	maxSerial      = 64
@@ -63,6 +64,9 @@ type View struct {
 	index
 	revoked []*logpb.TokenRevoked       // oldest first
 	queues  table[string, *logpb.Queue] // by name
+
+	usage     table[string, *logpb.Usage] // by usageKey
+	countedMs int64                       // as in logpb.Snapshot
 }
 
 // View returns the present state. Later commands do not change the view.
@@ -129,7 +133,7 @@ func NewestCheckpoint(j *logpb.Job) *logpb.Checkpoint {
 			return c
 		}
 	}
-	return nil
+	return j.GetOutcome().GetNewest()
 }
 
 // CheckpointURL returns the URL of a committed checkpoint of the job.

@@ -40,6 +40,13 @@ type Job struct {
 	Checkpoints []Checkpoint    `json:"checkpoints"` // a list of jobs has only the newest
 	Events      []Event         `json:"events,omitempty"`
 	Spec        json.RawMessage `json:"spec,omitempty"` // the job in canonical form
+	// Metric says what the scores are. It is missing until the first one, and for earlier versions.
+	Metric *Metric `json:"metric,omitempty"`
+	// Best is the checkpoint that keep_best keeps first. It is missing if none has a score.
+	Best *Checkpoint `json:"best,omitempty"`
+	// Archived says that the job ended long ago. Its spec and history may be missing.
+	Archived bool `json:"archived,omitempty"`
+	Deleting bool `json:"deleting,omitempty"` // its files are being removed
 }
 
 // Store returns the job's how.store, which is empty without a spec.
@@ -80,6 +87,32 @@ type Checkpoint struct {
 	Generation  uint64   `json:"generation"`
 	Final       bool     `json:"final"`
 	Score       *float64 `json:"score,omitempty"` // of its evaluation; higher is better
+	Value       *float64 `json:"value,omitempty"` // of the job's metric
+}
+
+// Metric is the number of a job's evaluations that decides which checkpoint is best.
+type Metric struct {
+	Name   string `json:"name"`
+	Lowest bool   `json:"lowest"` // the lowest value is best, and a score is the negated value
+}
+
+// Value returns the value of the metric that a score stands for.
+func (m Metric) Value(score float64) float64 {
+	if m.Lowest {
+		return 0 - score // -score would turn 0 into -0
+	}
+	return score
+}
+
+func describeCheckpoint(c *rpcpb.CheckpointInfo, m *Metric) Checkpoint {
+	o := Checkpoint{
+		Step: c.Step, StateDigest: c.StateDigest, Directory: c.Directory, Generation: c.Generation,
+		Final: c.Final, Score: c.Score,
+	}
+	if c.Score != nil && m != nil {
+		o.Value = new(m.Value(*c.Score))
+	}
+	return o
 }
 
 // Event is a line of a job's history.
@@ -115,11 +148,15 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g),
 		})
 	}
+	o.Archived, o.Deleting = j.Archived, j.Deleting
+	if m := j.Metric; m != nil {
+		o.Metric = &Metric{m.Name, m.Lowest}
+	}
+	if j.Best != nil {
+		o.Best = new(describeCheckpoint(j.Best, o.Metric))
+	}
 	for _, c := range j.Checkpoints {
-		o.Checkpoints = append(o.Checkpoints, Checkpoint{
-			Step: c.Step, StateDigest: c.StateDigest, Directory: c.Directory, Generation: c.Generation,
-			Final: c.Final, Score: c.Score,
-		})
+		o.Checkpoints = append(o.Checkpoints, describeCheckpoint(c, o.Metric))
 	}
 	for _, e := range j.Events {
 		o.Events = append(o.Events, Event{timeOfMillis(e.TimeMs), e.Text, e.Number, describeDetail(history.OfEvent(e.Detail, e.Text))})

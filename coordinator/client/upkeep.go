@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// callUpkeep is callLeader for UpkeepService, which earlier versions do not have.
+func callUpkeep[Q, A any](
+	ctx context.Context, c *Client, what string,
+	m func(rpcpb.UpkeepServiceClient, context.Context, *Q, ...grpc.CallOption) (*A, error), req *Q,
+) (*A, error) {
+	// The next call then begins at the leader. Followers of an earlier version could not name it.
+	if _, err := c.Cluster(ctx); err != nil {
+		return nil, err
+	}
+	return callService(ctx, c, what, func(ctx context.Context, conn *grpc.ClientConn, o grpc.CallOption) (*A, error) {
+		out, err := m(rpcpb.NewUpkeepServiceClient(conn), ctx, req, o)
+		if status.Code(err) == codes.Unimplemented {
+			err = status.Error(codes.FailedPrecondition, "the leader is of a version that cannot do this; upgrade the coordinators")
+		}
+		return out, err
+	})
+}
+
+// Usage returns device time by day, person, queue and kind of device. from and until are the first
+// and the last day, as 2026-01-31 in UTC. An empty one sets no bound.
+func (c *Client) Usage(ctx context.Context, from, until string) (all []*rpcpb.Usage, _ error) {
+	for {
+		out, err := callUpkeep(ctx, c, "get usage", rpcpb.UpkeepServiceClient.GetUsage, &rpcpb.GetUsageRequest{From: from, Until: until})
+		if err != nil {
+			return nil, err
+		}
+		if all, from = append(all, out.Usage...), out.Next; from == "" {
+			return all, nil
+		}
+	}
+}

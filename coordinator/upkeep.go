@@ -1,0 +1,67 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// Upkeep is what the leader does beside its loop, because stores may be slow: it counts usage,
+// archives ended jobs, and deletes jobs. Each chore reads what is left to do from the state, so the
+// next leader continues it.
+
+// A chore runs once in choreEvery. After failures it waits longer, up to choreBackoff.
+const (
+	choreEvery   = time.Second
+	choreBackoff = time.Minute
+)
+
+// startUpkeep starts the chores of a term. They end with ctx.
+func (l *leadership) startUpkeep(ctx context.Context) {
+	c := l.c
+	c.leads.Go(func() { c.repeatChore(ctx, "count usage", nil, c.countUsage) })
+	c.leads.Go(func() { c.repeatChore(ctx, "archive jobs", nil, c.archiveJobs) })
+}
+
+// repeatChore runs a chore now, then regularly and whenever wake has a value.
+func (c *Coordinator) repeatChore(ctx context.Context, name string, wake <-chan struct{}, chore func(context.Context) error) {
+	for wait := choreEvery; ; {
+		if err := chore(ctx); err == nil {
+			wait = choreEvery
+		} else if ctx.Err() == nil {
+			c.cfg.Log.Warn("cannot "+name+" now", "error", err)
+			wait = min(2*wait, choreBackoff)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// beginUpkeep proposes UpkeepBegan, unless the state has it. No person has chosen this moment, so
+// each coordinator must answer: a silent one may be of an earlier version, and come back.
+func (c *Coordinator) beginUpkeep(ctx context.Context) error {
+	if c.fsm.View().HasUpkeep() {
+		return nil
+	}
+	for _, n := range c.members() {
+		if string(n.ID) == c.disk.id {
+			continue
+		}
+		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < upkeepVersion {
+			return status.Errorf(codes.FailedPrecondition,
+				"coordinator %s does not answer or is of an earlier version; usage and deletion begin when all are upgraded", n.Address)
+		}
+	}
+	if _, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_UpkeepBegan{UpkeepBegan: &logpb.UpkeepBegan{}}}); err != nil {
+		return grpcError(err)
+	}
+	return nil
+}
