@@ -43,6 +43,10 @@ type Config struct {
 	// OpenStore opens a store below Stores. nil: the coordinator reads and writes no files of jobs.
 	OpenStore func(ctx context.Context, url string) (checkpoints.Store, error)
 
+	// KeepEnded is the time after which the leader deletes an ended job, with its files. 0: never.
+	// All coordinators should have the same value.
+	KeepEnded time.Duration
+
 	// Version is that of the program. A worker of another version may not know all fields of a job.
 	Version string
 
@@ -124,6 +128,9 @@ func (c Config) Validate() error {
 	}
 	if c.Stores != "" {
 		errs = append(errs, job.CheckStores(c.Stores))
+	}
+	if c.KeepEnded < 0 || c.KeepEnded > 0 && c.KeepEnded < time.Second {
+		bad("keep ended %v: want at least 1s, or 0 for ever", c.KeepEnded)
 	}
 	errs = append(errs, c.Policy.Validate())
 	if c.Heartbeat <= 0 || 2*c.Heartbeat > c.Policy.WorkerLease {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,10 @@ type leadership struct {
 	// shared; calls that wait for proof that this node leads
 	unconfirmed chan chan error
 	public      atomic.Pointer[knowledge]
+
+	deletions   chan struct{} // shared; wakes the chore that completes deletions
+	undeleted   sync.Map      // shared; by job: why the last attempt at its deletion failed
+	oldProjects sync.Map      // shared; by job that an earlier version has archived: see findProject
 
 	decisions int                  // how often the scheduler was asked in this term
 	due       bool                 // something has changed that the scheduler should see
@@ -112,7 +117,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 	}
 	l := &leadership{
 		c: c, term: term, since: c.cfg.Now(), events: make(chan event, maxEvents),
-		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed),
+		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
 		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{},
 		marked: map[string]mark{}, gathering: map[string]*partsOfGeneration{},

@@ -23,15 +23,21 @@ const (
 // startUpkeep starts the chores of a term. They end with ctx.
 func (l *leadership) startUpkeep(ctx context.Context) {
 	c := l.c
-	c.leads.Go(func() { c.repeatChore(ctx, "count usage", nil, c.countUsage) })
-	c.leads.Go(func() { c.repeatChore(ctx, "archive jobs", nil, c.archiveJobs) })
+	c.leads.Go(func() { c.repeatChore(ctx, "count usage", choreEvery, nil, c.countUsage) })
+	c.leads.Go(func() { c.repeatChore(ctx, "archive jobs", choreEvery, nil, c.archiveJobs) })
+	c.leads.Go(func() { c.repeatChore(ctx, "delete jobs", choreBackoff, l.deletions, l.completeDeletions) })
+	if keep := c.cfg.KeepEnded; keep > 0 {
+		c.leads.Go(func() { c.repeatChore(ctx, "expire jobs", min(keep, choreBackoff), nil, l.expireJobs) })
+	}
 }
 
 // repeatChore runs a chore now, then regularly and whenever wake has a value.
-func (c *Coordinator) repeatChore(ctx context.Context, name string, wake <-chan struct{}, chore func(context.Context) error) {
-	for wait := choreEvery; ; {
+func (c *Coordinator) repeatChore(
+	ctx context.Context, name string, every time.Duration, wake <-chan struct{}, chore func(context.Context) error,
+) {
+	for wait := every; ; {
 		if err := chore(ctx); err == nil {
-			wait = choreEvery
+			wait = every
 		} else if ctx.Err() == nil {
 			c.cfg.Log.Warn("cannot "+name+" now", "error", err)
 			wait = min(2*wait, choreBackoff)

@@ -6,6 +6,9 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 )
 
 // formats are the functions of the templates.
@@ -14,6 +17,8 @@ var formats = template.FuncMap{
 	"number": formatNumber,
 	"rate":   func(x float64) string { return formatNumber(float64(int64(x + .5))) },
 	"score":  formatScore,
+	"bytes":  printable.Bytes,
+	"key":    sweep.ChosenKey,
 	"ago":    func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
 	"date":   func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },

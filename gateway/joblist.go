@@ -74,6 +74,7 @@ type jobsView struct {
 	Filtered bool
 	Jobs     []jobRow
 	Next     string // link to older jobs
+	Archived string // link to the archived jobs; empty on their own page
 }
 
 // chip selects the jobs of a state.
@@ -119,6 +120,9 @@ func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) e
 
 func newJobsView(q url.Values, req *rpcpb.ListJobsRequest, list *rpcpb.ListJobsResponse) *jobsView {
 	v := &jobsView{Search: q.Get("search"), States: q["state"]}
+	if !req.Filter.GetArchived() {
+		v.Archived = jobsLink(q, "archived", "true")
+	}
 	for _, name := range filterNames {
 		if value := q.Get(name); value != "" && name != "search" {
 			v.Filters = append(v.Filters, filter{name, value, jobsLink(q, name, "")})

@@ -17,6 +17,7 @@ import (
 // fields that differ. The server sorts it, so that the curves follow the order.
 type jobTable struct {
 	Title   string
+	Sweep   string // its key, if the query names one
 	List    string // link to the same jobs in the list of jobs; empty if the query names them
 	More    bool   // older jobs are left out
 	Columns []column
@@ -58,7 +59,7 @@ func newJobTable(jobs []api.Job, q url.Values) *jobTable {
 		same["job"] = q["job"]
 	}
 	if key := q.Get("sweep"); key != "" {
-		t.Title = "Sweep " + key
+		t.Title, t.Sweep = "Sweep "+key, key
 	}
 	by, descending := chooseOrder(t.Columns, q.Get("sort"))
 	by.Order = map[bool]string{false: "ascending", true: "descending"}[descending != by.negated]

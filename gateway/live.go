@@ -96,8 +96,12 @@ func (g *Gateway) followJobs(w http.ResponseWriter, r *http.Request, s *session)
 		if err != nil {
 			return nil, err
 		}
-		return g.drawings.draw(list, r.URL.RawQuery, func() any { return newJobsView(r.URL.Query(), req, list) },
-			"filter", "list")
+		f := g.newFrame(s, "", "")
+		return g.drawings.draw(list, fmt.Sprint(f.CanSteer, " ", r.URL.RawQuery), func() any {
+			v := newJobsView(r.URL.Query(), req, list)
+			v.CanSteer = f.CanSteer
+			return v
+		}, "filter", "list")
 	})
 }
 

@@ -42,6 +42,10 @@ func (g *Gateway) addPages(m *http.ServeMux) {
 		"GET /workers/live":          g.followCluster,
 		"POST /workers/{id}/drain":   drainFromPage,
 		"POST /workers/{id}/undrain": undrainFromPage,
+		"GET /cancel":                g.showCancellation,
+		"POST /cancel":               g.showCancellation,
+		"GET /delete":                g.showDeletion,
+		"POST /delete":               g.showDeletion,
 		"GET /usage":                 g.showUsage,
 		"GET /compare":               g.showComparison,
 		"/": func(_ http.ResponseWriter, r *http.Request, _ *session) error {
@@ -65,7 +69,7 @@ func cacheFiles(next http.Handler) http.Handler {
 }
 
 func (g *Gateway) newFrame(s *session, title, tab string) frame {
-	return frame{Title: title, Tab: tab, Person: s.name, CanLeave: g.Person == nil}
+	return frame{Title: title, Tab: tab, Person: s.name, CanLeave: g.Person == nil, CanSteer: isOwner(s, s.name)}
 }
 
 func writePage(w http.ResponseWriter, status int, name string, data any) error {

@@ -18,6 +18,7 @@ type frame struct {
 	Title, Tab string
 	Person     string // name of the caller; empty before the login
 	CanLeave   bool   // the person can sign out
+	CanSteer   bool   // the person may change the job of the page, or some jobs
 	Live       string // path of the page's event stream; empty: the page does not change
 	Problem    string
 	Inline     bool // the page is a file: it has its style in itself and loads nothing
@@ -32,7 +33,6 @@ type jobView struct {
 	specText
 	Ended     bool
 	Forgotten bool // the job is archived, and has no record
-	CanSteer  bool
 	Files     filesView
 	Left      string // time until the end, or the time that the job took
 	Speed     float64

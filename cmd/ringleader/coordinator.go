@@ -24,6 +24,7 @@ type coordinatorFlags struct {
 	cluster    clusterFlags
 	join       bool
 	encryption string // of gradients between machines
+	keepEnded  string
 	supervised bool
 	http       httpFlags
 }
@@ -65,6 +66,7 @@ func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	f.StringVar(&c.Advertise, "advertise", "", "HOST:PORT: address at which others reach this coordinator (default: --bind)")
 	f.StringSliceVar(&c.Peers, "peers", nil, "HOST:PORT,...: all coordinators of a new cluster, including this one (default: this one alone)")
 	f.StringVar(&c.Stores, "stores", "", "URL: place for the stores of jobs without how.store, as in s3://bucket/jobs; choose the same for all coordinators")
+	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; choose the same for all coordinators (default: never)")
 	f.BoolVar(&c.join, "join", false, "join a running cluster; --peers names some of its members")
 	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: silence of the leader after which the others elect a new one; choose more for slow networks")
 	c.http.registerFlags(f)
@@ -82,6 +84,9 @@ func (c *coordinatorFlags) makeConfig() (cfg coordinator.Config, err error) {
 	cfg.Log = newDaemonLog()
 	if err := c.http.check(); err != nil {
 		return cfg, err
+	}
+	if cfg.KeepEnded, err = parseKeepEnded(c.keepEnded); err != nil {
+		return cfg, exitcode.With(exitcode.Usage, err)
 	}
 	if err := c.cluster.createDefaultFile(); err != nil {
 		return cfg, err

@@ -25,8 +25,9 @@ Where a command takes the ID of a job, it also takes the job's key.`,
 		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobExport(), jobSet(),
 		jobControl("pause", "Store a checkpoint of a job, and free its workers", controlWith(rpcpb.JobAction_JOB_ACTION_PAUSE)),
 		jobControl("resume", "Continue a paused job", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
-		jobControl("cancel", "End a job; its checkpoints stay", controlWith(rpcpb.JobAction_JOB_ACTION_CANCEL)),
-		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry))
+		jobCancel(),
+		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry),
+		jobDelete())
 }
 
 // controlFunc changes the state of the job with this id or key.

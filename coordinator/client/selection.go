@@ -1,0 +1,137 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// Selection names jobs in one of two ways.
+type Selection struct {
+	Jobs  []string // ids or keys
+	Sweep string   // key of a sweep
+}
+
+// Check returns an error unless exactly one field is set.
+func (s Selection) Check() error {
+	if (len(s.Jobs) == 0) == (s.Sweep == "") {
+		return refuse(codes.InvalidArgument, "want jobs or a sweep, and not both")
+	}
+	return nil
+}
+
+// refuse returns an error with the code that a coordinator would give it.
+func refuse(code codes.Code, format string, args ...any) error {
+	text := fmt.Sprintf(format, args...)
+	return &answerError{status.New(code, text), text}
+}
+
+// CancelJobs cancels the named jobs, or the jobs of a sweep that have not ended. It cancels none if
+// one is unknown or another person's. It returns the jobs that it has cancelled, also with an
+// error. With dryRun it returns the jobs that it would cancel.
+func (c *Client) CancelJobs(ctx context.Context, s Selection, dryRun bool) (jobs []*rpcpb.JobInfo, err error) {
+	if jobs, err = c.findCancellable(ctx, s); err != nil || dryRun {
+		return jobs, err
+	}
+	// The newest job goes first, so that none gets the workers of another.
+	slices.SortStableFunc(jobs, func(a, b *rpcpb.JobInfo) int { return int(a.SubmittedMs - b.SubmittedMs) })
+	var cancelled []*rpcpb.JobInfo
+	for _, j := range slices.Backward(jobs) {
+		if j, err = c.Control(ctx, j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL); err == nil {
+			j.Spec, j.Events = nil, nil // as in a list
+			cancelled = append(cancelled, j)
+		} else if s.Sweep == "" || status.Code(err) != codes.FailedPrecondition { // else it has just ended
+			break
+		}
+		err = nil
+	}
+	slices.Reverse(cancelled)
+	return cancelled, err
+}
+
+func (c *Client) findCancellable(ctx context.Context, s Selection) (jobs []*rpcpb.JobInfo, _ error) {
+	if err := s.Check(); err != nil {
+		return nil, err
+	}
+	isDone := func(j *rpcpb.JobInfo) bool { return j.EndedMs != 0 }
+	if s.Sweep != "" {
+		list, err := c.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &rpcpb.JobFilter{Sweep: s.Sweep}})
+		if err != nil {
+			return nil, err
+		} else if len(list.Jobs) == 0 {
+			return nil, refuse(codes.NotFound, "cancel sweep %.300q: not found", s.Sweep)
+		}
+		jobs = slices.DeleteFunc(list.Jobs, isDone)
+	}
+	for _, name := range s.Jobs {
+		j, err := c.Get(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if j.Spec, j.Events = nil, nil; !slices.ContainsFunc(jobs, func(other *rpcpb.JobInfo) bool { return other.Id == j.Id }) {
+			jobs = append(jobs, j)
+		}
+	}
+	person, role := c.who.Owner()
+	for _, j := range jobs {
+		if role == identity.Submitter && j.Owner != person {
+			return nil, refuse(codes.PermissionDenied, "cancel job %s: it belongs to %q; the token is of %s %q", j.Id, j.Owner, role, person)
+		}
+		if isDone(j) && j.State != rpcpb.JobState_JOB_STATE_CANCELLED {
+			return nil, refuse(codes.FailedPrecondition, "cancel job %s: not possible now: it has ended: %s", j.Id, j.Reason)
+		}
+	}
+	return jobs, nil
+}
+
+// planLimit bounds the time in which the leader reads the stores of a deletion.
+const planLimit = 10 * time.Minute
+
+// PlanDeletion returns what the deletion of jobs would remove, and changes nothing. It returns an
+// error if one of the jobs cannot be deleted.
+func (c *Client) PlanDeletion(ctx context.Context, s Selection) ([]*rpcpb.Deletion, error) {
+	if err := s.Check(); err != nil {
+		return nil, err
+	}
+	long, cancel := context.WithTimeout(ctx, planLimit)
+	defer cancel()
+	out, err := callUpkeep(ctx, c, "delete jobs", func(
+		service rpcpb.UpkeepServiceClient, _ context.Context, req *rpcpb.PlanDeletionRequest, o ...grpc.CallOption,
+	) (*rpcpb.PlanDeletionResponse, error) {
+		return service.PlanDeletion(long, req, o...) // the time of an attempt is too short
+	}, &rpcpb.PlanDeletionRequest{Jobs: s.Jobs, Sweep: s.Sweep})
+	return out.GetJobs(), err
+}
+
+// ErrDeleting says that the deletion of jobs has begun, and that the leader will complete it.
+var ErrDeleting = errors.New("the deletion has begun, and the coordinators continue it")
+
+// DeleteJobs deletes the jobs of a plan, and waits until they are gone.
+func (c *Client) DeleteJobs(ctx context.Context, plan []*rpcpb.Deletion) error {
+	req := &rpcpb.DeleteJobsRequest{}
+	for _, d := range plan {
+		req.Ids = append(req.Ids, d.Id)
+	}
+	for begun := false; len(req.Ids) > 0; begun = true {
+		out, err := callUpkeep(ctx, c, "delete jobs", rpcpb.UpkeepServiceClient.DeleteJobs, req)
+		if err == nil && out.Problem != "" {
+			begun, err = true, fmt.Errorf("delete jobs: %s", out.Problem)
+		}
+		if err != nil && begun {
+			return fmt.Errorf("%w; %w", err, ErrDeleting)
+		} else if err != nil {
+			return err
+		}
+		req.Ids = out.Pending
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// beginDeletion marks jobs, and wakes the chore that completes their deletion.
+func (l *leadership) beginDeletion(jobs []*logpb.Job) error {
+	v, began := l.c.fsm.View(), &logpb.DeletionBegan{}
+	for _, j := range jobs {
+		if !j.Deleting {
+			began.JobIds = append(began.JobIds, j.Id)
+			if v.Job(j.Id) == nil {
+				began.Forgotten = append(began.Forgotten, j)
+			}
+		}
+	}
+	if len(began.JobIds) > 0 {
+		if _, err := l.c.proposeOne(&logpb.Command{Command: &logpb.Command_DeletionBegan{DeletionBegan: began}}); err != nil {
+			return err
+		}
+	}
+	select {
+	case l.deletions <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// completeDeletions is the chore that removes the files of marked jobs, and then the jobs. It plans
+// anew, because jobs may have come since the dry run. The mark keeps later ones out of the stores.
+func (l *leadership) completeDeletions(ctx context.Context) error {
+	v := l.c.fsm.View()
+	var marked []*logpb.Job
+	for j := range v.Jobs() {
+		if j.Deleting {
+			marked = append(marked, j)
+		}
+	}
+	if len(marked) == 0 {
+		return nil
+	}
+	stores := l.c.planStores(ctx, marked, listOthers(v, nil))
+	projects, err := l.planProjects(ctx, stores, listOthers(l.c.fsm.View(), nil))
+	var removals errgroup.Group
+	removals.SetLimit(filesAtOnce)
+	for _, r := range stores {
+		removals.Go(func() error {
+			if r.err = errors.Join(r.err, err); r.err == nil {
+				r.err = l.completeDeletion(ctx, r, projects)
+			}
+			for _, j := range r.jobs {
+				if r.err == nil {
+					l.undeleted.Delete(j.Id)
+					l.oldProjects.Delete(j.Id)
+				} else if ctx.Err() == nil && !errors.Is(r.err, errNotLeader) {
+					l.undeleted.Store(j.Id, state.BoundText(r.err.Error()))
+				}
+			}
+			return r.err
+		})
+	}
+	return removals.Wait()
+}
+
+// completeDeletion deletes the jobs of one store. The store goes last, because the next leader may
+// need it to find the project.
+func (l *leadership) completeDeletion(ctx context.Context, r *storeRemoval, projects map[string]*projectRemoval) error {
+	ended := &logpb.DeletionEnded{}
+	var files []place.Place
+	for _, j := range r.jobs {
+		ended.JobIds = append(ended.JobIds, j.Id)
+		if p := projects[j.Id]; p != nil && p.kept == "" {
+			files = append(files, p.place)
+		}
+		if l.c.hasStores() {
+			files = append(files, place.Of(l.c.cfg.Stores).Join(recordsFolder).Join(recordName(j.Id)))
+		}
+	}
+	for _, f := range files {
+		err := l.c.useStore(ctx, f.Parent(), func(store checkpoints.Store) error { return l.removeFiles(ctx, store, []string{f.Base()}) })
+		if err != nil {
+			return fmt.Errorf("job %s: %w", r.jobs[0].Id, err)
+		}
+	}
+	if err := l.removeStore(ctx, r); err != nil {
+		return fmt.Errorf("job %s: %w", r.jobs[0].Id, err)
+	}
+	_, err := l.c.proposeOne(&logpb.Command{Command: &logpb.Command_DeletionEnded{DeletionEnded: ended}})
+	return err
+}
+
+// expireJobs is the chore that begins to delete the jobs that ended more than Config.KeepEnded ago.
+// A job that another one needs waits.
+func (l *leadership) expireJobs(ctx context.Context) error {
+	v, limit := l.c.fsm.View(), l.c.cfg.Now().Add(-l.c.cfg.KeepEnded).UnixMilli()
+	var expired []*logpb.Job
+	for j := range v.Jobs() {
+		if state.Ended(j) && !j.Deleting && j.EndedMs < limit && len(expired) < maxDeleted {
+			expired = append(expired, j)
+		}
+	}
+	if len(expired) == 0 || !v.HasUpkeep() {
+		return nil
+	}
+	var free []*logpb.Job
+	var problem error
+	for _, r := range l.c.planStores(ctx, expired, listOthers(v, expired)) {
+		if r.err == nil {
+			free = append(free, r.jobs...)
+		} else if !errors.Is(r.err, state.ErrState) {
+			problem = r.err
+		}
+	}
+	// A job may have been retried, and have ended again, while the stores were read.
+	v = l.c.fsm.View()
+	free = slices.DeleteFunc(free, func(j *logpb.Job) bool { return v.Job(j.Id).GetEndedMs() != j.EndedMs })
+	for _, j := range free {
+		l.c.cfg.Log.Info("deleting a job that has expired", "job", j.Id, "owner", j.Owner, "store", j.Demand.Store)
+	}
+	return errors.Join(problem, l.beginDeletion(free))
+}

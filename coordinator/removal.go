@@ -1,0 +1,238 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// storeRemoval says what a deletion does to one store. A dry run and the deletion make it alike.
+type storeRemoval struct {
+	place place.Place  // spelled below Config.Stores, if it lies there
+	jobs  []*logpb.Job // that are deleted, and have this store
+	err   error        // why these jobs cannot be deleted now
+
+	kept  string             // why the files stay; empty: they are removed
+	heir  *claim.Claim       // replaces the claim of a store that stays, or nil
+	files []checkpoints.Info // to remove, without the claim
+	alone bool               // no other files lie in or below the place
+}
+
+// locateStore returns the place of a URL without links, other than those in Config.Stores itself.
+func (c *Coordinator) locateStore(url string) place.Place {
+	root := place.Of(c.cfg.Stores)
+	return place.Of(url).Resolve().Move(root.Resolve(), root)
+}
+
+// planStores decides about the stores of the jobs that are deleted. others are the jobs that stay.
+func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job) (removals []*storeRemoval) {
+	byPlace := map[place.Place]*storeRemoval{}
+	for _, j := range jobs {
+		p := c.locateStore(j.Demand.Store)
+		if byPlace[p] == nil {
+			byPlace[p] = &storeRemoval{place: p}
+			removals = append(removals, byPlace[p])
+		}
+		byPlace[p].jobs = append(byPlace[p].jobs, j)
+	}
+	users, readers := map[place.Place][]*logpb.Job{}, map[place.Place]*logpb.Job{}
+	for _, j := range others {
+		if p := c.locateStore(j.Demand.Store); byPlace[p] != nil {
+			users[p] = append(users[p], j)
+		}
+		for _, source := range listNeeded(j) {
+			p := c.locateStore(source)
+			if checkpoints.IsDir(p.Base()) {
+				p = p.Parent()
+			}
+			readers[p] = j
+		}
+	}
+	var reads errgroup.Group
+	reads.SetLimit(filesAtOnce)
+	for _, r := range removals {
+		reads.Go(func() error {
+			if r.err = c.planStore(ctx, r, users[r.place]); r.err != nil {
+				r.err = fmt.Errorf("job %s: store %s: %w", r.jobs[0].Id, r.place, r.err)
+			}
+			// A worker looks for a checkpoint in the place that a job names, and below it.
+			for p := r.place; r.err == nil && len(r.files) > 0 && p.Below(place.Of(c.cfg.Stores)); p = p.Parent() {
+				if reader := readers[p]; reader != nil {
+					r.err = fmt.Errorf("job %s: %w: job %s of %s starts from its checkpoint, and has not ended",
+						r.jobs[0].Id, state.ErrState, reader.Id, reader.Owner)
+				}
+			}
+			return nil
+		})
+	}
+	_ = reads.Wait() // each removal has its error
+	return removals
+}
+
+// listNeeded returns the runs and checkpoints that a job may still read. It needs them until it
+// ends, since its own checkpoints may turn out to be damaged.
+func listNeeded(j *logpb.Job) (urls []string) {
+	if state.Ended(j) {
+		return nil
+	}
+	spec, _ := job.FromCanonical(j.Spec) // the coordinators have checked it
+	return slices.DeleteFunc([]string{j.ResumeUrl, spec.What.Start.From}, func(url string) bool { return url == "" })
+}
+
+// planStore reads a store and decides about it. users are the remaining jobs that name it.
+func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*logpb.Job) error {
+	if !c.managesStore(r.place) {
+		r.kept = "it is not below the coordinators' --stores"
+		return nil
+	}
+	store, err := c.cfg.OpenStore(ctx, r.place.String())
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	all, err := store.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	files := listOwnFiles(all)
+	held, err := claim.Read(ctx, store)
+	if err != nil && !checkpoints.IsDamage(err) {
+		return err
+	}
+	holder := slices.IndexFunc(r.jobs, func(j *logpb.Job) bool { return j.Id == held.Job && j.Owner == held.Owner })
+	// Another person's job that was refused this store has nothing in it.
+	users = slices.DeleteFunc(users, func(j *logpb.Job) bool {
+		return j.Owner != r.jobs[max(holder, 0)].Owner && state.Ended(j) && !state.IsArchived(j) && len(j.Checkpoints) == 0
+	})
+	switch {
+	case errors.Is(err, checkpoints.ErrCorrupt):
+		r.kept = "its " + claim.FileName + " is damaged"
+	case err == nil && holder < 0:
+		r.kept = fmt.Sprintf("it belongs to job %.100q", held.Job)
+	case len(users) > 0:
+		r.kept = "job " + users[len(users)-1].Id + " has it too"
+		for _, j := range users {
+			if holder >= 0 && j.Owner == held.Owner { // so that the store goes with its last job
+				r.heir, held.Job = &held, j.Id
+			}
+		}
+	case err != nil && !hasWritten(r, files):
+		r.kept = "it has no " + claim.FileName + ", and may have files of another job"
+	default:
+		r.files = files
+		r.alone = len(files) == len(all) || err == nil && len(files) == len(all)-1
+	}
+	return nil
+}
+
+// managesStore reports whether the coordinators may read and remove the store at a place.
+func (c *Coordinator) managesStore(p place.Place) bool {
+	root := place.Of(c.cfg.Stores)
+	return c.hasStores() && p.Below(root) && !p.Within(root.Join(reservedFolder))
+}
+
+// listOwnFiles returns the files that workers have written into a store. A folder with a claim is
+// another store.
+func listOwnFiles(all []checkpoints.Info) []checkpoints.Info {
+	inner := map[string]bool{}
+	for _, f := range all {
+		if dir, name := path.Split(f.Name); name == claim.FileName {
+			inner[dir] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(f checkpoints.Info) bool {
+		dir, _ := path.Split(f.Name)
+		return !isJobFile(f.Name) || inner[dir]
+	})
+}
+
+// hasWritten reports whether the files of a store without a claim, as earlier versions left it, are
+// those of the deleted jobs: the store was new for one of them, or they list each checkpoint in it.
+func hasWritten(r *storeRemoval, files []checkpoints.Info) bool {
+	listed, trained := map[string]bool{}, false
+	for _, j := range r.jobs {
+		if j.Id == r.place.Base() {
+			return true
+		}
+		for _, c := range state.ListCheckpoints(j) {
+			listed[c.Directory] = true
+		}
+		trained = trained || len(j.Generations) > 0 || len(listed) > 0
+	}
+	return !slices.ContainsFunc(files, func(f checkpoints.Info) bool {
+		return !trained || isManifest(f) && !listed[path.Dir(f.Name)]
+	})
+}
+
+func isManifest(f checkpoints.Info) bool { return path.Base(f.Name) == checkpoints.ManifestName }
+
+// removeStore carries out a removal. The manifests go first, so that no reader finds half a
+// checkpoint. The claim goes last, so that the next leader decides as this one has.
+func (l *leadership) removeStore(ctx context.Context, r *storeRemoval) error {
+	if r.heir != nil {
+		return l.c.useStore(ctx, r.place, func(store checkpoints.Store) error { return claim.Write(ctx, store, *r.heir, false) })
+	}
+	if r.kept != "" {
+		return nil
+	}
+	// Through the store of all stores, the emptied folders go too.
+	root := place.Of(l.c.cfg.Stores)
+	prefix := strings.TrimPrefix(r.place.String()[len(root.String()):], "/") + "/"
+	var manifests, rest []string
+	for _, f := range r.files {
+		if isManifest(f) {
+			manifests = append(manifests, prefix+f.Name)
+		} else {
+			rest = append(rest, prefix+f.Name)
+		}
+	}
+	return l.c.useStore(ctx, root, func(store checkpoints.Store) error {
+		if s, ok := store.(checkpoints.Sweeper); ok && r.alone {
+			// Unfinished writes need another permission in S3, and are no reason to keep a job.
+			_, _ = s.Sweep(ctx, prefix, time.Now())
+		}
+		for _, names := range [][]string{manifests, rest, {prefix + claim.FileName}} {
+			if err := l.removeFiles(ctx, store, names); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// removeFiles removes files while this node leads. After the next leader has ended the deletion, a
+// new job may have files of the same names.
+func (l *leadership) removeFiles(ctx context.Context, store checkpoints.Store, names []string) error {
+	for _, name := range names {
+		if err := cmp.Or(ctx.Err(), l.confirm()); err != nil {
+			return err
+		}
+		if err := store.Delete(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Coordinator) useStore(ctx context.Context, p place.Place, use func(checkpoints.Store) error) error {
+	store, err := c.cfg.OpenStore(ctx, p.String())
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return use(store)
+}

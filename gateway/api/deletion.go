@@ -1,0 +1,55 @@
+package api
+
+import (
+	"github.com/ringleader-dev/ringleader/internal/sweep"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// Deletion says what is removed with one job.
+type Deletion struct {
+	ID      string   `json:"id"`
+	Key     string   `json:"key"`
+	Store   Removal  `json:"store"`
+	Archive *Removal `json:"archive,omitempty"` // of its project
+}
+
+// Removal says what happens to the files at one place.
+type Removal struct {
+	URL     string `json:"url"`
+	Removed bool   `json:"removed"`
+	Bytes   int64  `json:"bytes"`            // a place that several jobs name counts for the first
+	Reason  string `json:"reason,omitempty"` // why the files stay
+}
+
+// DescribeDeletions converts the plan that coordinators send. The result is not nil.
+func DescribeDeletions(plan []*rpcpb.Deletion) []Deletion {
+	describe := func(r *rpcpb.Removal) Removal {
+		return Removal{r.GetUrl(), r.GetKept() == "", r.GetBytes(), r.GetKept()}
+	}
+	list := make([]Deletion, len(plan))
+	for i, d := range plan {
+		list[i] = Deletion{ID: d.Id, Key: d.Key, Store: describe(d.Store)}
+		if d.Archive != nil {
+			list[i].Archive = new(describe(d.Archive))
+		}
+	}
+	return list
+}
+
+// Label returns the job's id, and its key if a person has chosen one.
+func (d Deletion) Label() string {
+	if key := sweep.ChosenKey(d.Key); key != "" {
+		return d.ID + " (" + key + ")"
+	}
+	return d.ID
+}
+
+// SumRemoved returns the bytes that deletions remove.
+func SumRemoved(list []Deletion) (bytes int64) {
+	for _, d := range list {
+		if bytes += d.Store.Bytes; d.Archive != nil {
+			bytes += d.Archive.Bytes
+		}
+	}
+	return bytes
+}
