@@ -33,7 +33,7 @@ type leadership struct {
 
 	deletions   chan struct{} // shared; wakes the chore that completes deletions
 	undeleted   sync.Map      // shared; by job: why the last attempt at its deletion failed
-	oldProjects sync.Map      // shared; by job that an earlier version has archived: see findProject
+	oldProjects sync.Map      // shared; by job: see findProject
 
 	decisions int                  // how often the scheduler was asked in this term
 	due       bool                 // something has changed that the scheduler should see

@@ -130,7 +130,7 @@ func TestBadRequests(t *testing.T) {
 		{"PUT", "/v1/queues/a%20b", `{}`, 400, "want"},
 		{"DELETE", "/v1/queues/ads", "", 404, "ads"},
 		{"DELETE", "/v1/jobs", "", 405, "want GET, POST"},
-		{"DELETE", "/v1/jobs/job-none", "", 405, "want GET, PATCH"},
+		{"PUT", "/v1/jobs/job-none", "", 405, "want GET, PATCH"},
 		{"GET", "/v1/job", "", 404, "openapi.json"},
 		{"GET", "/metrics", "", 404, "no metrics"},
 	} {

@@ -46,8 +46,8 @@ func readKind(j api.Job) jobKind {
 	return kind
 }
 
-// commonKind returns the words that are true for all jobs. Only jobs with a score decide the metric,
-// if there are any. alike reports that they have the same one.
+// commonKind returns the words that are true for all jobs. Only jobs with a score decide the
+// metric, if there are any. alike reports that they have the same one.
 func commonKind(jobs []api.Job) (common jobKind, alike bool) {
 	if scored := slices.DeleteFunc(slices.Clone(jobs), func(j api.Job) bool { return math.IsNaN(findBestValue(j)) }); len(scored) > 0 {
 		jobs = scored
@@ -58,7 +58,7 @@ func commonKind(jobs []api.Job) (common jobKind, alike bool) {
 		if i > 0 && (kind.Score != common.Score || kind.Examples != common.Examples) {
 			return anyKind, false
 		}
-		// A loss that has been below 0 all the time counts as negated, unless another job's is above 0.
+		// A loss that stays below 0 counts as negated, unless another job's is above 0.
 		kind.Lowest = kind.Lowest || common.Lowest
 		common = kind
 	}

@@ -75,7 +75,8 @@ func (g *Gateway) showUsage(w http.ResponseWriter, r *http.Request, s *session) 
 	}})
 }
 
-// newUsageTable puts the newest day first, or else the most hours. unnamed stands for an empty name.
+// newUsageTable puts the newest day first, or else the most hours. unnamed is the text of
+// an empty name.
 func newUsageTable(rows []*rpcpb.Usage, group, unnamed string) usageTable {
 	t := usageTable{Title: group, Most: map[string]float64{}}
 	for _, u := range api.SumUsage(rows, group) {

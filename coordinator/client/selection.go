@@ -49,8 +49,8 @@ func (c *Client) CancelJobs(ctx context.Context, s Selection, dryRun bool) (jobs
 		if j, err = c.Control(ctx, j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL); err == nil {
 			j.Spec, j.Events = nil, nil // as in a list
 			cancelled = append(cancelled, j)
-		} else if s.Sweep == "" || status.Code(err) != codes.FailedPrecondition { // else it has just ended
-			break
+		} else if s.Sweep == "" || status.Code(err) != codes.FailedPrecondition {
+			break // a job of a sweep that has just ended is no error
 		}
 		err = nil
 	}

@@ -96,8 +96,8 @@ func ListCheckpoints(j *logpb.Job) []*logpb.Checkpoint {
 	}
 }
 
-// ProjectOf returns the job's what.program.archive. It is empty without a project, and if an earlier
-// version has archived the job.
+// ProjectOf returns the job's what.program.archive. It is empty without a project, and if an
+// earlier version has archived the job.
 func ProjectOf(j *logpb.Job) string {
 	var spec struct {
 		What struct{ Program struct{ Archive string } }

@@ -12,7 +12,7 @@ type index struct {
 	ids    table[string, uint64] // by job id
 	keys   table[string, uint64] // by idempotency key
 	seats  table[string, Seat]   // by the id of each member of a live job's gang
-	stores table[string, int]    // by each of listPlaces: how often unfinished jobs and deletions name it
+	stores table[string, int]    // by each of listPlaces: its unfinished jobs and deletions
 
 	unfinished, archived int // numbers of jobs
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// CountEvery is how often the leader proposes UsageCounted while there are gangs.
 	CountEvery = time.Minute
-	// maxUncounted bounds the time that counts between two entries. Gangs train on without a leader,
-	// but after a long time without one the whole cluster was probably down.
+	// maxUncounted bounds the time that counts between two entries. Gangs train on without a
+	// leader, but after a long time without one the whole cluster was probably down.
 	maxUncounted = 10 * time.Minute
 	dayMs        = 86_400_000
 )
