@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // Files in the folder of a build.
@@ -52,9 +54,9 @@ func (c Cache) resolve(ctx context.Context, l *Layout, made recipe, r *Request) 
 		if pin == nil || strings.Contains(line, folder.Path) {
 			continue
 		}
-		packages += line
+		packages += printable.RemoveLogins(line)
 		if preferred != "" && !strings.Contains("\n"+preferred, "\n"+pin[1]+strings.TrimSpace(pin[2])) {
-			changed = append(changed, pin[1]+strings.TrimSpace(pin[2]))
+			changed = append(changed, printable.HideCredentials(pin[1]+strings.TrimSpace(pin[2])))
 		}
 	}
 	if changed != nil {
@@ -66,8 +68,9 @@ func (c Cache) resolve(ctx context.Context, l *Layout, made recipe, r *Request) 
 // createShared writes the files of a recipe, and makes an environment without packages.
 func (r runner) createShared(ctx context.Context, made recipe) error {
 	files := maps.Clone(made.files)
-	files[packagesName], files[commitsName] = []byte(made.packages), nil
-	for line := range strings.Lines(made.packages) {
+	packages := made.restoreLogins()
+	files[packagesName], files[commitsName] = []byte(packages), nil
+	for line := range strings.Lines(packages) {
 		// As a constraint, a commit conflicts with a branch that has moved on. It must override.
 		if strings.Contains(line, " @ git+") {
 			files[commitsName] = append(files[commitsName], line...)

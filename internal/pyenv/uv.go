@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -33,7 +32,7 @@ type runner struct {
 	home   string         // gets the environment, the downloads, and a Python if uv needs one
 	dir    string         // in which uv runs
 	access sandbox.Access // beside home
-	lock   *os.File       // uv inherits it, so the lock outlives a killed worker; may be nil
+	lock   *os.File       // uv inherits it, so the lock lasts until uv has ended; may be nil
 }
 
 func (r runner) venv() string { return filepath.Join(r.home, venvName) }
@@ -47,7 +46,7 @@ const maxComplaint = 800
 // Error makes one line of a complaint. It keeps the beginning, which names the package, and the
 // end, which has the cause.
 func (c complaint) Error() string {
-	text := []rune(printable.Escape(strings.Join(strings.Fields(string(c)), " ")))
+	text := []rune(printable.Escape(strings.Join(strings.Fields(printable.HideCredentials(string(c))), " ")))
 	if len(text) > maxComplaint {
 		text = slices.Concat(text[:maxComplaint/2], []rune(" ... "), text[len(text)-maxComplaint/2:])
 	}
@@ -110,8 +109,6 @@ func (r runner) runOnce(ctx context.Context, args []string) (string, error) {
 	if r.lock != nil {
 		cmd.ExtraFiles = []*os.File{r.lock}
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	var out, printed bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &printed
