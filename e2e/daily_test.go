@@ -134,6 +134,35 @@ func TestStartFrom(t *testing.T) {
 	}
 }
 
+// TestHoliday: the loop goes on through a day without actions, also if it is the first one.
+func TestHoliday(t *testing.T) {
+	slowtest.Mark(t)
+	s := newShop(t)
+	noError(t, os.WriteFile(s.path("closed.csv"), []byte("user,time,item,kind,taste\n"), 0o644))
+	mustRun(t, "data", "add", s.data(0), s.path("closed.csv"), "--out", s.data(1))
+	mustRun(t, "local", "--job", s.job, "--set", "what.data="+s.data(1), "--start-from", s.run(0), "--dir", s.run(1))
+	if text := mustRun(t, "checkpoint", "choose-terms", s.run(1), "--data", s.data(1)); !strings.Contains(text, "no day yet") {
+		t.Error(text)
+	}
+}
+
+// TestZeroMeansZero: flags whose 0 is not their default.
+func TestZeroMeansZero(t *testing.T) {
+	slowtest.Mark(t)
+	dir := t.TempDir()
+	log := filepath.Join(dir, "log.csv")
+	noError(t, os.WriteFile(log, []byte("user,time,item,kind\na,2024-01-01,x,buy\na,2024-01-05,y,view\na,2024-01-09,x,buy\n"), 0o644))
+	for flags, want := range map[string]string{
+		"--eval-days 0": "no evaluation", "--min-item-users 0": "2 items",
+		"--eval-days 0 --cut 2024-01-04": "want days to evaluate", "--labels click": "want --requests",
+	} {
+		args := []string{"data", "import", log, "--out", t.TempDir(), "--action", "kind", "--positive", "buy"}
+		if stdout, stderr, _ := runProgram(t, append(args, strings.Fields(flags)...)...); !strings.Contains(stdout+stderr, want) {
+			t.Errorf("%s: %s%s; want %q", flags, stdout, stderr, want)
+		}
+	}
+}
+
 // TestProgramStartsFrom: with a learning rate near 0, a program ends with the weights of its start.
 func TestProgramStartsFrom(t *testing.T) {
 	slowtest.Mark(t)

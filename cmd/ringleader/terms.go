@@ -44,7 +44,10 @@ func printTerms(w io.Writer, t *runs.StoredTerms) error {
 		users += d.Users
 	}
 	day := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
-	text := fmt.Sprintf("scored      %d users, from %s to %s\n", users, day(t.Days[0].FromMS), day(t.Days[len(t.Days)-1].UntilMS))
+	text := "scored      no day yet\n"
+	if n := len(t.Days); n > 0 {
+		text = fmt.Sprintf("scored      %d users, from %s to %s\n", users, day(t.Days[0].FromMS), day(t.Days[n-1].UntilMS))
+	}
 	if all := t.Terms; all == nil {
 		text += "weights     none yet: too few users\n"
 	} else {
