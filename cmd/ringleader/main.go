@@ -19,6 +19,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
@@ -43,7 +44,9 @@ func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), endingSignals()...)
 	defer stop()
 	root := newRoot()
-	root.SetErr(stderr)
+	// No text of a user or of another machine may give orders to the terminal.
+	root.SetOut(&printable.Writer{To: os.Stdout})
+	root.SetErr(&printable.Writer{To: stderr})
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
@@ -68,7 +71,7 @@ func endingSignals() []os.Signal {
 func newDaemonLog() *slog.Logger {
 	signal.Ignore(syscall.SIGPIPE)
 	if logFormat == logJSON {
-		return daemonlog.NewJSON(stderr)
+		return daemonlog.NewJSON(&printable.Writer{To: stderr})
 	}
 	return daemonlog.New(stderr)
 }
@@ -97,10 +100,10 @@ func reportError(err error) {
 	// errors.Join puts each error on a line of its own.
 	text := strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; ")
 	if logFormat == logJSON {
-		slog.New(slog.NewJSONHandler(stderr, nil)).Error(text)
+		slog.New(slog.NewJSONHandler(&printable.Writer{To: stderr}, nil)).Error(text)
 		return
 	}
-	fmt.Fprintln(stderr, "ringleader:", text)
+	fmt.Fprintln(&printable.Writer{To: stderr}, "ringleader:", text)
 }
 
 // exitCode returns the exit code for the error of a command.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -14,11 +15,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // newDisplay returns a display of progress on w. On a terminal the display redraws its line.
 func newDisplay(w io.Writer) *progress.Display {
+	w = printable.Unwrap(w) // the display moves the cursor, and cleans its texts itself
 	f, ok := w.(interface{ Fd() uintptr })
 	return progress.New(w, ok && term.IsTerminal(int(f.Fd())), time.Now)
 }
@@ -49,7 +52,7 @@ func printList[T any](out io.Writer, asJSON bool, list []T, header string, row f
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, header)
 	for _, x := range list {
-		fmt.Fprintln(t, row(x))
+		fmt.Fprintln(t, strings.ReplaceAll(row(x), "\n", `\n`))
 	}
 	return t.Flush()
 }

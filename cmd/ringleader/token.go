@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -43,7 +44,7 @@ func tokenNew() *cobra.Command {
 // printSecret prints a key or token. If standard output is a file, only its user can read the file
 // afterwards.
 func printSecret(w io.Writer, s identity.Secret) error {
-	if f, ok := w.(*os.File); ok {
+	if f, ok := printable.Unwrap(w).(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			if err := f.Chmod(0o600); err != nil {
 				return err
