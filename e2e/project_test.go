@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"archive/zip"
 	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"os/user"
@@ -253,11 +255,42 @@ func TestResearcherWithAToken(t *testing.T) {
 func checkProjectRefusals(t *testing.T, owner, other laptop, archive string) {
 	other.wantRefusal(fmt.Sprintf(`api --json '{"job": {"what": {"steps": 1, "program": {"file": "a.py", "source": "1", "archive": %q}}}}' $URL/v1/jobs`, archive),
 		"is no project of")
+	checkProjectDownload(t, owner, other)
 	owner.wantRefusal(`api -F job=@job.yaml -F set=what.program.source=1 $URL/v1/jobs`, "no project was uploaded")
 	owner.wantRefusal(`tar cP --transform 's,^net,../net,' train.py net | api -F job=@job.yaml -F project=@- $URL/v1/jobs`, "../net", "want names below")
 	owner.wantRefusal(`api -F job=@job.yaml -F folder=@job.yaml $URL/v1/jobs`, "job, project, set, resume, fork")
 	noError(t, os.WriteFile(owner.dir+"/net/line.py", []byte(studyFiles["net/line.py"]+"# edited\n"), 0o644))
 	owner.wantRefusal(`ringleader job submit job.yaml --resume command`, "changed: net/line.py", "--fork")
+}
+
+// checkProjectDownload compares the project of the job "command" with its folder, and with the list
+// of a dry run.
+func checkProjectDownload(t *testing.T, owner, other laptop) {
+	listed := owner.mustRun(`RINGLEADER_COORDINATORS= ringleader job submit job.yaml --dry-run 2>/dev/null`)
+	owner.mustRun(`ringleader job download command --dir $HOME/copy; api -o $HOME/copy.zip $URL/v1/jobs/command/project`)
+	archive, err := zip.OpenReader(owner.home + "/copy.zip")
+	noError(t, err)
+	defer archive.Close()
+	want := ""
+	for _, name := range []string{"data/x.txt", "net/line.py", "pyproject.toml", "train.py", "uv.lock"} {
+		original, err := os.ReadFile(filepath.Join(owner.dir, name))
+		noError(t, err)
+		want += fmt.Sprintf("%9d  %s\n", len(original), name)
+		for _, copied := range []fs.FS{archive, os.DirFS(owner.home + "/copy")} {
+			if got, err := fs.ReadFile(copied, name); err != nil || !bytes.Equal(got, original) {
+				t.Errorf("the download has %q as %s: %v", got, name, err)
+			}
+		}
+	}
+	if listed != want {
+		t.Errorf("the dry run lists\n%swant\n%s", listed, want)
+	}
+	if page := owner.mustRun(`api -L $URL/jobs/command`); !strings.Contains(page, `/project">Download the project`) {
+		t.Errorf("the job's page has no link to the project:\n%s", page)
+	}
+	owner.wantRefusal(`ringleader job download command --dir $HOME/copy`, "want a new directory")
+	other.wantRefusal(`ringleader job download command --dir $HOME/copy`, "another person")
+	other.wantRefusal(`api $URL/v1/jobs/command/project`, "403", "another person")
 }
 
 // TestResumeOfAProject: a resumed run keeps the versions that its first part has resolved. After an

@@ -115,6 +115,7 @@ func (g *Gateway) newRoutes() http.Handler {
 		"GET /v1/jobs/{id}/events":      streamEvents,
 		"GET /v1/jobs/{id}/series":      inJSON(g.getSeries),
 		"GET /v1/jobs/{id}/logs":        g.getLogs,
+		"GET /v1/jobs/{id}/project":     g.getProject,
 		"GET /v1/jobs/{id}/weights":     g.getWeights,
 		"GET /v1/workers":               inJSON(listWorkers),
 		"POST /v1/workers/{id}/drain":   inJSON(drainWorker),

@@ -13,6 +13,8 @@ type specText struct {
 	Spec   string // indented JSON; empty: the job has none any more
 	File   string // of the program, if there is one
 	Source string
+
+	HasProject bool // that can be downloaded
 }
 
 // showSpec returns the text of a canonical spec. Of a program it leaves out the fields that only
@@ -20,7 +22,7 @@ type specText struct {
 func showSpec(canonical []byte) (text specText) {
 	if spec, err := job.FromCanonical(canonical); err == nil && spec.What.HasProgram() {
 		w := &spec.What
-		text.File, text.Source = w.Program.File, w.Program.Source
+		text.File, text.Source, text.HasProject = w.Program.File, w.Program.Source, w.Program.Archive != ""
 		hidden := []string{"what.model", "what.loss", "what.negatives", "what.precision", "what.program.source"}
 		if w.Data == "" {
 			hidden = append(hidden, "what.data")

@@ -1,10 +1,22 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
 
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -43,4 +55,78 @@ func (s *submitter) sendProject(ctx context.Context, program *job.Program) error
 	}
 	uploaded.Attach(program, uploaded.url)
 	return nil
+}
+
+// listTravellingFiles is job submit --dry-run. It calls no coordinator, and runs no program.
+func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error {
+	if s.wait || len(s.sweep) > 0 {
+		return exitcode.With(exitcode.Usage, errors.New("--dry-run lists the files of one job: want no --wait and no --sweep"))
+	}
+	spec, notes, err := backends.ReadJob(file, s.set)
+	if err != nil {
+		return err
+	}
+	out, warn, program := cmd.OutOrStdout(), cmd.ErrOrStderr(), spec.What.Program
+	printNotes(warn, notes)
+	listFile := func(name string, size int) { fmt.Fprintf(out, "%9d  %s\n", size, printable.Escape(name)) }
+	switch {
+	case !spec.What.HasProgram() || program.Archive != "":
+		fmt.Fprintln(warn, "no files travel with this job; nothing was submitted")
+	case program.Project == "":
+		listFile(filepath.Base(program.File), len(program.Source))
+		fmt.Fprintln(warn, "only the program's file travels, since the job has no what.program.project; nothing was submitted")
+	default:
+		files, err := project.Collect(program)
+		if err != nil {
+			return exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
+		}
+		for name, size := range files.ListFiles() {
+			listFile(name, size)
+		}
+		printNotes(warn, files.Notes)
+		count, size := files.Size()
+		fmt.Fprintf(warn, "%d files, %d KiB; nothing was submitted\n", count, (size+1023)>>10)
+	}
+	return nil
+}
+
+func jobDownload() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{
+		Use: "download ID", Short: "Write the project of a job into a new directory",
+		Long:    "The project has the files that travelled with the job. Its owner and administrators can get it.",
+		Example: "  ringleader job download job-abcdefghij --dir study",
+	}
+	cmd.Flags().StringVar(&dir, "dir", "", "DIR: new directory for the files (required)")
+	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
+		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+			return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: it exists; want a new directory", dir))
+		}
+		j, err := cl.Get(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		spec, err := job.FromCanonical(j.Spec)
+		if err != nil {
+			return err
+		}
+		url := spec.What.Program.Archive
+		if url == "" {
+			return exitcode.With(exitcode.Input, fmt.Errorf("job %s has no project; `ringleader job show %[1]s --json` has all that was submitted", j.Id))
+		}
+		var packed bytes.Buffer
+		if err := cl.ReadProject(ctx, url, &packed); err != nil {
+			return err
+		}
+		files, err := project.Read(&packed, path.Base(url))
+		if err == nil {
+			err = files.UnpackNew(dir)
+		}
+		if err != nil {
+			return exitcode.With(exitcode.Input, err)
+		}
+		count, _ := files.Size()
+		_, err = fmt.Fprintf(out, "wrote %d files into %s\n", count, dir)
+		return err
+	})
 }

@@ -23,7 +23,7 @@ type submitFlags struct {
 	set, sweep         []string
 	key, resume, start string
 	fork, retry        bool
-	onWorker           bool
+	onWorker, dryRun   bool
 	wait               bool
 	waiting            waitFlags
 }
@@ -50,6 +50,9 @@ prints all ids. --key then names the sweep.`,
 			if err := s.checkFlags(); err != nil {
 				return exitcode.With(exitcode.Usage, err)
 			}
+			if s.dryRun {
+				return s.listTravellingFiles(cmd, args[0])
+			}
 			to, err := s.newSubmitter(cmd.Context(), cmd.ErrOrStderr())
 			if err != nil {
 				return err
@@ -74,6 +77,7 @@ prints all ids. --key then names the sweep.`,
 	f.StringVar(&s.key, "key", "", "NAME: unique name of the job, which makes a repeated submission harmless")
 	f.BoolVar(&s.retry, "retry", false, "continue the job with this --key if it has failed or was cancelled")
 	f.BoolVar(&s.onWorker, "open-on-worker", false, "let a worker open the job even if this machine could, for example with other versions of Python's packages")
+	f.BoolVar(&s.dryRun, "dry-run", false, "list the files that would travel with the job, and submit nothing")
 	addSetFlag(cmd, &s.set)
 	f.StringArrayVar(&s.sweep, "sweep", nil, "FIELD=VALUE,...: submit a job for each value; commas in brackets or quotes belong to the value (repeatable)")
 	f.StringVar(&s.start, "start-from", "", startUsage)

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -63,4 +65,35 @@ func (c *Client) storeProjectAt(ctx context.Context, addr, digest string, pack f
 	}
 	_, err = stream.CloseAndRecv()
 	return found.Url, err
+}
+
+// ReadProject writes the zip file at a job's what.program.archive. The coordinators read it for the
+// person who has uploaded it, and for administrators.
+func (c *Client) ReadProject(ctx context.Context, url string, to io.Writer) error {
+	cluster, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	conn, err := c.connectionTo(cluster.LeaderAddress)
+	if err != nil {
+		return err
+	}
+	ctx, silence, stop := boundSilence(ctx, storeSilence)
+	defer stop()
+	stream, err := rpcpb.NewProjectServiceClient(conn).ReadProject(ctx, &rpcpb.ReadProjectRequest{Url: url})
+	for err == nil {
+		var part *rpcpb.ReadProjectResponse
+		silence.Reset(storeSilence)
+		if part, err = stream.Recv(); err == nil {
+			silence.Stop() // the writer may be slow
+			_, err = to.Write(part.Data)
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	if status.Code(err) == codes.Unimplemented {
+		err = status.Error(codes.Unimplemented, "the coordinators are of a version that sends no projects")
+	}
+	return fmt.Errorf("download the project: %w", cmp.Or(context.Cause(ctx), explainError(err)))
 }

@@ -23,6 +23,7 @@ var permissions = map[string][]Role{
 	rpcpb.StoreService_ReadFile_FullMethodName:         {Submitter, Admin},
 
 	rpcpb.ProjectService_FindProject_FullMethodName:  {Submitter, Admin},
+	rpcpb.ProjectService_ReadProject_FullMethodName:  {Submitter, Admin},
 	rpcpb.ProjectService_StoreProject_FullMethodName: {Submitter, Admin},
 
 	rpcpb.UpkeepService_PlanDeletion_FullMethodName: {Submitter, Admin},

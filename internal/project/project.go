@@ -3,10 +3,12 @@
 package project
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"path"
@@ -70,6 +72,17 @@ func (p *Project) Size() (files int, bytes int64) {
 	return len(p.files), bytes
 }
 
+// ListFiles yields the name and the size in bytes of each file, sorted by name.
+func (p *Project) ListFiles() iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		for _, name := range p.listNames() {
+			if !yield(name, len(p.files[name].content)) {
+				return
+			}
+		}
+	}
+}
+
 // Digest returns the SHA-256, in hex, of the names, modes and hashes of the files. It does not
 // depend on how they were packed.
 func (p *Project) Digest() string {
@@ -125,6 +138,20 @@ func (p *Project) Unpack(dir string) (err error) {
 		}
 	}
 	return nil
+}
+
+// UnpackNew writes the files into a new folder, whole or not at all.
+func (p *Project) UnpackNew(dir string) error {
+	dir = filepath.Clean(dir)
+	unfinished := filepath.Join(filepath.Dir(dir), ".unfinished-"+rand.Text())
+	err := os.MkdirAll(unfinished, 0o777)
+	if err == nil {
+		err = p.Unpack(unfinished)
+	}
+	if err == nil {
+		err = os.Rename(unfinished, dir)
+	}
+	return errors.Join(err, os.RemoveAll(unfinished))
 }
 
 // checkName refuses a name that could lead out of a folder, or that no list could show.
