@@ -56,6 +56,11 @@ CUT_EVERY ?= 1
 test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write; 15 minutes (CUT_EVERY=10: at every tenth)
 	go test ./e2e/fates -count=1 -timeout 2h -run TestEveryCut -cut-every $(CUT_EVERY)
 
+CLUSTERS ?= 500
+.PHONY: test-scheduler
+test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
+	go test ./coordinator/schedule -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
+
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
@@ -77,7 +82,7 @@ test: deps ## run the quick tests, with whole clusters and kills; the first run 
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
 .PHONY: test-all
-test-all: test-python test-race test-cuda chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
+test-all: test-python test-race test-cuda test-scheduler chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
 
 .PHONY: test-python

@@ -156,6 +156,8 @@ func (a *allocator) takeTurn(c *claim, step int) bool {
 	switch need := c.minSize() - c.size; {
 	case c.ends || len(c.gives) > 0:
 		return false
+	case c.size == 0 && a.lendResolver(c):
+		return false
 	case need > 0:
 		return a.serveJob(c, need) && c.size >= c.minSize()
 	}
@@ -167,6 +169,17 @@ func (a *allocator) takeTurn(c *claim, step int) bool {
 	for c.size < goal && c.takes && a.takeMembers(c, c.group, 1) {
 	}
 	return c.size == goal && goal < c.maxSize()
+}
+
+// lendResolver gives one free worker to a job whose packages have to be resolved, and reports
+// whether it did. That may take hours, in which the job keeps no other workers from later jobs.
+func (a *allocator) lendResolver(c *claim) bool {
+	if !c.Demand.Builds || !state.WaitsForPin(c.Job) || a.countRoom(c) < 1 {
+		return false
+	}
+	c.group, _ = a.chooseGroup(c, usable)
+	a.takeFree(c, 1)
+	return c.size > 0
 }
 
 // serveJob gives a job the workers that it lacks for min, or makes it wait, and reports whether it

@@ -54,6 +54,12 @@ type faults struct {
 	trained time.Time // since when the party has trained the job without a fault; zero: it has not
 }
 
+// Limits of the times that double.
+const (
+	longestExclusion = 10 * time.Minute
+	longestDoubt     = 10 * time.Minute
+)
+
 // forgiveAfter is how long a party trains a job until its earlier faults do not count.
 const forgiveAfter = time.Minute
 
@@ -75,7 +81,7 @@ func (e *Exclusions) RecordFault(now time.Time, job string, c Culprit) {
 		n = max(n, e.addFault(now, job, pairOf(c.Worker, c.Accuses), faults{count: weight}))
 	}
 	if n >= 3 {
-		e.exclude(job, c.Worker, Exclusion{Until: now.Add(min(time.Second<<min(n-3, 10), 10*time.Minute))})
+		e.exclude(job, c.Worker, Exclusion{Until: now.Add(min(time.Second<<min(n-3, 10), longestExclusion))})
 	}
 }
 
@@ -88,12 +94,12 @@ func (e *Exclusions) RecordInability(now time.Time, job, worker, why string, own
 	}
 	x := e.excluded[job][worker]
 	if x.Unable == "" {
-		x.Doubt = now.Add(min(time.Minute<<min(len(e.excluded[job]), 10), 10*time.Minute))
+		x.Doubt = now.Add(min(time.Minute<<min(len(e.excluded[job]), 10), longestDoubt))
 	}
 	e.exclude(job, worker, Exclusion{Until: now.Add(pause), Unable: why, OwnFault: ownFault, Doubt: x.Doubt})
 }
 
-func longPause(n int) time.Duration { return min(10*time.Second<<min(n-1, 10), 10*time.Minute) }
+func longPause(n int) time.Duration { return min(10*time.Second<<min(n-1, 10), longestExclusion) }
 
 // addFault adds to the faults of a party and returns their number.
 func (e *Exclusions) addFault(now time.Time, job string, who party, f faults) int {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -16,21 +17,26 @@ var runMutants = flag.Bool("mutants", false, "build the scheduler without each r
 // TestPropertiesNeedTheirRules takes one rule at a time out of the source, and wants TestProperties
 // to notice. Without -mutants it only checks that the rules are where it looks for them.
 func TestPropertiesNeedTheirRules(t *testing.T) {
-	for _, m := range []struct{ rule, property, file, with, without string }{
-		{"a waiting job keeps workers", nobodyStarves, "line.go", "p.first = c", "_ = p"},
-		{"a waiting job keeps its part of the limit", nobodyStarves, "line.go", "x.limit - x.size - x.held", "x.limit - x.size"},
-		{"a stalled gang gives up its workers", nobodyStarves, "take.go", "case a.isStalled(c):", "case false:"},
-		{"a plan is carried out", noIdleDisturbance, "plan.go", "if !found ||", "if true || !found ||"},
-		{"a refusal is remembered", noIdleDisturbance, "pool.go", "return doubtful", "return usable"},
-		{"a refused job is doubted", noIdleDisturbance, "take.go", " || a.isDoubted(c)", ""},
-		{"programs need workers that run them", noIdleDisturbance, "pool.go", "p.noPrograms && c.Demand.Program || ", ""},
-		{"no gang changes before its first step", healthySurvive, "allocate.go", ".StoreOnly && c.madeStep", ".StoreOnly"},
-		{"a queue keeps its guarantee", sharesHold, "take.go", "keeps >= from.share.guarantee && ", ""},
-		{"a queue has a limit", sharesHold, "survey.go", "cmp.Or(int(quota.Limit), x.limit)", "x.limit"},
-		{"priorities count at the limit", sharesHold, "take.go", "s.share == c.share &&", "false &&"},
-		{"no queue takes what it would owe", comesToRest, "take.go", "keeps*c.share.weight >= has*from.share.weight", "true"},
-		{"a gang rests", comesToRest, "take.go", "!stalled && a.now.Before(a.restsUntil(from))", "false"},
-		{"a job fails when all workers have refused it", hopelessFail, "regroup.go", "case !own && !r.hasTrained(c):", "case !own && false:"},
+	for _, m := range []struct {
+		rule, property, file, with, without string
+		seed                                int // that has shown it; the search begins there, to save time
+	}{
+		{"a waiting job keeps workers", nobodyStarves, "line.go", "p.first = c", "_ = p", 10},
+		{"a waiting job keeps its part of the limit", nobodyStarves, "line.go", "x.limit - x.size - x.held", "x.limit - x.size", 65},
+		{"a stalled gang gives up its workers", nobodyStarves, "take.go", "case a.isStalled(c):", "case false:", 901},
+		{"a plan is carried out", noIdleDisturbance, "plan.go", "if !found ||", "if true || !found ||", 19},
+		{"a refusal is remembered", noIdleDisturbance, "pool.go", "return doubtful", "return usable", 3},
+		{"a refused job is doubted", noIdleDisturbance, "take.go", " || a.isDoubted(c)", "", 10},
+		{"programs need workers that run them", noIdleDisturbance, "pool.go", "p.noPrograms && c.Demand.Program || ", "", 53},
+		{"no gang changes before its first step", healthySurvive, "allocate.go", ".StoreOnly && c.madeStep", ".StoreOnly", 6},
+		{"a queue keeps its guarantee", sharesHold, "take.go", "keeps >= from.share.guarantee && ", "", 93},
+		{"a guarantee ends other gangs", sharesHold, "take.go", "} else if owed {", "} else if owed && false {", 144},
+		{"only a guarantee ends other gangs", sharesHold, "take.go", "from.Demand.Pausable && outranks(", "outranks(", 56},
+		{"a queue has a limit", sharesHold, "survey.go", "cmp.Or(int(quota.Limit), x.limit)", "x.limit", 8},
+		{"priorities count at the limit", sharesHold, "take.go", "s.share == c.share &&", "false &&", 844},
+		{"no queue takes what it would owe", comesToRest, "take.go", "keeps*c.share.weight >= has*from.share.weight", "true", 32},
+		{"a gang rests", comesToRest, "take.go", "!stalled && a.now.Before(a.restsUntil(from))", "false", 8},
+		{"a job fails when all workers have refused it", hopelessFail, "regroup.go", "case !own && !r.hasTrained(c):", "case !own && false:", 0},
 	} {
 		t.Run(m.rule, func(t *testing.T) {
 			source, err := os.ReadFile(m.file)
@@ -41,8 +47,8 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 				return
 			}
 			overlay := writeOverlay(t, m.file, strings.Replace(string(source), m.with, m.without, 1))
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestProperties$", ".",
-				"-clusters", "2000", "-property", m.property).CombinedOutput()
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-gcflags=-N -l", "-ldflags=-s -w", "-overlay", overlay,
+				"-run", "^TestProperties$", ".", "-first-seed", strconv.Itoa(m.seed), "-clusters", "2000", "-property", m.property).CombinedOutput()
 			if found := regexp.MustCompile(`seed \d+ violates: .*`).Find(out); found != nil {
 				t.Logf("%.200s", found)
 			} else {

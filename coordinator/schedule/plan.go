@@ -46,7 +46,8 @@ func (a *allocator) releaseLeavers(c *claim, leavers []Leaver) bool {
 		}
 	}
 	return !slices.ContainsFunc(givers, func(from *claim) bool {
-		return len(from.joiners) > 0 || from.hasWish() || from.ends && (from.size > 0 || !from.Demand.Pausable)
+		mayEnd := from.size == 0 && (from.Demand.Pausable || slices.ContainsFunc(leavers, func(l Leaver) bool { return l.Job == from.Id && l.EndsGang }))
+		return len(from.joiners) > 0 || from.hasWish() || from.ends && !mayEnd
 	})
 }
 

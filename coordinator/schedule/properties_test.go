@@ -32,18 +32,36 @@ const (
 	decisionsAreValid = "the state accepts every command"
 )
 
-// TestProperties plays random clusters. A failure prints the seed and all that has happened.
+// failedSeeds have each shown a fault of the scheduler, or of a check.
+var failedSeeds = []uint64{
+	2198, // a gang was asked to end for a guarantee, which another job of the queue then used
+	2705, // a gang that ended for a guarantee named another job as the reason
+	4016, // a job took members only after a doubt and an exclusion had ended in a row
+}
+
+func TestFailedSeeds(t *testing.T) {
+	for _, seed := range failedSeeds {
+		playSeed(t, seed, &tally{})
+	}
+}
+
+// playSeed plays one cluster. A failure prints the seed and all that has happened.
+func playSeed(t *testing.T, seed uint64, total *tally) {
+	m := newSimulation(seed)
+	m.tally = total
+	if m.play(); m.broken != nil {
+		t.Fatalf("seed %d violates: %v\n%s\nnotes: %v", seed, m.broken, strings.Join(m.trace, "\n"), m.last.Notes)
+	}
+}
+
+// TestProperties plays random clusters.
 func TestProperties(t *testing.T) {
 	n, total := *clusters, tally{}
 	if testing.Short() {
 		n = min(n, 15)
 	}
 	for seed := *firstSeed; seed < *firstSeed+n; seed++ {
-		m := newSimulation(seed)
-		m.tally = &total
-		if m.play(); m.broken != nil {
-			t.Fatalf("seed %d violates: %v\n%s\nnotes: %v", seed, m.broken, strings.Join(m.trace, "\n"), m.last.Notes)
-		}
+		playSeed(t, seed, &total)
 	}
 	t.Logf("%d clusters: %+v", n, total)
 	if n >= 100 && (total.Disturbed < int(n)/2 || total.Rewarded < total.Disturbed/4 || total.Refusals < int(n)) {
@@ -65,6 +83,7 @@ type watch struct {
 	broken     error
 	inputAt    time.Time               // of the last input, or of a fault
 	progressAt time.Time               // when a job last ended, or a worker first refused one
+	limitAt    time.Time               // when a job last reached its time limit
 	askedAt    time.Time               // when a training gang was last asked to regroup
 	refusedAt  map[[2]string]time.Time // by job and worker: the first refusal that the leader knows
 	debts      []debt
@@ -105,33 +124,6 @@ func (m *simulation) play() {
 		m.awaitEnd()
 	}
 	m.Jobs += len(m.jobs)
-}
-
-// settleTime is how long after the last news a gang may be asked to regroup. A doubt lasts up to
-// 10 minutes. Another refused job may then keep the workers until its exclusions end, for up to 10
-// more (seed 4016). Then some gangs may change one after the other.
-const settleTime = 24 * time.Minute
-
-func (m *simulation) awaitRest() {
-	for ticks := 0; m.broken == nil && ticks < 5000; ticks++ {
-		news := maxTime(m.inputAt, m.progressAt)
-		if m.askedAt.Sub(news) > settleTime {
-			m.violate(comesToRest, "a gang regroups %v after the last news", m.askedAt.Sub(news))
-		}
-		if m.now.Sub(news) > settleTime+11*time.Minute && !m.busy {
-			return
-		}
-		m.tick(true)
-		m.checkDebts()
-	}
-	m.violate(comesToRest, "the cluster is busy for ever")
-}
-
-func maxTime(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // awaitEnd lets all jobs end. Small jobs of the lowest priority keep coming in one queue, and must
@@ -285,7 +277,7 @@ func (m *simulation) checkShares() {
 
 // countDue returns how many of these workers a job can certainly have: free ones within its limit,
 // spare members of lower priority in its queue, and, if it is owed them, those beyond other queues'
-// guarantees.
+// guarantees: spare members, or one whole gang.
 func (m *simulation) countDue(j *logpb.Job, able []*simWorker, owed bool) (n int) {
 	room := m.limitOf(j.Demand.Queue) - m.countTraining(j.Demand.Queue, nil)
 	given, outside := map[string]int{}, 0 // by job, and by queue
@@ -304,7 +296,27 @@ func (m *simulation) countDue(j *logpb.Job, able []*simWorker, owed bool) (n int
 			outside++
 		}
 	}
+	if owed {
+		outside = max(outside, m.countReclaimable(j, able))
+	}
 	return n + min(room, outside)
+}
+
+// countReclaimable returns the most of these workers that are in one training gang of another
+// queue, which lies wholly above that queue's guarantee.
+func (m *simulation) countReclaimable(j *logpb.Job, able []*simWorker) (most int) {
+	byJob := map[string]int{}
+	for _, w := range able {
+		o := m.s.View().GangOf(w.Id)
+		if o == nil || o.Demand.Queue == j.Demand.Queue || m.last.Notes[o.Id] != "" {
+			continue
+		}
+		if q := o.Demand.Queue; m.countTraining(q, o) >= int(m.quotaOf(q).GetGuarantee()) {
+			byJob[o.Id]++
+			most = max(most, byJob[o.Id])
+		}
+	}
+	return most
 }
 
 func (m *simulation) sawInput() { m.inputAt, m.debts = m.now, nil }
@@ -398,6 +410,10 @@ func (m *simulation) sawGeneration(j *logpb.Job, g *logpb.Generation) {
 		m.violate(noIdleDisturbance, "job %s has regrouped with the same members", j.Id)
 	}
 	if slices.ContainsFunc(g.Causes, func(d *logpb.Detail) bool { return d.Cause == history.CausePreempted }) {
+		if to := m.s.View().Job(g.YieldsTo); to != nil && !j.Demand.Pausable &&
+			(to.Demand.Queue == j.Demand.Queue || m.quotaOf(to.Demand.Queue).GetGuarantee() == 0) {
+			m.violate(sharesHold, "job %s is paused for job %s, which is not owed its workers", j.Id, to.Id)
+		}
 		if m.now.Sub(m.gaveAt[j.Id]) < DefaultPolicy().RestTime {
 			m.violate(comesToRest, "job %s gives up members twice within its time to rest", j.Id)
 		}

@@ -29,7 +29,7 @@ func reconcile(k *cluster, to allocation) Decision {
 	for _, c := range k.claims {
 		for _, g := range c.gives {
 			if g.to != nil {
-				g.to.plan.Leavers = append(g.to.plan.Leavers, Leaver{g.worker, c.Id, state.Current(c.Job).Number})
+				g.to.plan.Leavers = append(g.to.plan.Leavers, Leaver{g.worker, c.Id, state.Current(c.Job).Number, c.ends && !r.isStalled(c)})
 			}
 		}
 	}

@@ -120,7 +120,7 @@ func (r *reconciler) yieldGang(c *claim) {
 		given = append(given, g.worker)
 	}
 	slices.Sort(given)
-	taker, stalled := c.gives[len(c.gives)-1].to.Id, c.countMembers() < c.minSize()
+	taker, stalled := c.findTaker().Id, c.countMembers() < c.minSize()
 	newest, holders := r.findHolders(c, c.gang.survivors)
 	if newest <= c.storedStep() {
 		r.finishJob(c, logpb.JobState_JOB_STATE_QUEUED, history.QueuedForTaker(taker, given, stalled))
@@ -130,6 +130,18 @@ func (r *reconciler) yieldGang(c *claim) {
 	if next.YieldsTo = taker; !stalled {
 		next.ResizedMs = r.now.UnixMilli()
 	}
+}
+
+// findTaker returns the job for which a gang ends: the last one that takes members. If the gang's
+// job does not allow a pause, a job with a guarantee is the reason, and others get only spare
+// members.
+func (c *claim) findTaker() *claim {
+	for _, g := range slices.Backward(c.gives) {
+		if !c.Demand.Pausable && g.to != nil && g.to.share != c.share && g.to.share.guarantee > 0 {
+			return g.to
+		}
+	}
+	return c.gives[len(c.gives)-1].to
 }
 
 // storeDrainingState keeps the newest state of a gang that has ended if only draining members hold

@@ -176,7 +176,7 @@ func (m *simulation) injectInput() {
 func (m *simulation) tick(quiet bool) {
 	passed := time.Second
 	if quiet && !m.busy {
-		passed = 30 * time.Second
+		passed = quietTick
 	}
 	m.now, m.busy = m.now.Add(passed), false
 	for _, w := range m.workers {
@@ -345,6 +345,9 @@ func (m *simulation) deliverCommand(c *logpb.Command) {
 	if created == nil {
 		m.note("%v", c.Command)
 		m.apply(c)
+		if c.GetJobControlled() != nil {
+			m.limitAt = m.now
+		}
 		if failed := c.GetJobFailed(); failed != nil {
 			m.sawFailure(m.s.View().Job(failed.JobId))
 		}

@@ -275,7 +275,7 @@ func (w *world) runLine(line string) {
 		return &logpb.Demand{Name: name, Store: "mem://store", Device: cmp.Or(set["device"], old.Device, "cpu"), Shards: 12, Steps: 100, KeepCheckpoints: 3,
 			MinWorkers: int32(num("min", int64(old.MinWorkers))), MaxWorkers: int32(num("max", int64(old.MaxWorkers))), Priority: int32(num("priority", int64(old.Priority))),
 			Program: old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
-			Builds: old.Builds || set["builds"] != "", Queue: cmp.Or(set["queue"], old.Queue), Where: where, Pausable: old.Pausable || set["preempt"] == "pause", TimeLimitMs: 1000 * num("limit", old.TimeLimitMs/1000)}
+			Unpinned: old.Unpinned || set["unpinned"] != "", Builds: old.Builds || set["builds"] != "", Queue: cmp.Or(set["queue"], old.Queue), Where: where, Pausable: old.Pausable || set["preempt"] == "pause", TimeLimitMs: 1000 * num("limit", old.TimeLimitMs/1000)}
 	}
 	switch fields[0] {
 	// worker ID... [label=rack=a7] [host=H] [address=A] [programs=no]: new workers, or new

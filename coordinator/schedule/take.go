@@ -13,9 +13,11 @@ type source struct {
 
 // listSources lists the gangs in the order in which they give up members: those that have too few
 // to train, then what training gangs can do without, then the whole gangs of jobs that may be
-// paused. Each time the queue with the most for its weight comes first, and in it the last job.
+// paused, and then, while a queue lacks its guarantee, all others. Each time the queue with the
+// most for its weight comes first, and in it the last job.
 func (a *allocator) listSources() {
-	var stalled, spare, pausable []source
+	var stalled, spare, pausable, others []source
+	owed := slices.ContainsFunc(a.shares, func(x *share) bool { return x.level() < x.guarantee })
 	for _, c := range slices.Backward(a.claims) {
 		switch {
 		case a.isStalled(c):
@@ -28,10 +30,12 @@ func (a *allocator) listSources() {
 			}
 			if c.Demand.Pausable {
 				pausable = append(pausable, source{c, true})
+			} else if owed {
+				others = append(others, source{c, true})
 			}
 		}
 	}
-	for _, list := range [][]source{stalled, spare, pausable} {
+	for _, list := range [][]source{stalled, spare, pausable, others} {
 		slices.SortStableFunc(list, func(x, y source) int {
 			return cmp.Compare(y.share.level()*x.share.weight, x.share.level()*y.share.weight)
 		})
@@ -64,6 +68,12 @@ func outranks(c, from *claim, n, need int) bool {
 	}
 	has, keeps := c.share.level()+need, from.share.level()-n
 	return keeps >= from.share.guarantee && (has <= c.share.guarantee || keeps*c.share.weight >= has*from.share.weight)
+}
+
+// reclaims reports whether a job wants need more workers within its queue's guarantee, and n
+// members of a gang are above the guarantee of theirs.
+func reclaims(c, from *claim, n, need int) bool {
+	return c.Demand.Queue != from.Demand.Queue && c.share.level()+need <= c.share.guarantee && outranks(c, from, n, need)
 }
 
 // isDoubted reports whether a worker has refused the job a short time ago. The job may be to blame,
@@ -156,12 +166,13 @@ func (a *allocator) attempt(c *claim, goal, free int, sources []source) (used []
 // first. forRoom means that each member helps, and not only those of the chosen pools.
 func (a *allocator) takeFromGang(c *claim, s source, goal int, lacks func() bool, forRoom bool) (gave bool) {
 	from, stalled := s.claim, s.whole && a.isStalled(s.claim)
-	if from == c || from.ends || len(from.joiners) > 0 || s.whole && c.size >= c.minSize() {
+	if from == c || from.ends || len(from.joiners) > 0 {
 		return false
 	}
 	mayGive := func() bool {
-		if s.whole {
-			return stalled || outranks(c, from, from.size, goal-c.size)
+		if s.whole { // only a guarantee ends a gang so that another one grows
+			yields := stalled || from.Demand.Pausable && outranks(c, from, from.size, goal-c.size)
+			return yields && c.size < c.minSize() || reclaims(c, from, from.size, goal-c.size)
 		}
 		return from.size > from.minSize() && outranks(c, from, 1, goal-c.size)
 	}

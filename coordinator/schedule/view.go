@@ -168,6 +168,7 @@ type Plan struct {
 type Leaver struct {
 	Worker, Job string
 	Generation  uint64
+	EndsGang    bool // the gang could train, and ends for the move
 }
 
 // Preparation names the job for which an idle worker should prepare, and the shards that the worker
