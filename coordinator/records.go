@@ -137,6 +137,8 @@ func (c *Coordinator) findForgotten(ctx context.Context, id string) *logpb.Job {
 func (c *Coordinator) recallJob(ctx context.Context, j *logpb.Job) *logpb.Job {
 	if !state.IsArchived(j) {
 		return j
+	} else if lacksOutcome(j) {
+		return c.recallOldJob(ctx, j)
 	}
 	// The job may have been retried after its record was stored, and then archived without one.
 	record := c.findRecord(ctx, j.Id)

@@ -64,9 +64,6 @@ func (l *leadership) planProjects(ctx context.Context, stores []*storeRemoval, o
 	return byJob, nil
 }
 
-// lacksOutcome reports whether an earlier version has archived the job.
-func lacksOutcome(j *logpb.Job) bool { return state.IsArchived(j) && j.Outcome == nil }
-
 // findProject returns the archive of a job's project, or the zero place. For a job that an earlier
 // version has archived, only a checkpoint has it, and known is false if that is out of reach.
 func (l *leadership) findProject(ctx context.Context, j *logpb.Job) (_ place.Place, known bool, _ error) {
@@ -76,21 +73,7 @@ func (l *leadership) findProject(ctx context.Context, j *logpb.Job) (_ place.Pla
 	if p, found := l.oldProjects.Load(j.Id); found {
 		return p.(place.Place), true, nil
 	}
-	at := l.c.locateStore(j.Demand.Store)
-	if !l.c.managesStore(at) {
-		return place.Place{}, false, nil
-	}
-	var spec []byte
-	err := l.c.useStore(ctx, at, func(store checkpoints.Store) error {
-		_, err := checkpoints.ReadNewest(ctx, store, "", func(dir string) error {
-			m, _, err := checkpoints.ReadManifest(ctx, store, dir)
-			if err == nil {
-				spec, err = checkpoints.ReadJob(ctx, store, dir, m)
-			}
-			return err
-		})
-		return err
-	})
+	_, spec, err := l.c.findOldCheckpoint(ctx, j)
 	if errors.Is(err, checkpoints.ErrUnavailable) {
 		return place.Place{}, false, fmt.Errorf("find the project of job %s: %w", j.Id, err)
 	} else if err != nil && !checkpoints.IsDamage(err) {

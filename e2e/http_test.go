@@ -49,7 +49,8 @@ func (d *daemons) walkPages(job string) {
 	site, key, _ := strings.Cut(login, "login?key=")
 	style, err := os.ReadFile("../gateway/static/app.css")
 	noError(d.T, err)
-	for path, want := range map[string]string{"jobs": job, "jobs/" + job: `class="uplot`, "workers": "w0", "compare?job=" + job: `class="uplot`} {
+	for path, want := range map[string]string{"jobs": job, "jobs/" + job: `class="uplot`, "workers": "w0", "compare?job=" + job: `class="uplot`,
+		"usage": "device hours", "delete?job=" + job: "Delete 1 job?"} {
 		dom, messages := openInBrowser(d.T, browser, login+"&next=/"+path)
 		if !strings.Contains(dom, want) || strings.Contains(messages, "CONSOLE") {
 			d.Errorf("/%s: want %s and no message:\n%s\n%s", path, want, messages, dom)

@@ -1,0 +1,53 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
+)
+
+// TestDeleteTrainedJobs deletes all that real workers have written for a sweep, and nothing of
+// another job. The usage stays.
+func TestDeleteTrainedJobs(t *testing.T) {
+	slowtest.Mark(t)
+	for name, newStores := range map[string]func(*testing.T) string{
+		"folder": func(t *testing.T) string { return filepath.Join(t.TempDir(), "stores") },
+		"S3":     func(t *testing.T) string { startBucket(t); return "s3://bucket/stores" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			stores := newStores(t)
+			s := sweeper{startCoordinator(t, "--stores", stores), writeJob(t, 4)}
+			s.startWorker("w", "cpu")
+			s.run("job", "submit", s.job, "--key", "tune", "--sweep", "what.seed=1,2", "--wait")
+			other := strings.TrimSpace(s.run("job", "submit", s.job, "--wait"))
+			store, err := backends.Opener{Getenv: os.Getenv}.OpenStore(t.Context(), stores)
+			noError(t, err)
+			defer store.Close()
+			countFiles := func(prefix string) int {
+				files, err := store.List(t.Context(), prefix)
+				noError(t, err)
+				return len(files)
+			}
+			all, others, usage := countFiles(""), countFiles(other+"/"), s.run("usage", "--json")
+			if out := s.run("job", "delete", "--sweep", "tune", "--dry-run"); strings.Count(out, "would remove store") != 2 || countFiles("") != all {
+				t.Errorf("a dry run leaves %d of %d files, and says:\n%s", countFiles(""), all, out)
+			}
+			s.run("job", "delete", "--sweep", "tune")
+			if left := countFiles(""); left != others || len(s.listStates()) != 1 {
+				t.Errorf("%d files and the jobs %q are left; want the %d files of job %s", left, s.listStates(), others, other)
+			}
+			mustRun(t, "checkpoint", "verify", stores+"/"+other)
+			var hours []api.Usage
+			noError(t, json.Unmarshal([]byte(usage), &hours))
+			if now := s.run("usage", "--json"); now != usage || len(hours) == 0 || hours[0].DeviceHours <= 0 {
+				t.Errorf("usage %s, before the deletion %s", now, usage)
+			}
+		})
+	}
+}
