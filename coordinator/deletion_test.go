@@ -308,6 +308,24 @@ func TestNextLeaderCompletesDeletion(t *testing.T) {
 	})
 }
 
+// TestDeletionWaitsForLastLines: a worker stores its log a moment after the job has ended.
+func TestDeletionWaitsForLastLines(t *testing.T) {
+	testDeletion(t, 1, 0, func(t *testing.T, c *storesCluster) {
+		w := c.startWorker("w")
+		id := c.queueJob(c.ada, "", "", workerRange(1, 1))
+		commitCheckpoint(w.waitForAssign(), 100, "d", true, false, w)
+		written := make(chan struct{})
+		time.AfterFunc(time.Second, func() {
+			defer close(written)
+			writeStored(t, filepath.Join(c.stores, id, "logs/w.jsonl"), nil)
+		})
+		c.mustDelete(id)
+		if <-written; len(listFiles(c.stores)) > 0 {
+			t.Errorf("%q are left", listFiles(c.stores))
+		}
+	})
+}
+
 func TestEndedJobsExpire(t *testing.T) {
 	testDeletion(t, 1, 4*time.Second, func(t *testing.T, c *storesCluster) {
 		<-time.After(2 * time.Second)

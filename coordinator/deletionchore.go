@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -50,7 +51,10 @@ func (l *leadership) completeDeletions(ctx context.Context) error {
 	if len(marked) == 0 {
 		return nil
 	}
-	stores := l.c.planStores(ctx, marked, listOthers(v, nil))
+	if err := l.c.awaitLastWrites(ctx, marked); err != nil {
+		return err
+	}
+	stores := l.c.planStores(ctx, marked, listOthers(l.c.fsm.View(), nil))
 	projects, err := l.planProjects(ctx, stores, listOthers(l.c.fsm.View(), nil))
 	var removals errgroup.Group
 	removals.SetLimit(filesAtOnce)
@@ -71,6 +75,26 @@ func (l *leadership) completeDeletions(ctx context.Context) error {
 		})
 	}
 	return removals.Wait()
+}
+
+// lastWrites is the time that workers get to store their last lines after a job has ended. They do
+// not report that, and a later file would stay for ever.
+const lastWrites = 5 * time.Second
+
+// awaitLastWrites waits until lastWrites have passed for each job that has had workers.
+func (c *Coordinator) awaitLastWrites(ctx context.Context, jobs []*logpb.Job) error {
+	var wait time.Duration
+	for _, j := range jobs {
+		if len(j.Generations) > 0 || state.FailedUnopened(j) {
+			wait = max(wait, lastWrites-c.cfg.Now().Sub(time.UnixMilli(j.EndedMs)))
+		}
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(min(wait, lastWrites)): // an earlier leader's clock may have been ahead
+		return nil
+	}
 }
 
 // completeDeletion deletes the jobs of one store. The store goes last, because the next leader may
