@@ -4,18 +4,18 @@
 package backends
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
-	"path/filepath"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/checkpoints/s3"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
@@ -84,22 +84,18 @@ func (o Opener) findAllowed(storeURL string) (limit string, err error) {
 	if len(o.Allowed) == 0 {
 		return "", nil
 	}
+	store, err := findHere(storeURL)
+	if err != nil {
+		return "", err
+	}
 	for _, allowed := range o.Allowed {
-		switch {
-		case IsLocal(storeURL) != IsLocal(allowed):
-		case !IsLocal(storeURL):
-			if strings.HasPrefix(strings.TrimSuffix(storeURL, "/")+"/", strings.TrimSuffix(allowed, "/")+"/") {
-				return "", nil
-			}
-		default:
-			dir, dirErr := LocalPath(allowed)
-			path, pathErr := LocalPath(storeURL)
-			if err := errors.Join(dirErr, pathErr); err != nil {
-				return "", err
-			}
-			if relative, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(relative) {
-				return dir, nil
-			}
+		switch outer, err := findHere(allowed); {
+		case err != nil:
+			return "", err
+		case store.Within(outer) && outer.IsFolder():
+			return outer.String(), nil
+		case store.Within(outer):
+			return "", nil
 		}
 	}
 	return "", exitcode.With(exitcode.Input, fmt.Errorf("store %s: %w: allowed are stores below %s",
@@ -131,35 +127,35 @@ func WithStoreCode(err error) error {
 }
 
 // IsLocal tells whether a store URL names a directory of this machine.
-func IsLocal(storeURL string) bool { return !strings.HasPrefix(storeURL, "s3://") }
+func IsLocal(storeURL string) bool { return !place.IsS3(storeURL) }
+
+// findHere returns the place of a path or URL of this machine.
+func findHere(storeURL string) (place.Place, error) {
+	p, err := place.FromHere(storeURL)
+	if err != nil && place.IsURL(storeURL) {
+		return p, refuseURL(storeURL)
+	}
+	return p, err
+}
+
+func refuseURL(storeURL string) error {
+	return exitcode.With(exitcode.Usage, fmt.Errorf("store URL %q: allowed: %s", storeURL, storeURLs))
+}
 
 // LocalPath returns the absolute path of a local store URL, and an error for other schemes.
 func LocalPath(storeURL string) (string, error) {
-	scheme, _, found := strings.Cut(storeURL, "://")
-	if !found {
-		return filepath.Abs(storeURL)
+	if !IsLocal(storeURL) {
+		return "", refuseURL(storeURL)
 	}
-	u, err := url.Parse(storeURL)
-	if err != nil || scheme != "file" || u.Host != "" || u.Path == "" {
-		return "", exitcode.With(exitcode.Usage, fmt.Errorf("store URL %q: allowed: %s", storeURL, storeURLs))
-	}
-	return filepath.Clean(u.Path), nil
+	p, err := findHere(storeURL)
+	return p.String(), err
 }
 
 // FindPlace returns the place of a store, which several URLs may name: the path without symbolic
 // links, as this machine sees it, or the URL in S3.
 func FindPlace(storeURL string) string {
-	path, err := LocalPath(storeURL)
-	if err != nil {
-		return strings.TrimRight(storeURL, "/")
-	}
-	missing := "" // the store may not exist yet
-	for {
-		if place, err := filepath.EvalSymlinks(path); err == nil || path == filepath.Dir(path) {
-			return filepath.Join(place, missing)
-		}
-		path, missing = filepath.Dir(path), filepath.Join(filepath.Base(path), missing)
-	}
+	p, _ := place.FromHere(storeURL) // a URL that names no place stays as it is
+	return cmp.Or(p.Resolve().String(), storeURL)
 }
 
 // splitURL splits a path or URL at its last slash.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -36,10 +37,5 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 			r.Log.Info(strings.TrimSpace(note))
 		}
 	}
-	p := &spec.What.Program
-	return job.Pin{
-		DataDigest: spec.What.DataDigest, Examples: p.Examples, Numerics: p.Numerics, Shuffle: p.Shuffle,
-		DataSample: p.DataSample, Files: p.Files, Packages: p.Packages,
-		Start: spec.What.Start, ResumeURL: from.URL, ResumeStep: from.Step,
-	}, err
+	return pins.Of(spec.What, from.URL, from.Step), err
 }

@@ -78,16 +78,14 @@ func (o Opener) CheckRemoteStore(ctx context.Context, spec job.Spec, warn io.Wri
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, new(ownerError)), ctx.Err() != nil:
+	case errors.Is(err, checkpoints.ErrOtherJob), ctx.Err() != nil:
 		return fmt.Errorf("how.store %s: %w", spec.How.Store, err)
 	}
 	fmt.Fprintf(warn, "note: how.store %s cannot be read from here: %v\n", spec.How.Store, err)
 	return nil
 }
 
-// ownerError says that a store holds the checkpoints of another job.
-type ownerError struct{ error }
-
 func refuseOwner(dir, owner string) error {
-	return exitcode.With(exitcode.Input, ownerError{fmt.Errorf("its newest checkpoint, %s, is of %s; want a store for each job", dir, owner)})
+	return exitcode.With(exitcode.Input, fmt.Errorf("%w: its newest checkpoint, %s, is of %s; want a store for each job",
+		checkpoints.ErrOtherJob, dir, owner))
 }

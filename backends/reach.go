@@ -4,10 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"os/exec"
-	"path/filepath"
-	"strings"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/program"
 )
 
@@ -33,4 +32,4 @@ func IsOutOfReach(err error) bool {
 }
 
 // IsSharedPlace reports whether a path or URL means the same in any working directory.
-func IsSharedPlace(place string) bool { return strings.Contains(place, "://") || filepath.IsAbs(place) }
+func IsSharedPlace(url string) bool { return place.IsAbsolute(url) }

@@ -26,7 +26,11 @@ var (
 	ErrCorrupt = errors.New("corrupt")
 )
 
-// HasKind reports whether err wraps one of the errors above.
+// ErrOtherJob refuses a job a store that has the checkpoints of another job. Stores do not return
+// it.
+var ErrOtherJob = errors.New("in use")
+
+// HasKind reports whether err wraps one of the errors of a store.
 func HasKind(err error) bool {
 	return slices.ContainsFunc([]error{
 		ErrNotExist, ErrExist, ErrDenied, ErrRefused, ErrUnavailable, ErrFull, ErrCorrupt,

@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -99,11 +100,9 @@ func (p *Plan) claimDir() error {
 
 // containsRun tells whether a run or checkpoint is in a directory.
 func containsRun(dir, runURL string) bool {
-	if runURL == "" || !backends.IsLocal(runURL) {
-		return false
-	}
-	relative, err := filepath.Rel(backends.FindPlace(dir), backends.FindPlace(runURL))
-	return err == nil && filepath.IsLocal(relative)
+	run, runErr := place.FromHere(runURL)
+	outer, dirErr := place.FromHere(dir)
+	return runURL != "" && runErr == nil && dirErr == nil && run.Resolve().Within(outer.Resolve())
 }
 
 // prepareStore checks the store that the job names: it must accept writes, and its checkpoints must

@@ -45,7 +45,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if err != nil {
 		return r.report, err
 	}
-	submission.Key = "local"
+	submission.Key, submission.Local, submission.Fork = "local", true, p.Fork
 	text := slices.Concat(submission.Spec, []byte("\n"))
 	if err := atomicfile.WriteFile(filepath.Join(p.Dir, backends.RunJob), text, 0o666); err != nil {
 		return r.report, err

@@ -116,6 +116,7 @@ const (
 	changesVersion  = 1 // JobChanged, QueueChanged
 	replacesVersion = 2 // JobSubmitted.replaces, Demand.fork
 	upkeepVersion   = 3 // UpkeepBegan and what follows it
+	ownersVersion   = 3 // JobSubmitted.own_key
 	logVersion      = upkeepVersion
 )
 

@@ -189,23 +189,9 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	}
 	g.contradictions = 0
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
-		l.sendToMembers(j, newCommitted(j.Id, c, append(r.Retire, l.listOutdated(r.Job)...)))
+		l.sendToMembers(j, newCommitted(j.Id, c, l.listDeletable(r.Job, r.Retire)))
 	}
 	return nil
-}
-
-// listInUse returns the directories in the job's store from which other jobs still have to resume.
-func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
-	store := strings.TrimPrefix(state.CheckpointURL(j, &logpb.Checkpoint{}), "file://")
-	for other := range l.c.fsm.View().Jobs() {
-		if state.Ended(other) || state.NewestCheckpoint(other) != nil {
-			continue
-		}
-		if dir, found := strings.CutPrefix(strings.TrimPrefix(other.ResumeUrl, "file://"), store); found {
-			directories = append(directories, dir)
-		}
-	}
-	return directories
 }
 
 func newCommitted(job string, c *logpb.Checkpoint, retire []string) *rpcpb.AttachResponse {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -56,8 +57,13 @@ func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletio
 
 // listSweep returns the ids of a sweep's jobs, also of the archived ones.
 func (s *upkeepService) listSweep(ctx context.Context, key string) (ids []string, _ error) {
-	for j := range s.jobs.c.fsm.View().Jobs() {
-		if sweep.Of(j.Key) == key {
+	v := s.jobs.c.fsm.View()
+	owner, err := findSweepOwner(v, identity.CallerOf(ctx).Name, key)
+	if err != nil {
+		return nil, err
+	}
+	for j := range v.Jobs() {
+		if j.Owner == owner && sweep.Of(j.Key) == key {
 			ids = append(ids, j.Id)
 		}
 	}

@@ -71,13 +71,13 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 	}
 	w.Asked, w.PreparedShards = j.Id, shards
 	l.workers[id] = w
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Prepare{Prepare: newPreparation(j, shards)}})
+	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Prepare{Prepare: l.newPreparation(j, shards)}})
 }
 
-func newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
-	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards}
+func (l *leadership) newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
+	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j)}
 	if state.WaitsForPin(j) {
-		p.Pin, p.ResumeUrl, p.Fork = true, j.ResumeUrl, j.Demand.Fork
+		askToPin(l.c.fsm.View(), j, p)
 	}
 	return p
 }
@@ -134,7 +134,8 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 	a := &rpcpb.Assign{
 		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec,
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
-		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Discards: g.Discards,
+		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
+		Fork: j.Demand.Fork && len(g.Holders) == 0 && state.NewestCheckpoint(j) == nil,
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

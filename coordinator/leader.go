@@ -35,6 +35,8 @@ type leadership struct {
 	undeleted   sync.Map      // shared; by job: why the last attempt at its deletion failed
 	oldProjects sync.Map      // shared; by job: see findProject
 
+	admissions admissions // shared
+
 	decisions int                  // how often the scheduler was asked in this term
 	due       bool                 // something has changed that the scheduler should see
 	attaching map[string]attaching // by worker: streams without a committed registration

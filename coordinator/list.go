@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -22,6 +23,11 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 	}
 	v := s.c.fsm.View()
 	out := &rpcpb.ListJobsResponse{Filtered: req.Filter != nil}
+	if key := req.Filter.GetSweep(); key != "" && req.Owner == "" {
+		if req.Owner, err = findSweepOwner(v, identity.CallerOf(ctx).Name, key); err != nil {
+			return nil, err
+		}
+	}
 	matches := newMatcher(req)
 	if req.Limit <= 0 {
 		for j := range v.Jobs() {

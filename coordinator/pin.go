@@ -1,20 +1,42 @@
 package coordinator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"path"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
+// askToPin makes a worker open a job, with the checkpoints that stand for the runs that it names.
+func askToPin(v state.View, j *logpb.Job, p *rpcpb.Prepare) {
+	p.Pin, p.Fork = true, j.Demand.Fork
+	choose := func(run string) string {
+		return cmp.Or(findSource(j.Demand.Admission.GetSources(), run), findChoice(v, j.Owner, j.Key, run), run)
+	}
+	if p.ResumeUrl = choose(j.ResumeUrl); p.Clearance != nil {
+		p.Clearance.ResumeUrl = p.ResumeUrl
+	}
+	if spec, err := job.FromCanonical(j.Spec); err == nil && spec.What.Start.From != "" {
+		spec.What.Start.From = choose(spec.What.Start.From)
+		if text, err := job.Canonical(spec); err == nil {
+			p.Spec = text
+		}
+	}
+}
+
 // judgePin returns why a worker's answer does not complete a job, or an empty text.
 func judgePin(j *logpb.Job, m *rpcpb.Prepared) string {
 	switch {
-	case m.Error != "" && j.Demand.Fork && !m.Fork:
+	case m.Error != "" && j.Demand.Fork && !m.Fork && !m.Refused:
 		return "it is of an earlier version, which cannot open a fork: " + m.Error
 	case m.Error == "" && m.DataDigest == "":
 		return "it did not report the digest of the data"
@@ -33,6 +55,13 @@ func (l *leadership) onPinned(sess *session, m *rpcpb.Prepared) error {
 	if err != nil {
 		return l.failJob(j.Id, 0, history.Failed(err.Error()))
 	}
+	for _, s := range pinned.Demand.Admission.GetSources() {
+		first := findChoice(l.c.fsm.View(), j.Owner, j.Key, s.Run)
+		if first != "" && path.Base(first) != path.Base(s.Checkpoint) && findSource(j.Demand.Admission.Sources, s.Run) == "" {
+			// Another job of the sweep has chosen meanwhile, and a worker opens this one again.
+			return nil
+		}
+	}
 	pinned.WorkerId = sess.id
 	_, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_DataPinned{DataPinned: pinned}})
 	if err != nil || refused == nil {
@@ -49,12 +78,13 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec.What.DataDigest = m.DataDigest
-	spec.What.Start = job.Start{From: m.StartFrom, State: m.StartState}
-	if p := &spec.What.Program; spec.What.HasProgram() {
-		p.Examples, p.Numerics, p.Shuffle, p.DataSample = int(m.Examples), m.Numerics, m.Shuffle, m.DataSample
-		p.Files, p.Packages = m.Files, m.Packages
+	admission := proto.CloneOf(j.Demand.Admission)
+	for _, s := range []*logpb.Source{{Run: j.ResumeUrl, Checkpoint: m.ResumeUrl}, {Run: spec.What.Start.From, Checkpoint: m.StartFrom}} {
+		if admission != nil && s.Run != "" && findSource(admission.Sources, s.Run) == "" {
+			admission.Sources = append(admission.Sources, s)
+		}
 	}
+	pins.Complete(&spec.What, m)
 	text, err := job.Canonical(spec)
 	if err != nil {
 		return nil, err
@@ -63,7 +93,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 		return nil, fmt.Errorf("complete the job: %w", err)
 	}
 	demand := demandOf(&spec)
-	demand.StorePlace = j.Demand.StorePlace
+	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork, admission
 	return &logpb.DataPinned{
 		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
 	}, nil

@@ -2,181 +2,194 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/url"
-	"path"
-	"path/filepath"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// Coordinators and workers can read all that lies below Config.Stores, and a submitter chooses the
-// places that a job names. This file decides which of them are the submitter's own.
+// Package claim has the rules for places. Coordinators apply them to the claims below Config.Stores
+// and to the stores of their own jobs. That gives a submitter an answer at once, decides races in a
+// bucket without conditional writes, and covers stores and workers of earlier versions.
 
-// errForeign refuses a submitter the files of another person.
-var errForeign = errors.New("not allowed")
+// claimsLimit bounds the wait for the claims of one submission. A client gives the leader 3 s.
+const claimsLimit = time.Second
 
-// reservedFolder is the folder below Config.Stores that has no stores, but uploaded projects.
-const reservedFolder = "projects"
-
-// cleanPlace returns one spelling for all URLs of a place: a path, or s3://BUCKET/PREFIX.
-func cleanPlace(storeURL string) string {
-	if rest, found := strings.CutPrefix(storeURL, "s3://"); found {
-		return "s3://" + path.Clean(rest)
+// describePerson returns the rights of a caller.
+func describePerson(v state.View, caller identity.Caller) claim.Person {
+	p := claim.Person{Name: caller.Name, Limited: caller.Role != identity.Admin}
+	if caller.Token != nil {
+		p.Team = findTeam(v, caller.Token.Queue)
 	}
-	if u, err := url.Parse(storeURL); err == nil && u.Scheme == "file" {
-		storeURL = u.Path
+	return p
+}
+
+// findTeam returns the name of a queue if it shares its jobs.
+func findTeam(v state.View, queue string) string {
+	if v.Queue(queue).GetShare() {
+		return queue
 	}
-	return path.Clean(storeURL)
+	return ""
 }
 
-// followLinks returns a clean place without symbolic links, as this machine sees it. The place need
-// not exist.
-func followLinks(place string) string {
-	if !path.IsAbs(place) || place == "/" {
-		return place
+func (c *Coordinator) newGuard(v state.View, caller identity.Caller) claim.Guard {
+	stores := place.Of(c.cfg.Stores)
+	open := func(ctx context.Context, url string) (checkpoints.Store, error) {
+		if c.cfg.OpenStore == nil || !place.Of(url).Below(stores) {
+			return nil, checkpoints.ErrDenied
+		}
+		return c.cfg.OpenStore(ctx, url)
 	}
-	if target, err := filepath.EvalSymlinks(place); err == nil {
-		return target
+	known := knownStores{v, stores, stores.Resolve()}
+	return claim.Guard{Person: describePerson(v, caller), Stores: stores, Open: open, Recall: known.recallClaims}
+}
+
+// admitPlaces checks the places of a new job, chooses its sources, and completes its entry.
+func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spec *job.Spec) error {
+	guard := n.l.c.newGuard(n.view, n.caller)
+	if n.Local && !guard.Limited {
+		return nil
 	}
-	return path.Join(followLinks(path.Dir(place)), path.Base(place))
+	named := claim.Places{Resume: c.ResumeUrl, Start: spec.What.Start.From, Data: spec.What.Data}
+	if n.spec.How.Store != "" { // else the store is new
+		named.Store, named.Alias = spec.How.Store, n.StorePlace
+	} else {
+		c.Demand.StorePlace = place.Of(spec.How.Store).Resolve().String()
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimsLimit)
+	defer cancel()
+	verdict, err := guard.Check(ctx, named)
+	if err != nil {
+		return err
+	}
+	a := &logpb.Admission{Limited: guard.Limited, Guest: verdict.Guest}
+	if t := n.caller.Token; t != nil {
+		a.TokenQueue = t.Queue
+	}
+	for _, h := range verdict.Ancestors {
+		a.Ancestors = append(a.Ancestors, &logpb.Holder{Owner: h.Owner, Queue: h.Queue})
+	}
+	if c.Demand.Admission = a; a.Guest {
+		c.Earlier = nil // they are the owner's
+	}
+	a.Sources, err = n.chooseSources()
+	return err
 }
 
-// isWithin reports whether a clean place is a folder, or lies below it.
-func isWithin(place, folder string) bool {
-	return place == folder || strings.HasPrefix(place, strings.TrimSuffix(folder, "/")+"/")
+// checkRetry refuses to queue a job again if it is not the caller's, or if its places no longer
+// are.
+func (c *Coordinator) checkRetry(ctx context.Context, j *logpb.Job) error {
+	if err := checkOwner(ctx, j); err != nil || !state.Ended(j) || j.State == logpb.JobState_JOB_STATE_SUCCEEDED {
+		return err
+	}
+	named := claim.Places{Store: j.Demand.Store}
+	if spec, err := job.FromCanonical(j.Spec); err == nil && state.NewestCheckpoint(j) == nil {
+		named.Resume, named.Start, named.Data = j.ResumeUrl, spec.What.Start.From, spec.What.Data
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimsLimit)
+	defer cancel()
+	if _, err := c.newGuard(c.fsm.View(), identity.CallerOf(ctx)).Check(ctx, named); err != nil {
+		return grpcError(fmt.Errorf("retry job %s: %w", j.Id, err))
+	}
+	return nil
 }
 
-// storeMap has the jobs whose stores lie below Config.Stores.
-type storeMap struct {
-	view         state.View
-	named, root  string     // Config.Stores, clean: as it is given, and without links
-	reservedPath string     // of reservedFolder
-	uses         []placeUse // by place
+// newClearance tells a worker what to check before it touches the places of a job. A gang that
+// trains has passed these checks, and does not lose its state to a claim that is damaged later.
+func (l *leadership) newClearance(j *logpb.Job) *rpcpb.Clearance {
+	a, g, p := j.Demand.Admission, state.Current(j), l.progress[j.Id]
+	if a == nil || state.Live(j) && (len(g.Holders) > 0 || p.GetGeneration() == g.Number) {
+		return nil
+	}
+	c := &rpcpb.Clearance{
+		Holder: &rpcpb.Holder{Owner: j.Owner, Queue: j.Demand.Queue}, Limited: a.Limited, Guest: a.Guest,
+		Team: findTeam(l.c.fsm.View(), a.TokenQueue), Stores: l.c.cfg.Stores,
+		ResumeUrl: j.ResumeUrl, Stored: state.NewestCheckpoint(j) != nil,
+	}
+	for _, h := range a.Ancestors {
+		c.Ancestors = append(c.Ancestors, &rpcpb.Holder{Owner: h.Owner, Queue: h.Queue})
+	}
+	return c
 }
 
-// placeUse says that a job has its store at a place.
-type placeUse struct {
-	place string
-	job   *logpb.Job
+// knownStores derives the claims of stores without one from the jobs in the state.
+type knownStores struct {
+	view          state.View
+	named, actual place.Place // Config.Stores: as it is given, and without links
 }
 
-// mapStores returns the map of the present jobs. Config.Stores is not empty.
-func (c *Coordinator) mapStores() *storeMap {
-	m := &storeMap{view: c.fsm.View(), named: cleanPlace(c.cfg.Stores)}
-	m.root = followLinks(m.named)
-	m.reservedPath = strings.TrimSuffix(m.root, "/") + "/" + reservedFolder
-	for j := range m.view.Jobs() {
-		for _, storeURL := range []string{j.Demand.Store, j.Demand.StorePlace} {
-			if place := m.locate(storeURL); storeURL != "" && m.isBelow(place) {
-				m.uses = append(m.uses, placeUse{place, j})
+// recallClaims implements claim.Guard.Recall.
+func (k knownStores) recallClaims(p place.Place, below bool) (claims []claim.Found) {
+	jobs := k.listHolders(p, false)
+	if at := jobs; below {
+		jobs = slices.DeleteFunc(k.listHolders(p, true), func(j *logpb.Job) bool { return slices.Contains(at, j) })
+	}
+	for _, j := range jobs {
+		f := claim.Found{Place: p, Claim: claim.Claim{Holder: holderOf(j), Job: j.Id, Ancestors: k.listAncestors(j)}}
+		if below {
+			f.Place = place.Of(j.Demand.Store)
+		}
+		claims = append(claims, f)
+	}
+	return claims
+}
+
+func holderOf(j *logpb.Job) claim.Holder { return claim.Holder{Owner: j.Owner, Queue: j.Demand.Queue} }
+
+// listHolders returns the jobs that make the store at a place their owner's, and with below those
+// of the stores below it.
+func (k knownStores) listHolders(p place.Place, below bool) (jobs []*logpb.Job) {
+	for _, at := range slices.Compact([]place.Place{p.Move(k.actual, k.named), p.Move(k.named, k.actual)}) {
+		jobs = slices.AppendSeq(jobs, k.view.JobsAt(at, below))
+	}
+	return slices.DeleteFunc(jobs, func(j *logpb.Job) bool {
+		a, store := j.Demand.Admission, place.Of(j.Demand.Store)
+		// A store that is named after the id of its job was new, and is not that of later jobs
+		// there.
+		first := k.view.Job(store.Base())
+		late := first != nil && first.Owner != j.Owner && place.Of(first.Demand.Store) == store
+		// A worker may have refused the store to a job that has failed without a checkpoint.
+		refused := a != nil && j.State == logpb.JobState_JOB_STATE_FAILED && len(state.ListCheckpoints(j)) == 0
+		return late || refused || a.GetGuest()
+	})
+}
+
+// listAncestors returns the other people whose checkpoints a job descends from. Earlier versions
+// have not recorded them.
+func (k knownStores) listAncestors(heir *logpb.Job) (ancestors []claim.Holder) {
+	seen := map[*logpb.Job]bool{heir: true}
+	for jobs := []*logpb.Job{heir}; len(jobs) > 0; jobs = jobs[1:] {
+		j := jobs[0]
+		ancestors = claim.AddAncestors(heir.Owner, ancestors, holderOf(j))
+		if a := j.Demand.Admission; a != nil {
+			for _, h := range a.Ancestors {
+				ancestors = claim.AddAncestors(heir.Owner, ancestors, claim.Holder{Owner: h.Owner, Queue: h.Queue})
+			}
+			continue
+		}
+		spec, _ := job.FromCanonical(j.Spec) // an archived job has none
+		for _, url := range []string{j.ResumeUrl, spec.What.Start.From} {
+			run := place.Of(url).Resolve()
+			if checkpoints.IsDir(run.Base()) {
+				run = run.Parent()
+			}
+			if !run.Within(k.actual) && !k.actual.Within(run) {
+				continue
+			}
+			for _, source := range k.listHolders(run, true) {
+				if !seen[source] {
+					seen[source], jobs = true, append(jobs, source)
+				}
 			}
 		}
 	}
-	slices.SortStableFunc(m.uses, func(a, b placeUse) int { return strings.Compare(a.place, b.place) })
-	return m
-}
-
-// locate returns the clean place of a URL. It follows only the links in Config.Stores itself, and
-// so asks no file system.
-func (m *storeMap) locate(storeURL string) string {
-	place := cleanPlace(storeURL)
-	if m.named != m.root && isWithin(place, m.named) {
-		return path.Join(m.root, place[len(m.named):])
-	}
-	return place
-}
-
-func (m *storeMap) isBelow(place string) bool { return place != m.root && isWithin(place, m.root) }
-
-// listUses returns the uses of a place, and with below those of the places below it, too.
-func (m *storeMap) listUses(place string, below bool) (uses []placeUse) {
-	i, _ := slices.BinarySearchFunc(m.uses, place, func(u placeUse, place string) int { return strings.Compare(u.place, place) })
-	for ; i < len(m.uses) && strings.HasPrefix(m.uses[i].place, place); i++ {
-		u := m.uses[i]
-		// A place that is named after the id of its job was new. Later jobs there have no claim.
-		first := m.view.Job(path.Base(u.place))
-		if first != nil && first.Owner != u.job.Owner && m.locate(first.Demand.Store) == u.place {
-			continue
-		}
-		if u.place == place || below && isWithin(u.place, place) {
-			uses = append(uses, u)
-		}
-	}
-	return uses
-}
-
-// listSources returns the uses of the stores in which a worker may find a checkpoint for the URL
-// of a run or a checkpoint.
-func (m *storeMap) listSources(runURL string) []placeUse {
-	if runURL == "" {
-		return nil
-	}
-	place := followLinks(m.locate(runURL))
-	if checkpoints.IsDir(place) {
-		place = place[:max(0, strings.LastIndexByte(place, '/'))]
-	}
-	return m.listUses(place, true)
-}
-
-// findForeign returns a job of another person among some uses, or among the jobs whose checkpoints
-// these have begun with. It returns nil without such a job.
-func (m *storeMap) findForeign(person string, uses []placeUse) *logpb.Job {
-	seen := map[*logpb.Job]bool{}
-	for i := 0; i < len(uses); i++ {
-		j := uses[i].job
-		if j.Owner != person {
-			return j
-		}
-		if seen[j] {
-			continue
-		}
-		seen[j] = true
-		uses = append(uses, m.listSources(j.ResumeUrl)...)
-		if spec, err := job.FromCanonical(j.Spec); err == nil { // an archived job has none
-			uses = append(uses, m.listSources(spec.What.Start.From)...)
-		}
-	}
-	return nil
-}
-
-// checkPlaces refuses a submitter an unpinned job that names the files of another person: a worker
-// would read or write them with its own rights.
-func (c *Coordinator) checkPlaces(ctx context.Context, spec *job.Spec, resumeURL string) error {
-	caller := identity.CallerOf(ctx)
-	if caller.Role != identity.Submitter || c.cfg.Stores == "" {
-		return nil
-	}
-	m := c.mapStores()
-	store := followLinks(m.locate(spec.How.Store))
-	if isWithin(store, m.reservedPath) {
-		return fmt.Errorf("how.store %s: %w: the folder %s of --stores has uploaded projects; want another store",
-			spec.How.Store, errForeign, reservedFolder)
-	}
-	around := m.listUses(store, true)
-	for above := store; m.isBelow(above); {
-		above = above[:max(0, strings.LastIndexByte(above, '/'))]
-		around = append(around, m.listUses(above, false)...)
-	}
-	for _, named := range []struct {
-		field, url string
-		uses       []placeUse
-	}{
-		{"how.store", spec.How.Store, around},
-		{"resume", resumeURL, m.listSources(resumeURL)},
-		{"what.start.from", spec.What.Start.From, m.listSources(spec.What.Start.From)},
-	} {
-		if j := m.findForeign(caller.Name, named.uses); j != nil {
-			return fmt.Errorf("%s %s: %w: it reaches files of job %s, which belongs to %q; the token is of %s",
-				named.field, named.url, errForeign, j.Id, j.Owner, caller)
-		}
-	}
-	return nil
+	return ancestors
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"regexp"
 	"strings"
 	"time"
@@ -16,7 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -42,7 +43,7 @@ func newProjectService(cfg *Config) *projectService {
 // see the digest of a project in its job.
 func projectFolder(ctx context.Context, stores string) string {
 	name := sha256.Sum256([]byte(identity.CallerOf(ctx).Name))
-	return fmt.Sprintf("%s/%s/%x", strings.TrimRight(stores, "/"), reservedFolder, name[:16])
+	return fmt.Sprintf("%s/%s/%x", strings.TrimRight(stores, "/"), claim.ProjectsFolder, name[:16])
 }
 
 var projectDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -127,8 +128,13 @@ func checkProject(ctx context.Context, p *job.Program, stores string, unpinned b
 		return status.Errorf(codes.InvalidArgument, "what.program.project is %q, and no project was uploaded; "+
 			"want it as the part \"project\" of the request, or ringleader job submit", p.Project)
 	}
-	if p.Archive != "" && caller.Role == identity.Submitter && p.Archive != projectFolder(ctx, stores)+"/"+path.Base(p.Archive) {
+	if p.Archive != "" && caller.Role == identity.Submitter && !isUploaded(p.Archive, projectFolder(ctx, stores)) {
 		return status.Errorf(codes.PermissionDenied, "what.program.archive %s is no project of %s; want one that was uploaded under this name", p.Archive, caller)
 	}
 	return nil
+}
+
+// isUploaded reports whether a URL is one that FindProject returns for a folder.
+func isUploaded(archive, folder string) bool {
+	return archive == folder+"/"+place.Of(archive).Base() && place.Of(archive).Below(place.Of(folder))
 }

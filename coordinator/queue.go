@@ -31,7 +31,7 @@ func (s *service) ChangeQueue(ctx context.Context, req *rpcpb.ChangeQueueRequest
 	if err := s.c.requireLogVersion(ctx, changesVersion); err != nil {
 		return nil, err
 	}
-	q := &logpb.Queue{Name: req.Queue.Name, Weight: cmp.Or(req.Queue.Weight, 1)}
+	q := &logpb.Queue{Name: req.Queue.Name, Weight: cmp.Or(req.Queue.Weight, 1), Share: req.Queue.Share}
 	for _, x := range req.Queue.Quotas {
 		if x.Device != "cpu" && x.Device != "cuda" {
 			return nil, status.Errorf(codes.InvalidArgument, "queue %s: device %.100q: allowed: cpu, cuda", q.Name, x.Device)
@@ -54,7 +54,7 @@ func (s *service) ListQueues(ctx context.Context, _ *rpcpb.ListQueuesRequest) (*
 	v := s.c.fsm.View()
 	out, byName := &rpcpb.ListQueuesResponse{}, map[string]*rpcpb.Queue{}
 	add := func(q *logpb.Queue) {
-		info := &rpcpb.Queue{Name: q.Name, Weight: q.Weight}
+		info := &rpcpb.Queue{Name: q.Name, Weight: q.Weight, Share: q.Share}
 		for _, x := range q.Quotas {
 			info.Quotas = append(info.Quotas, &rpcpb.Quota{Device: x.Device, Guarantee: x.Guarantee, Limit: x.Limit})
 		}

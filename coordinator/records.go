@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -22,7 +23,7 @@ import (
 // which no worker writes.
 
 const (
-	recordsFolder = "records"
+	recordsFolder = claim.RecordsFolder
 	maxRecord     = 64 << 20
 	// recordLimit bounds the wait for a record. A client gives the leader 3 s for an answer.
 	recordLimit = 2 * time.Second

@@ -142,7 +142,7 @@ func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*l
 // managesStore reports whether the coordinators may read and remove the store at a place.
 func (c *Coordinator) managesStore(p place.Place) bool {
 	root := place.Of(c.cfg.Stores)
-	return c.hasStores() && p.Below(root) && !p.Within(root.Join(reservedFolder))
+	return c.hasStores() && p.Below(root) && !claim.IsReserved(p, root)
 }
 
 // listOwnFiles returns the files that workers have written into a store. A folder with a claim is

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -37,7 +38,7 @@ func (l *leadership) planProjects(ctx context.Context, stores []*storeRemoval, o
 			r := byPlace[p]
 			byJob[j.Id] = r
 			switch {
-			case !l.c.hasStores() || !p.Below(place.Of(l.c.cfg.Stores).Join(reservedFolder)):
+			case !l.c.hasStores() || !p.Below(place.Of(l.c.cfg.Stores).Join(claim.ProjectsFolder)):
 				r.kept = "it is not among the coordinators' projects"
 			case s.err != nil, s.kept != "" && (state.IsArchived(j) || len(j.Generations) > 0):
 				r.kept = "checkpoints that stay may need it"

@@ -1,26 +1,58 @@
 package coordinator
 
 import (
-	"cmp"
-	"context"
+	"errors"
+	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/pins"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // The state takes a submission for a repetition if it has the bytes of the job with its key. The
 // same job file gives other bytes if another machine opens it, or none does. The functions of this
-// file give such a submission the bytes of the first one.
+// file find the first job, and give such a submission its bytes.
+
+// findRepeated returns the job that a submission has to equal because of its key, or nil. A key
+// belongs to a person. But administrators find any job, and in earlier versions all people did.
+func (n *submission) findRepeated() (*logpb.Job, error) {
+	if own := n.view.JobOf(n.caller.Name, n.Key); own != nil || n.caller.Role == identity.Admin {
+		return findByKey(n.view, n.caller.Name, n.Key)
+	}
+	if first := n.view.JobByKey(n.Key); first != nil && first.Demand.Admission == nil && n.repeats(first) {
+		return first, nil
+	}
+	return nil, nil
+}
+
+// repeats reports whether the state would take a submission for the old job of its key.
+func (n *submission) repeats(old *logpb.Job) bool {
+	c, _, err := n.describe(old)
+	if err != nil {
+		return false
+	}
+	_, err = n.view.Try(submitCommand(c))
+	return !errors.Is(err, state.ErrExists)
+}
 
 // mayReopen reports whether a submission may retry or replace the old job of its key, which may be
 // nil. A job that a worker could not open is like one that the submitter's own machine has refused,
 // and that one would not have used up the key.
-func mayReopen(ctx context.Context, req *rpcpb.SubmitJobRequest, old *logpb.Job) bool {
-	return req.Reopen && state.FailedUnopened(old) && old.Owner == identity.CallerOf(ctx).Name
+func (n *submission) mayReopen(old *logpb.Job) bool {
+	return n.Reopen && state.FailedUnopened(old) && old.Owner == n.caller.Name
+}
+
+// reopens reports whether a submission retries the old job, and does not replace it. The old job
+// may have failed for the lack of --fork, and retention may have removed its sources since.
+func (n *submission) reopens(old *logpb.Job) bool {
+	chosen := func(s *logpb.Source) bool { return s.Run != s.Checkpoint }
+	return old.Demand.Fork == (n.Fork && n.ResumeUrl != "") && !slices.ContainsFunc(old.Demand.Admission.GetSources(), chosen) &&
+		n.repeats(old)
 }
 
 // alignRepeat gives a submission the spec and the resume point of the old job of its key, if they
@@ -45,14 +77,11 @@ func alignRepeat(c *logpb.JobSubmitted, spec job.Spec, old *logpb.Job) {
 
 // completes reports whether opening a job may have turned its unpinned spec into the pinned one.
 func completes(pinned, unpinned job.Spec) bool {
-	w, from := &unpinned.What, &pinned.What
-	if isOfRun(from.Start.From, w.Start.From) {
-		w.Start = job.Start{From: from.Start.From, State: cmp.Or(w.Start.State, from.Start.State)}
+	if !isOfRun(pinned.What.Start.From, unpinned.What.Start.From) {
+		return false
 	}
-	w.DataDigest = cmp.Or(w.DataDigest, from.DataDigest)
-	p, q := &w.Program, &from.Program
-	p.Examples, p.Numerics, p.DataSample, p.Shuffle = q.Examples, q.Numerics, q.DataSample, cmp.Or(p.Shuffle, q.Shuffle)
-	p.Files, p.Packages = cmp.Or(p.Files, q.Files), cmp.Or(p.Packages, q.Packages)
+	unpinned.What.Start.From = ""
+	pins.Borrow(&unpinned.What, pinned.What)
 	return isSameSpec(pinned, unpinned)
 }
 
@@ -64,15 +93,20 @@ func isSameSpec(a, b job.Spec) bool {
 
 // isOfRun reports whether a run, or a checkpoint, may stand for a checkpoint. Both may be empty.
 func isOfRun(checkpoint, run string) bool {
-	return checkpoint == run || checkpoint != "" && run != "" && isWithin(cleanPlace(checkpoint), cleanPlace(run))
+	return checkpoint == run || place.Of(checkpoint).Within(place.Of(run))
 }
 
 // repeatFiles returns the hashes of modules with which a submission is compared with the old job of
-// its key, which may be nil. A job of an earlier version has none.
+// its key, which may be nil. A job of an earlier version has none, and imported packages differ
+// between the machines that open a job.
 func repeatFiles(spec job.Spec, old *logpb.Job) string {
 	p := &spec.What.Program
-	if first, err := job.FromCanonical(old.GetSpec()); err == nil && first.What.Program.Files == "" && !p.HasProject() {
-		return ""
+	first, err := job.FromCanonical(old.GetSpec())
+	switch was := first.What.Program.Files; {
+	case err != nil:
+	case was == "" && !p.HasProject(),
+		spec.What.DataDigest != "" && project.WithImports(was, nil) == project.WithImports(p.Files, nil):
+		return was
 	}
 	return p.Files
 }

@@ -76,7 +76,7 @@ func TestUnopenedJobLeavesItsKey(t *testing.T) {
 		}
 		request.Spec = newSpec(t, func(s *job.Spec) { s.What.Seed = 7 })
 		if _, err := c.tool.Submit(t.Context(), request); status.Code(err) != codes.AlreadyExists {
-			t.Errorf("another person takes the key: %v", err)
+			t.Errorf("an administrator takes the key: %v", err)
 		}
 		request.Reopen = false
 		if _, err := ada.Submit(t.Context(), request); status.Code(err) != codes.AlreadyExists {

@@ -108,6 +108,9 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 		return l.onPinned(sess, m)
 	}
 	if j := l.c.fsm.View().Job(m.JobId); m.Error != "" && j != nil && !state.Ended(j) {
+		if m.Refused && j.State == logpb.JobState_JOB_STATE_QUEUED {
+			return l.failJob(j.Id, 0, history.FailedOnWorker(sess.id, m.Error))
+		}
 		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
 		return l.noteOnce(m.JobId, history.WorkerUnable(sess.id, m.Error))
 	}

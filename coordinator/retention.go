@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -33,11 +34,52 @@ func (l *leadership) listEvaluating(j *logpb.Job) (steps []int64) {
 	return steps
 }
 
+// listStoreMates returns the other jobs with the store of a job.
+func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
+	for _, url := range []string{j.Demand.Store, j.Demand.StorePlace} {
+		for other := range l.c.fsm.View().JobsAt(place.Of(url), false) {
+			if other.Id != j.Id && !slices.Contains(mates, other) {
+				mates = append(mates, other)
+			}
+		}
+	}
+	return mates
+}
+
+// listInUse returns the directories in the job's store that its retention must spare: those with
+// which jobs still have to begin, and those of other people's jobs. An equal job has equal names.
+func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
+	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier)
+	for _, other := range l.listStoreMates(j) {
+		for _, c := range state.ListCheckpoints(other) {
+			known = append(known, c)
+			spared[c.Directory] = spared[c.Directory] || other.Owner != j.Owner
+		}
+	}
+	for _, r := range j.Retired {
+		known = append(known, &logpb.Checkpoint{Directory: r.Directory})
+	}
+	for _, c := range known {
+		if spared[c.Directory] {
+			directories, spared[c.Directory] = append(directories, c.Directory), false
+		}
+	}
+	return directories
+}
+
+// listDeletable returns the directories that rank 0 deletes after a commit, which has retired some.
+// It looks for their use again, since a submission may have come during the commit.
+func (l *leadership) listDeletable(j *logpb.Job, retired []string) []string {
+	inUse := l.listInUse(j)
+	retired = slices.DeleteFunc(slices.Clone(retired), func(dir string) bool { return slices.Contains(inUse, dir) })
+	return append(retired, l.listOutdated(j, inUse)...)
+}
+
 // listOutdated returns the directories of checkpoints that earlier submissions of the same run have
 // left in the job's store and that the job's retention does not keep. It returns each of them once
 // in a generation. Jobs that this cluster has trained have scores. The list of the submission also
 // has the checkpoints that another cluster has stored.
-func (l *leadership) listOutdated(j *logpb.Job) (directories []string) {
+func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []string) {
 	run, known := slices.Clone(j.Checkpoints), map[string]bool{}
 	for _, c := range run {
 		known[c.Directory] = true
@@ -49,9 +91,8 @@ func (l *leadership) listOutdated(j *logpb.Job) (directories []string) {
 			run = append(run, c)
 		}
 	}
-	for other := range l.c.fsm.View().Jobs() {
-		if other.Id != j.Id && state.Ended(other) && state.SameStore(other.Demand, j.Demand) &&
-			other.Demand.JobDigest == j.Demand.JobDigest {
+	for _, other := range l.listStoreMates(j) {
+		if state.Ended(other) && other.Owner == j.Owner && other.Demand.JobDigest == j.Demand.JobDigest {
 			for _, c := range other.Checkpoints {
 				add(c)
 			}
@@ -63,7 +104,7 @@ func (l *leadership) listOutdated(j *logpb.Job) (directories []string) {
 		}
 	}
 	slices.SortStableFunc(run, func(a, b *logpb.Checkpoint) int { return cmp.Compare(a.Step, b.Step) })
-	keep, inUse := state.StepsToKeep(j.Demand, run), l.listInUse(j)
+	keep := state.StepsToKeep(j.Demand, run)
 	for _, c := range run {
 		if !keep[c.Step] && !slices.Contains(inUse, c.Directory) && !slices.Contains(j.Checkpoints, c) &&
 			!l.partsOf(j).outdated[c.Directory] {

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -48,11 +49,14 @@ func (s *service) confirmLeader(ctx context.Context) (*leadership, error) {
 
 // grpcError adds the gRPC code that tells clients what to do.
 func grpcError(err error) error {
+	if _, coded := status.FromError(err); coded {
+		return err
+	}
 	code := codes.Internal
 	switch {
 	case errors.Is(err, errNotLeader):
 		code = codes.Unavailable
-	case errors.Is(err, state.ErrInvalid):
+	case errors.Is(err, state.ErrInvalid), errors.Is(err, claim.ErrRelative):
 		code = codes.InvalidArgument
 	case errors.Is(err, state.ErrNotFound):
 		code = codes.NotFound
@@ -61,7 +65,7 @@ func grpcError(err error) error {
 	case errors.Is(err, state.ErrState), errors.Is(err, state.ErrStale),
 		errors.Is(err, errWrongNode), errors.Is(err, errNoVote):
 		code = codes.FailedPrecondition
-	case errors.Is(err, errForeign):
+	case errors.Is(err, claim.ErrForeign):
 		code = codes.PermissionDenied
 	case errors.Is(err, state.ErrConflict):
 		code = codes.DataLoss
@@ -77,8 +81,12 @@ func grpcError(err error) error {
 
 // findJob returns the job with this id or key.
 func (s *service) findJob(ctx context.Context, name string) (*logpb.Job, error) {
-	if j := s.c.fsm.View().FindJob(name); j != nil {
+	v := s.c.fsm.View()
+	if j := v.Job(name); j != nil {
 		return j, nil
+	}
+	if j, err := findByKey(v, identity.CallerOf(ctx).Name, name); j != nil || err != nil {
+		return j, err
 	}
 	if j := s.c.findForgotten(ctx, name); j != nil {
 		return j, nil
@@ -128,7 +136,7 @@ func (s *service) ControlJob(ctx context.Context, req *rpcpb.ControlJobRequest) 
 func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rpcpb.RetryJobResponse, error) {
 	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
 		c := &logpb.JobRetried{JobId: j.Id, Person: person}
-		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, nil
+		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, s.c.checkRetry(ctx, j)
 	})
 	return &rpcpb.RetryJobResponse{Job: j}, err
 }
@@ -158,6 +166,7 @@ func (s *service) WatchJob(req *rpcpb.WatchJobRequest, stream rpcpb.CoordinatorS
 		if err != nil {
 			return err
 		}
+		req.Id = j.Id // the key may name another job later
 		info := l.describeJob(j)
 		info.Events = info.Events[max(0, len(info.Events)-watchEvents):]
 		pause := (<-chan time.Time)(nil)

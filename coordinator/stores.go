@@ -13,7 +13,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	storedcurves "github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
@@ -42,27 +44,27 @@ func (s *storeService) FindStore(ctx context.Context, req *rpcpb.FindStoreReques
 
 // findReadableJob returns the job with this id or key if the caller may read its files.
 func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb.Job, error) {
-	j, err := s.jobs.findOwnJob(ctx, name)
+	j, err := s.jobs.findJob(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	c, storeURL := s.jobs.c, j.Demand.Store
+	guard := c.newGuard(c.fsm.View(), identity.CallerOf(ctx))
+	if !guard.MayRead(holderOf(j)) {
+		return nil, checkOwner(ctx, j)
+	}
 	if c.cfg.Stores == "" || c.cfg.OpenStore == nil {
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"coordinators read only stores below --stores, and %s was started without it; the store is %s", c.addr, storeURL)
 	}
-	m := c.mapStores()
-	place := m.locate(storeURL)
-	if !isWithin(cleanPlace(storeURL), m.named) || !m.isBelow(place) || isWithin(place, m.reservedPath) || followLinks(place) != place {
+	store, stores := place.Of(storeURL), guard.Stores
+	if !store.Below(stores) || claim.IsReserved(store, stores) || store.Resolve() != store.Move(stores, stores.Resolve()) {
 		return nil, status.Errorf(codes.FailedPrecondition,
-			"coordinators read only stores below %s (--stores), without links and outside of its folder %s; the store is %s",
-			c.cfg.Stores, reservedFolder, storeURL)
+			"coordinators read only stores below %s (--stores), without links and outside of its folders %s and %s; the store is %s",
+			c.cfg.Stores, claim.ProjectsFolder, claim.RecordsFolder, storeURL)
 	}
-	if caller := identity.CallerOf(ctx); caller.Role == identity.Submitter {
-		if other := m.findForeign(caller.Name, m.listUses(place, false)); other != nil {
-			return nil, status.Errorf(codes.PermissionDenied,
-				"store %s has files or weights of job %s, which belongs to %q; the token is of %s", storeURL, other.Id, other.Owner, caller)
-		}
+	if err := guard.CheckServing(ctx, store); err != nil {
+		return nil, grpcError(err)
 	}
 	return j, nil
 }

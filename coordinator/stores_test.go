@@ -11,13 +11,11 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -33,7 +31,7 @@ func testStores(t *testing.T, n int, f func(t *testing.T, c *cluster, stores str
 	testConfiguredCluster(t, n, func(cfg *Config) {
 		cfg.Stores = stores
 		cfg.OpenStore = func(_ context.Context, url string) (checkpoints.Store, error) {
-			return file.OpenWithin(stores, cleanPlace(url))
+			return file.OpenWithin(stores, place.Of(url).String())
 		}
 	}, func(t *testing.T, c *cluster) { f(t, c, stores) })
 }
@@ -119,93 +117,4 @@ func TestOwnerReadsFiles(t *testing.T) {
 			t.Errorf("a stream that was cut off after %d bytes: %v", len(got), err)
 		}
 	})
-}
-
-// TestFilesOfOthers: a submitter names another person's files in each way. A job that a worker
-// would open is refused. A job that the submitter claims to have opened is accepted, and its files
-// are not served.
-func TestFilesOfOthers(t *testing.T) {
-	testStores(t, 1, func(t *testing.T, c *cluster, stores string) {
-		ada, _ := c.person(identity.Submitter, "ada", "")
-		bob, _ := c.person(identity.Submitter, "bob", "")
-		viewer, _ := c.person(identity.Viewer, "ada", "")
-		wantCode := func(what string, want codes.Code, cl *client.Client, id string) {
-			t.Helper()
-			if _, err := cl.OpenStore(t.Context(), id); status.Code(err) != want {
-				t.Errorf("%s: %v, want %v", what, err, want)
-			}
-		}
-		mustSubmit := func(cl *client.Client, p places, unpinned bool) string {
-			t.Helper()
-			id, err := c.submitAt(cl, p, unpinned)
-			if err != nil {
-				t.Fatalf("%+v: %v", p, err)
-			}
-			return id
-		}
-		id := mustSubmit(ada, places{store: stores + "/team/{id}"}, true)
-		hers, outside := stores+"/team/"+id, filepath.Join(filepath.Dir(stores), "link")
-		writeStored(t, hers+"/"+storedStep+"/model", []byte("weights"))
-		if err := errors.Join(os.Symlink("team/"+id, stores+"/link"), os.Symlink(hers, outside)); err != nil {
-			t.Fatal(err)
-		}
-		wantCode("another submitter", codes.PermissionDenied, bob, id)
-		wantCode("a viewer", codes.PermissionDenied, viewer, id)
-		wantCode("an administrator", codes.OK, c.tool, id)
-		for _, p := range []struct {
-			places
-			read codes.Code
-		}{
-			{places{store: hers}, codes.PermissionDenied},
-			{places{store: "file://" + stores + "/x/../team//" + id + "/"}, codes.PermissionDenied},
-			{places{store: stores + "/link"}, codes.FailedPrecondition},
-			{places{store: outside}, codes.FailedPrecondition},
-			{places{store: stores}, codes.FailedPrecondition},
-			{places{store: stores + "/projects/ada"}, codes.FailedPrecondition},
-			{places{resume: hers}, codes.PermissionDenied},
-			{places{resume: hers + "/" + storedStep}, codes.PermissionDenied},
-			{places{resume: stores + "/team"}, codes.PermissionDenied},
-			{places{resume: filepath.Dir(stores)}, codes.PermissionDenied},
-			{places{resume: outside + "/" + storedStep}, codes.PermissionDenied},
-			{places{start: "file://" + hers + "/" + storedStep}, codes.PermissionDenied},
-			{places{store: stores + "/team"}, codes.OK}, // and shows no files
-			{places{store: hers + "/" + storedStep}, codes.OK},
-		} {
-			if _, err := c.submitAt(bob, p.places, true); status.Code(err) != codes.PermissionDenied {
-				t.Errorf("%+v for a worker to open: %v", p.places, err)
-			}
-			his := mustSubmit(bob, p.places, false)
-			store, err := bob.OpenStore(t.Context(), his)
-			if status.Code(err) != p.read {
-				t.Errorf("%+v: %v, want %v", p.places, err, p.read)
-			} else if err == nil {
-				if list, err := store.List(t.Context(), ""); len(list) > 0 || err != nil {
-					t.Errorf("%+v shows %v, %v", p.places, list, err)
-				}
-			}
-			if p.store == "" {
-				wantCode("the fork of a fork", codes.PermissionDenied, bob, mustSubmit(bob, places{resume: stores + "/" + his}, false))
-			}
-		}
-		wantCode("the owner, after all that", codes.OK, ada, id)
-
-		// A person's own jobs share stores and checkpoints. Similar names are other places.
-		mine := places{store: stores + "/tea", resume: "/elsewhere/run"}
-		mustSubmit(bob, mine, true)
-		mine.resume = mine.store
-		wantCode("a job that goes on in its store", codes.OK, bob, mustSubmit(bob, mine, true))
-		wantCode("a store of two people", codes.PermissionDenied, ada, mustSubmit(ada, places{store: mine.store}, false))
-		wantCode("a store outside", codes.FailedPrecondition, c.tool, mustSubmit(c.tool, places{store: stores + "-old/run", resume: hers}, true))
-	})
-}
-
-func TestCleanPlace(t *testing.T) {
-	for url, want := range map[string]string{
-		"s3://bucket//jobs/a/": "s3://bucket/jobs/a", "s3://bucket/jobs/b/../a": "s3://bucket/jobs/a",
-		"file:///jobs/%61": "/jobs/a", "/jobs/%61/.": "/jobs/%61",
-	} {
-		if got := cleanPlace(url); got != want {
-			t.Errorf("cleanPlace(%q) = %q, want %q", url, got, want)
-		}
-	}
 }

@@ -1,25 +1,59 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
+// Every job comes in through admitJob: from a command, over HTTP, from a Go program, and from a
+// local run. What the submitter's machine has found out changes none of its checks, and the first
+// workers check the places again (see Clearance in proto/rpcpb).
+
 // SubmitJob implements the service.
 func (s *service) SubmitJob(ctx context.Context, req *rpcpb.SubmitJobRequest) (*rpcpb.SubmitJobResponse, error) {
+	return s.admitJob(ctx, req, false)
+}
+
+// admissionService implements rpcpb.AdmissionServiceServer.
+type admissionService struct {
+	rpcpb.UnimplementedAdmissionServiceServer
+	jobs *service
+}
+
+// CheckJob implements the service.
+func (s *admissionService) CheckJob(ctx context.Context, req *rpcpb.CheckJobRequest) (*rpcpb.CheckJobResponse, error) {
+	answer, err := s.jobs.admitJob(ctx, cmp.Or(req.Job, new(rpcpb.SubmitJobRequest)), true)
+	if err != nil || !answer.Existed {
+		return &rpcpb.CheckJobResponse{}, err
+	}
+	return &rpcpb.CheckJobResponse{Existing: answer.Job}, nil
+}
+
+// submission is a request on its way into the log.
+type submission struct {
+	*rpcpb.SubmitJobRequest
+	spec   job.Spec // of the request
+	caller identity.Caller
+	l      *leadership
+	view   state.View
+}
+
+// admitJob checks a submission, and proposes it unless dry is set.
+func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry bool) (*rpcpb.SubmitJobResponse, error) {
 	spec, err := readSpec(req.Spec, req.Unpinned)
 	if err = errors.Join(err, checkText("key", req.Key, maxName), checkText("resume URL", req.ResumeUrl, maxURL),
 		checkText("place of the store", req.StorePlace, maxURL)); err != nil {
@@ -35,27 +69,34 @@ func (s *service) SubmitJob(ctx context.Context, req *rpcpb.SubmitJobRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	old := s.c.fsm.View().JobByKey(req.Key)
-	if req.Retry {
-		if err := checkOwner(ctx, old); err != nil {
-			return nil, err
-		}
-	}
-	r, err := s.proposeJob(ctx, req, spec, old, "")
-	switch first := s.c.fsm.View().JobByKey(req.Key); {
-	case !errors.Is(err, state.ErrExists) || first == nil:
-	case first.Id != old.GetId():
-		// The same submission came twice at once, and the other one has another id in its store.
-		r, err = s.proposeJob(ctx, req, spec, first, "")
-	case mayReopen(ctx, req, first) && s.c.requireLogVersion(ctx, replacesVersion) == nil:
-		old = nil
-		r, err = s.proposeJob(ctx, req, spec, nil, first.Id)
-	}
+	done, err := l.admissions.awaitTurn(ctx, req.Key, spec.How.Store != "")
 	if err != nil {
 		return nil, grpcError(err)
 	}
-	l.requestSchedule()
-	return &rpcpb.SubmitJobResponse{Job: l.describeJob(r.Job), Existed: old != nil || r.Duplicate}, nil
+	defer done()
+	n := &submission{req, spec, identity.CallerOf(ctx), l, s.c.fsm.View()}
+	submitted, old, err := n.makeEntry(ctx)
+	if err != nil {
+		return nil, grpcError(err)
+	}
+	apply := n.view.Try
+	if !dry {
+		apply = s.c.proposeOne
+		defer l.requestSchedule()
+		defer l.admissions.release(n.caller.Name, submitted.Demand.Admission.GetSources())
+	}
+	r, err := apply(submitCommand(submitted))
+	if err != nil {
+		return nil, grpcError(err)
+	}
+	if dry && old != nil {
+		r.Job = old
+	}
+	return &rpcpb.SubmitJobResponse{Job: l.describeJob(r.Job), Existed: old != nil}, nil
+}
+
+func submitCommand(c *logpb.JobSubmitted) *logpb.Command {
+	return &logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: c}}
 }
 
 // assignQueue gives a job without how.queue the queue of the caller's token. text is the spec as it
@@ -68,54 +109,69 @@ func assignQueue(ctx context.Context, spec *job.Spec, text []byte) ([]byte, erro
 	return text, checkQueue(ctx, spec.How.Queue)
 }
 
-// proposeJob submits a job to the log. old is the job that has the request's key already, or nil.
-// replaces is the id of a job that gives up the key, or empty.
-func (s *service) proposeJob(
-	ctx context.Context, req *rpcpb.SubmitJobRequest, spec job.Spec, old *logpb.Job, replaces string,
-) (state.Result, error) {
-	id := "job-" + strings.ToLower(rand.Text()[:10])
-	if old != nil {
-		id = old.Id
+// makeEntry returns the entry of the log for a submission, and the job that it repeats, if any.
+func (n *submission) makeEntry(ctx context.Context) (_ *logpb.JobSubmitted, old *logpb.Job, err error) {
+	if old, err = n.findRepeated(); err != nil {
+		return nil, nil, err
 	}
-	named, err := s.nameStore(spec, req.Key, id, old)
+	replaces := ""
+	if n.mayReopen(old) && !n.reopens(old) && n.l.c.requireLogVersion(ctx, replacesVersion) == nil {
+		old, replaces = nil, old.Id
+	}
+	c, spec, err := n.describe(old)
 	if err != nil {
-		return state.Result{}, fmt.Errorf("%w: %w", state.ErrInvalid, err)
-	}
-	if req.Unpinned && old == nil {
-		if err := s.c.checkPlaces(ctx, &named, req.ResumeUrl); err != nil {
-			return state.Result{}, err
-		}
-	}
-	text := req.Spec
-	named.What.Program.Files = repeatFiles(named, old)
-	if named.What.Program.DataSample = repeatSample(named, old); named != spec {
-		if text, err = job.Canonical(named); err != nil {
-			return state.Result{}, err
-		}
-	}
-	demand := demandOf(&named)
-	// Also with a digest, a worker has to check the data and find the checkpoint to resume from.
-	demand.StorePlace, demand.Unpinned = req.StorePlace, demand.Unpinned || req.Unpinned
-	demand.Fork = req.Fork && demand.Unpinned
-	submitted := &logpb.JobSubmitted{
-		JobId: id, Key: req.Key, Spec: text, Demand: demand, ResumeUrl: req.ResumeUrl, ResumeStep: req.ResumeStep,
-		Owner: identity.CallerOf(ctx).Name, OwnStore: true, SoleStore: true, Retry: req.Retry || mayReopen(ctx, req, old),
-		Earlier: earlierCheckpoints(req), Replaces: replaces,
-	}
-	if mayReopen(ctx, req, old) && old.Demand.Fork != demand.Fork { // it may have failed for that
-		return state.Result{}, fmt.Errorf("submit under key %q: %w: job %s differs in --fork", req.Key, state.ErrExists, old.Id)
+		return nil, nil, err
 	}
 	if old != nil {
-		alignRepeat(submitted, named, old)
+		if c.Retry {
+			err = n.l.c.checkRetry(ctx, old)
+		}
+		return c, old, err
 	}
-	return s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: submitted}})
+	if c.Replaces = replaces; replaces == "" && n.view.JobByKey(n.Key) != nil {
+		if c.OwnKey = true; n.l.c.requireLogVersion(ctx, ownersVersion) != nil {
+			return nil, nil, fmt.Errorf("submit under key %q: %w: it is the key of another person's job, "+
+				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
+		}
+	}
+	return c, nil, n.admitPlaces(ctx, c, &spec)
+}
+
+// describe returns the entry for a new job, or for a repetition of the old one, and its spec.
+func (n *submission) describe(old *logpb.Job) (*logpb.JobSubmitted, job.Spec, error) {
+	id := cmp.Or(old.GetId(), "job-"+strings.ToLower(rand.Text()[:10]))
+	spec, err := n.nameStore(id, old)
+	if err != nil {
+		return nil, spec, fmt.Errorf("%w: %w", state.ErrInvalid, err)
+	}
+	text := n.Spec
+	spec.What.Program.Files = repeatFiles(spec, old)
+	if spec.What.Program.DataSample = repeatSample(spec, old); spec != n.spec {
+		if text, err = job.Canonical(spec); err != nil {
+			return nil, spec, err
+		}
+	}
+	d := demandOf(&spec)
+	// Also with a digest, a worker has to check the data and find the checkpoint to resume from.
+	d.Unpinned, d.Fork = d.Unpinned || n.Unpinned, n.Fork && n.ResumeUrl != ""
+	d.StorePlace = cmp.Or(n.StorePlace, place.Of(spec.How.Store).Resolve().String())
+	c := &logpb.JobSubmitted{
+		JobId: id, Key: n.Key, Spec: text, Demand: d, ResumeUrl: n.ResumeUrl, ResumeStep: n.ResumeStep,
+		Owner: n.caller.Name, OwnStore: true, SoleStore: true, Retry: n.Retry || n.mayReopen(old),
+		Earlier: earlierCheckpoints(n.SubmitJobRequest),
+	}
+	if old != nil {
+		alignRepeat(c, spec, old)
+	}
+	return c, spec, nil
 }
 
 // nameStore returns the spec with the final how.store. A repeated submission without how.store gets
 // the store of the old job, also if the coordinators have another place for stores since.
-func (s *service) nameStore(spec job.Spec, key, id string, old *logpb.Job) (job.Spec, error) {
+func (n *submission) nameStore(id string, old *logpb.Job) (job.Spec, error) {
+	spec := n.spec
 	if spec.How.Store == "" {
-		switch base := s.c.cfg.Stores; {
+		switch base := n.l.c.cfg.Stores; {
 		case old != nil:
 			spec.How.Store = old.Demand.Store
 			return spec, nil
@@ -125,43 +181,8 @@ func (s *service) nameStore(spec job.Spec, key, id string, old *logpb.Job) (job.
 			spec.How.Store = strings.TrimRight(base, "/") + "/" + job.StoreID
 		}
 	}
-	if err := spec.NameStore(key, id); err != nil {
+	if err := spec.NameStore(n.Key, id); err != nil {
 		return spec, err
 	}
 	return spec, spec.Validate()
-}
-
-// readSpec reads the spec of a submission. Only an unpinned one may lack the digest of its data.
-func readSpec(text []byte, unpinned bool) (job.Spec, error) {
-	if len(text) > state.MaxSpec {
-		return job.Spec{}, fmt.Errorf("spec of %d bytes, at most %d are allowed", len(text), state.MaxSpec)
-	}
-	s, err := job.FromCanonical(text)
-	if err != nil {
-		return job.Spec{}, err
-	}
-	if s.What.DataDigest == "" && !unpinned {
-		return job.Spec{}, errors.New("what.data_digest is empty: a submitted job needs the digest of its data")
-	}
-	if s.What.HasProgram() && s.What.Program.Source == "" {
-		return job.Spec{}, errors.New("what.program.source is empty; want the text of the program, because workers do not have its file")
-	}
-	return s, nil
-}
-
-// demandOf returns the part of a job's spec that the scheduler and the state need.
-func demandOf(s *job.Spec) *logpb.Demand {
-	w := s.How.Workers
-	return &logpb.Demand{
-		Name: s.Name, JobDigest: s.What.Digest().String(), Store: s.How.Store, Device: s.How.Device,
-		Mixed:  s.What.Mixed == "allow",
-		Shards: int32(s.What.Shards), MinWorkers: int32(w.Min), MaxWorkers: int32(w.Max),
-		Priority: int32(s.How.Priority), MaxRestarts: int32(s.How.MaxRestarts),
-		Steps: s.What.Steps, StopAt: s.How.StopAt, HolderMs: time.Duration(s.How.Deadlines.Holder).Milliseconds(),
-		KeepCheckpoints: int32(s.How.Checkpoint.Keep), KeepEvery: s.How.Checkpoint.KeepEvery,
-		KeepBest: int32(s.How.Checkpoint.KeepBest),
-		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
-		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
-		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",
-	}
 }

@@ -7,7 +7,6 @@ import (
 	"math"
 	"mime"
 	"net/http"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
 
@@ -54,7 +55,7 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 		return err
 	}
 	defer store.Close()
-	dir, err := chooseCheckpoint(api.DescribeJob(j), int64(step))
+	dir, err := chooseCheckpoint(j, int64(step))
 	if err != nil {
 		return err
 	}
@@ -83,21 +84,21 @@ func (g *Gateway) getWeights(w http.ResponseWriter, r *http.Request, s *session)
 
 // chooseCheckpoint returns the directory of a job's checkpoint at a step, or of its newest one if
 // the step is negative.
-func chooseCheckpoint(j api.Job, step int64) (string, error) {
+func chooseCheckpoint(j *rpcpb.JobInfo, step int64) (string, error) {
+	if c := client.FindCheckpoint(j, step); c != nil {
+		return c.Directory, nil
+	}
 	var steps []string
 	for _, c := range slices.Backward(j.Checkpoints) {
-		if step < 0 || c.Step == step {
-			return c.Directory, nil
-		}
 		steps = append(steps, fmt.Sprint(c.Step))
 	}
 	if len(steps) == 0 {
-		return "", refuse(http.StatusNotFound, "job %s is %s, and has no checkpoint on record", j.ID, j.State)
+		return "", refuse(http.StatusNotFound, "job %s is %s, and has no checkpoint on record", j.Id, api.StateName(j.State))
 	}
 	allowed := strings.Join(steps[:min(len(steps), 20)], ", ")
 	return "", &problem{
 		Status: http.StatusNotFound, Field: "step", Value: fmt.Sprint(step), Allowed: allowed,
-		Detail: fmt.Sprintf("job %s has no checkpoint at step %d; its newest are at %s", j.ID, step, allowed),
+		Detail: fmt.Sprintf("job %s has no checkpoint at step %d; its newest are at %s", j.Id, step, allowed),
 	}
 }
 
@@ -110,44 +111,6 @@ func (p patientWriter) Write(part []byte) (int, error) {
 		return 0, err
 	}
 	return p.w.Write(part)
-}
-
-// sharedPlaces lists the places that isSharedPlace accepts, for errors.
-const sharedPlaces = "a place that the workers reach: /PATH, file:///PATH, s3://BUCKET/PREFIX"
-
-func isSharedPlace(place string) bool { return strings.Contains(place, "://") || path.IsAbs(place) }
-
-// findResume returns the URL of the run or checkpoint from which a submission continues.
-func (b *submission) findResume(ctx context.Context, s *session) (string, error) {
-	if b.Fork {
-		if b.Resume == "" {
-			return "", refuseValue("resume", "", "the job, run or checkpoint to fork")
-		}
-		if err := s.CheckForks(ctx); err != nil {
-			return "", err
-		}
-	}
-	return findSource(ctx, s, "resume", b.Resume)
-}
-
-// findSource returns the URL of the run or checkpoint that a field names. The id or key of a job
-// stands for its store, and the directory of a checkpoint may follow.
-func findSource(ctx context.Context, s *session, field, name string) (string, error) {
-	if name == "" || isSharedPlace(name) {
-		return name, nil
-	}
-	id, dir := name, ""
-	if checkpoints.IsDir(name) && path.Dir(name) != "." {
-		id, dir = path.Dir(name), "/"+path.Base(name)
-	}
-	store, err := s.OpenStore(ctx, id)
-	if status.Code(err) == codes.NotFound {
-		return "", refuseValue(field, name, "the id or key of a job, or "+sharedPlaces)
-	} else if err != nil {
-		return "", fmt.Errorf("%s: %w", field, err)
-	}
-	defer store.Close()
-	return store.URL() + dir, nil
 }
 
 // filesView is what the page of a job shows of its store.
@@ -164,12 +127,12 @@ const (
 )
 
 func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v filesView) {
-	if g.ReadLogs == nil && g.OpenStore == nil && !isOwner(s, j.Owner) {
-		return filesView{Problem: "Logs and weights are for the job's owner and for administrators."}
-	}
 	ctx, cancel := context.WithTimeout(ctx, filesLimit)
 	defer cancel()
 	read, closeLogs, err := g.openLogs(ctx, s, j, "")
+	if status.Code(err) == codes.PermissionDenied && !isOwner(s, j.Owner) {
+		return filesView{Problem: "Logs and weights are for the job's owner, for administrators, and for a queue that shares its jobs."}
+	}
 	if err == nil {
 		defer closeLogs()
 		v.HasLogs, v.HasWeights = true, g.ReadLogs == nil

@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/strictjson"
 	"github.com/ringleader-dev/ringleader/job"
@@ -42,6 +43,9 @@ type submission struct {
 	set     []string
 	project []byte
 
+	key     string          // Idempotency-Key
+	sources []*rpcpb.Source // that findSource has chosen
+
 	notes []string // about the job file, from makeRequest
 }
 
@@ -61,6 +65,7 @@ func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) 
 	} else if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
 		return err
 	}
+	body.key = r.Header.Get("Idempotency-Key")
 	req, err := body.makeRequest(r.Context(), s)
 	if err != nil {
 		return err
@@ -68,7 +73,6 @@ func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) 
 	for _, note := range body.notes[:min(len(body.notes), maxWarnings)] {
 		w.Header().Add(warningHeader, printable.Escape(note))
 	}
-	req.Key = r.Header.Get("Idempotency-Key")
 	done, err := s.SubmitOnce(r.Context(), req)
 	if err != nil {
 		return err
@@ -94,18 +98,18 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 	}
 	resume, err := b.findResume(ctx, s)
 	if err == nil {
-		spec.What.Start.From, err = findSource(ctx, s, "what.start.from", spec.What.Start.From)
+		spec.What.Start.From, err = b.findSource(ctx, s, "what.start.from", spec.What.Start.From)
 	}
 	if err != nil {
 		return nil, err
 	}
-	for field, place := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data} {
+	for field, named := range map[string]string{"how.store": spec.How.Store, "what.data": spec.What.Data} {
 		// The coordinators may have a place for stores, and a program may have data of its own.
-		if place == "" && (field != "what.data" || spec.What.HasProgram()) {
+		if named == "" && (field != "what.data" || spec.What.HasProgram()) {
 			continue
 		}
-		if !isSharedPlace(place) {
-			return nil, refuseValue(field, place, sharedPlaces)
+		if !place.IsAbsolute(named) {
+			return nil, refuseValue(field, named, sharedPlaces)
 		}
 	}
 	if b.project != nil {
@@ -117,7 +121,7 @@ func (b *submission) makeRequest(ctx context.Context, s *session) (_ *rpcpb.Subm
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: b.Fork}, nil
+	return &rpcpb.SubmitJobRequest{Key: b.key, Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: b.Fork, Sources: b.sources}, nil
 }
 
 // writePlainJSON writes an object with as few escapes as possible. Job files are YAML, which has

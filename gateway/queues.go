@@ -23,6 +23,7 @@ type queueSettings struct {
 		Limit     int32 `json:"limit"`
 		Used      int32 `json:"used"`
 	} `json:"devices"`
+	Share   bool   `json:"share"`
 	Name    string `json:"name"` // the path decides
 	Running int32  `json:"running"`
 	Waiting int32  `json:"waiting"`
@@ -37,7 +38,7 @@ func putQueue(r *http.Request, s *session) (any, error) {
 	if body.Weight < 1 { // coordinators take 0 for the default
 		return nil, refuseValue("weight", strconv.Itoa(int(body.Weight)), "1 to 1000")
 	}
-	q := &rpcpb.Queue{Name: r.PathValue("name"), Weight: body.Weight}
+	q := &rpcpb.Queue{Name: r.PathValue("name"), Weight: body.Weight, Share: body.Share}
 	for device, quota := range body.Devices {
 		q.Quotas = append(q.Quotas, &rpcpb.Quota{Device: device, Guarantee: quota.Guarantee, Limit: quota.Limit})
 	}

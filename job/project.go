@@ -98,7 +98,11 @@ func (c *checker) checkProject(p *Program) {
 		}
 	}
 	switch e := p.Environment; {
-	case e == "", e == Inline, e == "uv.lock", e == "pyproject.toml", path.Clean(e) == name+".lock":
+	case e == "", e == Inline:
+	case !p.HasProject(): // a worker would look for the file on its own disk
+		c.addError("what.program.environment", "is %q, and the job has no project; want what.program.project, or %s",
+			clipText(e), Inline)
+	case e == "uv.lock", e == "pyproject.toml", path.Clean(e) == name+".lock":
 	case !filepath.IsLocal(e) || !isPrintable(e) || path.Ext(e) != ".txt" && path.Ext(e) != ".in":
 		c.addError("what.program.environment", "is %q; want uv.lock, pyproject.toml, a file such as requirements.txt "+
 			"within the project's folder, %s, or the program's lock file %s.lock", clipText(e), Inline, clipText(name))

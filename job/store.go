@@ -2,9 +2,10 @@ package job
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 // StoreID is the part of how.store that the coordinators replace with the id of the job.
@@ -47,7 +48,7 @@ func CheckStores(base string) error {
 	if len(c.errs) > 0 {
 		return c.errs[0]
 	}
-	if !strings.Contains(base, "://") && !filepath.IsAbs(base) {
+	if !place.IsAbsolute(base) {
 		return &FieldError{"stores", fmt.Sprintf("is %q; want a full path, or a URL as in s3://bucket/jobs", clipText(base))}
 	}
 	return nil

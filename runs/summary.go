@@ -48,7 +48,7 @@ type Estimate struct {
 // Summarize reads the curves, the job and the newest checkpoint of a run. An error that wraps
 // checkpoints.ErrCorrupt comes with a summary without the damaged parts.
 func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Summary, error) {
-	store, _, err := opener.OpenRun(ctx, runURL)
+	store, dir, err := opener.OpenRun(ctx, runURL)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 	} else if err != nil {
 		return nil, err
 	}
-	if err := s.readCheckpoint(ctx, store); err != nil {
+	if err := s.readCheckpoint(ctx, store, dir); err != nil {
 		return nil, backends.WithStoreCode(err)
 	}
 	if len(s.What) == 0 && backends.IsLocal(runURL) { // no checkpoint yet
@@ -77,9 +77,10 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 	return s, damage
 }
 
-// readCheckpoint reads the manifest and the job of the newest checkpoint, if there is one.
-func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store) error {
-	found, err := checkpoints.List(ctx, store, "")
+// readCheckpoint reads the manifest and the job of the checkpoint in a directory, or else of the
+// newest one, if there is one.
+func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, dir string) error {
+	found, err := checkpoints.List(ctx, store, dir)
 	if err != nil {
 		return err
 	}

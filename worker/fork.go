@@ -13,7 +13,7 @@ import (
 // and coordinators of earlier versions do not say so, but only --fork lets a job load the checkpoint
 // of another digest.
 func (g *generation) isFork(st *checkpoints.State) bool {
-	return st.Job != g.spec.What.Digest()
+	return g.assign.Fork || st.Job != g.spec.What.Digest()
 }
 
 // forkCheckpoint gives the replica what the job of a loaded checkpoint has learned.

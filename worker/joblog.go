@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -20,8 +21,8 @@ import (
 // prepare and end.
 type jobLog struct {
 	cfg     *Config
-	own     *slog.Logger          // without the job's log
-	place   atomic.Pointer[place] // nil: the worker has no job
+	own     *slog.Logger             // without the job's log
+	place   atomic.Pointer[logPlace] // nil: the worker has no job
 	step    atomic.Int64
 	storing sync.WaitGroup
 
@@ -35,12 +36,13 @@ type closing struct {
 	done chan struct{} // closed when its lines are stored
 }
 
-// place is a generation in which the worker is or was last, or the preparation of a job.
-type place struct {
+// logPlace is a generation in which the worker is or was last, or the preparation of a job.
+type logPlace struct {
 	job        string
 	generation uint64
 	lines      *runlog.Log
 	preparing  bool
+	barred     *atomic.Bool // the store may be another person's, and gets no lines yet
 }
 
 // openJobLog makes cfg.Log write to the log of the job too.
@@ -52,23 +54,23 @@ func openJobLog(cfg *Config) *jobLog {
 }
 
 // begin says that the worker has a new generation.
-func (l *jobLog) begin(id string, generation uint64, how job.How) {
+func (l *jobLog) begin(id string, generation uint64, how job.How, barred bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.enterLocked(&place{job: id, generation: generation}, how)
+	l.enterLocked(&logPlace{job: id, generation: generation}, how, barred)
 }
 
 // prepare says that the worker opens a job outside of a generation. The caller calls done when the
 // job is open, or has failed to open.
-func (l *jobLog) prepare(id string, how job.How) (done func()) {
+func (l *jobLog) prepare(id string, how job.How, barred bool) (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if old := l.place.Load(); old != nil && old.job == id && !old.preparing {
 		return func() {} // the worker has left a generation of the job
 	}
-	p := &place{job: id, preparing: true}
+	p := &logPlace{job: id, preparing: true}
 	l.step.Store(0)
-	l.enterLocked(p, how)
+	l.enterLocked(p, how, barred)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -79,13 +81,18 @@ func (l *jobLog) prepare(id string, how job.How) (done func()) {
 }
 
 // enterLocked makes p the worker's place. A place of the same job passes on its log.
-func (l *jobLog) enterLocked(p *place, how job.How) {
+func (l *jobLog) enterLocked(p *logPlace, how job.How, barred bool) {
 	if old := l.place.Load(); old != nil && old.job == p.job {
-		p.lines = old.lines
+		p.lines, p.barred = old.lines, old.barred
 	} else {
 		l.endLocked()
 		before := l.closing
+		p.barred = new(atomic.Bool)
+		p.barred.Store(barred)
 		open := func(ctx context.Context) (checkpoints.Store, error) {
+			if p.barred.Load() {
+				return nil, fmt.Errorf("%w: the job has not claimed its store", checkpoints.ErrDenied)
+			}
 			if before.job == p.job { // both logs write the same object
 				select {
 				case <-before.done:
@@ -100,6 +107,13 @@ func (l *jobLog) enterLocked(p *place, how job.How) {
 		})
 	}
 	l.place.Store(p)
+}
+
+// unbar says that the job may write to its store.
+func (l *jobLog) unbar(id string) {
+	if p := l.place.Load(); p != nil && p.job == id {
+		p.barred.Store(false)
+	}
 }
 
 // flush stores the lines so far, if they are of this job. It waits at most flushLimit.

@@ -3,11 +3,14 @@ package worker
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
@@ -17,13 +20,15 @@ type preparation struct {
 	job    string
 	cancel context.CancelFunc
 	done   chan struct{}
+	// The leader may ask again as soon as it has the answer, before done is closed.
+	answered atomic.Bool
 }
 
 // prepareJob starts a preparation, which tells the leader when it has ended. No generation is
 // running.
 func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 	before := a.preparation.Load()
-	if before != nil && before.job == m.JobId && !before.hasEnded() {
+	if before != nil && before.job == m.JobId && !before.answered.Load() && !before.hasEnded() {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -32,7 +37,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 	spec, err := job.FromCanonical(m.Spec)
 	endLog := func() {}
 	if err == nil {
-		endLog = a.lines.prepare(m.JobId, spec.How)
+		endLog = a.lines.prepare(m.JobId, spec.How, m.Clearance.GetLimited())
 	}
 	go func() {
 		defer close(p.done)
@@ -42,6 +47,10 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 			before.stop()
 		}
 		answer := &rpcpb.Prepared{JobId: m.JobId}
+		if err == nil {
+			err = a.clearJob(ctx, m.JobId, spec, m.Clearance, !m.Pin)
+			answer.Refused = training.IsJobError(err)
+		}
 		switch {
 		case err != nil:
 		case m.Pin:
@@ -61,6 +70,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 		if err != nil {
 			a.lines.flush(ctx, m.JobId) // so that a failed job has its reason in the log
 		}
+		p.answered.Store(true)
 		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Prepared{Prepared: answer}})
 		if r := a.replicaOf(m.JobId); err != nil && r != nil {
 			a.endIfBroken(r)
@@ -80,10 +90,7 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 	default:
 		return errors.New("this worker cannot check a job whose data digest was not submitted")
 	}
-	answer.Examples, answer.Numerics, answer.Shuffle = int64(pin.Examples), pin.Numerics, pin.Shuffle
-	answer.StartFrom, answer.StartState = pin.Start.From, pin.Start.State
-	answer.DataSample, answer.Files, answer.Packages = pin.DataSample, pin.Files, pin.Packages
-	answer.DataDigest, answer.ResumeUrl, answer.ResumeStep = pin.DataDigest, pin.ResumeURL, int64(pin.ResumeStep)
+	pins.Report(pin, answer)
 	return err
 }
 
@@ -118,7 +125,9 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	}
 	defer group.Close(nil)
 	defer r.DropState()
-	if err := r.InitialiseState(); err != nil {
+	if err := r.InitialiseState(); training.IsJobError(err) && spec.What.Start.From != "" {
+		return nil // retention may have removed the source, which a job with a state does not need
+	} else if err != nil {
 		return err
 	}
 	work := engine.Work{Shards: shards[:min(2*a.cfg.Device.Lanes(), len(shards))]}

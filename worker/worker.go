@@ -59,6 +59,9 @@ type Config struct {
 	PinJob func(ctx context.Context, spec job.Spec, resume string) (job.Pin, error)
 	// OpenJob takes the place of PinJob, unless it is nil. It also opens forks.
 	OpenJob func(ctx context.Context, r job.PinRequest) (job.Pin, error)
+	// CheckStore returns an error that wraps checkpoints.ErrOtherJob if the job's store has the
+	// checkpoints of another job. nil: the worker claims only stores without checkpoints.
+	CheckStore func(ctx context.Context, spec job.Spec) error
 	// NoPrograms tells the leader that OpenSource refuses jobs with a what.program; optional.
 	NoPrograms bool
 	// versions of the libraries that decide bits, for manifests; optional

@@ -69,17 +69,28 @@ func addRunE(cmd *cobra.Command, do func(*cobra.Command, foundRun) error) *cobra
 	return cmd
 }
 
+// withNewest makes a function for addRunE get the newest checkpoint of a job in the place of its
+// run.
+func withNewest(do func(*cobra.Command, foundRun) error) func(*cobra.Command, foundRun) error {
+	return func(cmd *cobra.Command, run foundRun) (err error) {
+		if run.url, err = run.findNewest(); err != nil {
+			return err
+		}
+		return do(cmd, run)
+	}
+}
+
 func checkpointShow() *cobra.Command {
 	return addRunE(&cobra.Command{
 		Use: "show URL", Short: "Show the state, the files and the tensors of a checkpoint",
 		Example: "  ringleader checkpoint show demo-run/faulted",
-	}, func(cmd *cobra.Command, run foundRun) error {
+	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.LoadCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
 		return printCheckpoint(cmd.OutOrStdout(), c)
-	})
+	}))
 }
 
 func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
@@ -115,7 +126,12 @@ func checkpointVerify() *cobra.Command {
 		Example: "  ringleader checkpoint verify s3://bucket/run/step-00000300-1234abcd\n" +
 			"  ringleader checkpoint verify s3://bucket/run --all",
 	}
-	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
+	addRunE(cmd, func(cmd *cobra.Command, run foundRun) (err error) {
+		if !all {
+			if run.url, err = run.findNewest(); err != nil {
+				return err
+			}
+		}
 		return runs.VerifyCheckpoints(cmd.Context(), run.opener, run.url, all, cmd.OutOrStdout())
 	})
 	cmd.Flags().BoolVar(&all, "all", false, "verify all checkpoints of a run, not only the newest")
@@ -127,13 +143,13 @@ func checkpointDigest() *cobra.Command {
 		Use: "digest URL", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
-	}, func(cmd *cobra.Command, run foundRun) error {
+	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err == nil {
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), c.Manifest.State)
 		}
 		return err
-	})
+	}))
 }
 
 func checkpointExport() *cobra.Command {
@@ -149,7 +165,7 @@ the model in its own way, for example as an adapter of LoRA.`,
 			"  ringleader checkpoint export job-abcdefghij --out model.safetensors\n" +
 			"  ringleader checkpoint export lora-run --dir adapter --allow-programs",
 	}
-	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
+	addRunE(cmd, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		if (out == "") == (dir == "") {
 			return exitcode.With(exitcode.Usage, errors.New("want either --out FILE or --dir DIR"))
 		}
@@ -170,7 +186,7 @@ the model in its own way, for example as an adapter of LoRA.`,
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
 		}
 		return err
-	})
+	}))
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export")

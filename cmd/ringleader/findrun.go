@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -20,7 +18,9 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -71,7 +71,21 @@ func (c *connection) getJob(ctx context.Context, id string) (*rpcpb.JobInfo, err
 type foundRun struct {
 	url    string
 	opener backends.Opener // reads it, if need be through the coordinators
-	job    string          // id, if the argument names a job
+	job    *rpcpb.JobInfo  // nil unless the argument names a job
+}
+
+// findNewest returns the URL that stands for the run's newest checkpoint. That of a job is the one
+// in its record. Only an archived job may have no record.
+func (r foundRun) findNewest() (string, error) {
+	if r.job == nil || checkpoints.IsDir(r.url) {
+		return r.url, nil
+	}
+	if c := client.FindCheckpoint(r.job, -1); c != nil {
+		return backends.JoinURL(r.url, c.Directory), nil
+	} else if len(r.job.Spec) == 0 {
+		return r.url, nil
+	}
+	return "", exitcode.With(exitcode.Input, fmt.Errorf("job %s is %s, and has no checkpoint on record", r.job.Id, api.StateName(r.job.State)))
 }
 
 // isRelayed reports whether this machine reads the run through the coordinators.
@@ -86,15 +100,12 @@ const keyLimit = 3 * time.Second
 // may follow. A directory of that name comes first.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
 	run := foundRun{url: name, opener: opener}
-	if _, missing := os.Stat(name); missing == nil || name == "" || strings.Contains(name, "://") || filepath.IsAbs(name) {
+	if _, missing := os.Stat(name); missing == nil || name == "" || place.IsAbsolute(name) {
 		return run, nil
 	}
-	dir := ""
-	if parent := path.Dir(name); checkpoints.IsDir(name) && parent != "." {
-		if _, missing := os.Stat(parent); missing == nil {
-			return run, nil
-		}
-		name, dir = parent, "/"+path.Base(name)
+	name, dir := client.SplitName(name)
+	if _, missing := os.Stat(name); missing == nil {
+		return run, nil
 	}
 	search := ctx
 	if !jobID.MatchString(name) {
@@ -103,7 +114,8 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 		search = limited
 	}
 	j, err := c.getJob(search, name)
-	if err != nil && !jobID.MatchString(name) {
+	ambiguous := status.Code(err) == codes.InvalidArgument // several people have the key
+	if err != nil && !jobID.MatchString(name) && !ambiguous {
 		if status.Code(err) != codes.NotFound && !errors.Is(err, fs.ErrNotExist) { // no token
 			printNotes(stderr, []string{printable.Escape(fmt.Sprintf("%s may be the key of a job, and the coordinators cannot be asked: %v", name, err))})
 		}
@@ -135,7 +147,7 @@ const (
 // reachStore returns the run of a job. If this machine does not find the job's files in its store,
 // the coordinators read them.
 func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun, error) {
-	run := foundRun{opener: opener, job: j.Id}
+	run := foundRun{opener: opener, job: j}
 	relayed, refusal := c.dialed.OpenStore(ctx, j.Id)
 	if refusal == nil {
 		if run.url = relayed.URL(); c.findsFiles(ctx, run.url) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/runs"
 	"github.com/ringleader-dev/ringleader/runs/mlflow"
 )
@@ -78,7 +78,7 @@ var mlflowStatuses = map[string]mlflow.Status{
 // and the directory of a local run has it. Of a mere store it is only known whether it has the last
 // step.
 func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (status mlflow.Status, err error) {
-	if _, missing := os.Stat(s.Run); missing != nil && !strings.Contains(s.Run, "://") {
+	if _, missing := os.Stat(s.Run); missing != nil && !place.IsURL(s.Run) {
 		err := flags.withClient(func(cl *client.Client) error {
 			j, err := cl.Get(ctx, s.Run)
 			status = mlflowStatuses[api.StateName(j.GetState())]
@@ -86,8 +86,8 @@ func findRunStatus(ctx context.Context, flags *clusterFlags, s *runs.Summary) (s
 		})
 		return status, err
 	}
-	dir := strings.TrimPrefix(s.Run, "file://")
-	if text, err := os.ReadFile(filepath.Join(dir, cluster.StateFile)); err == nil {
+	dir, _ := place.FromHere(s.Run) // the run has been read
+	if text, err := os.ReadFile(dir.Join(cluster.StateFile).String()); err == nil {
 		if status, known := mlflowStatuses[strings.TrimSpace(string(text))]; known {
 			return status, nil
 		}

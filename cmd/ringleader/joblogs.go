@@ -38,7 +38,7 @@ Each worker keeps its newest MiB in the store of the job, and adds new lines wit
 			defer store.Close()
 			var hasEnded func() (bool, error)
 			if follow {
-				hasEnded = func() (bool, error) { return run.job != "" && coordinators.hasEnded(cmd.Context(), run.job), nil }
+				hasEnded = func() (bool, error) { return run.job != nil && coordinators.hasEnded(cmd.Context(), run.job.Id), nil }
 			}
 			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -104,6 +106,7 @@ type submitter struct {
 
 	resumeURL string   // of --resume, or empty
 	startSet  []string // the assignment of --start-from, or none
+	sources   map[place.Place]*source
 	// Only the coordinators and the workers can read the job that --resume or --start-from names.
 	relayed bool
 
@@ -127,6 +130,10 @@ func (s *submitFlags) newSubmitter(ctx context.Context, warn io.Writer) (*submit
 		return nil, fmt.Errorf("--start-from %s: %w", s.start, err)
 	}
 	to.resumeURL, to.relayed = resumed.url, resumed.isRelayed() || first.isRelayed()
+	to.sources = map[place.Place]*source{}
+	for _, run := range []foundRun{first, resumed} {
+		to.sourceOf(run.url).job = run.job.GetId()
+	}
 	return to, nil
 }
 
@@ -173,6 +180,9 @@ func (s *submitter) prepareJob(ctx context.Context, file string, set []string, k
 			return nil, fmt.Errorf("job file %s: %w", file, err)
 		}
 	}
+	if err := s.chooseSources(ctx, key, s.resumeURL, spec.What.Start.From); err != nil {
+		return nil, err
+	}
 	onWorker := s.onWorker || s.relayed || program.HasProject() || program.Environment != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {
@@ -187,7 +197,8 @@ func (s *submitter) prepareJob(ctx context.Context, file string, set []string, k
 	if err != nil {
 		return nil, err
 	}
-	request.Key, request.Retry, request.Reopen = key, s.retry, true
+	request.Key, request.Retry, request.Reopen, request.Fork = key, s.retry, true, s.fork && s.resumeURL != ""
+	request.Sources = s.listSources(s.resumeURL, spec.What.Start.From)
 	return &preparedJob{request, onWorker}, nil
 }
 
@@ -197,7 +208,7 @@ func (s *submitter) sendJob(ctx context.Context, request *preparedJob) (*submitt
 	if err != nil {
 		return nil, err
 	}
-	if request.Fork {
+	if request.Fork && request.Unpinned {
 		if err := cl.CheckForks(ctx); err != nil {
 			return nil, exitcode.WithStatus(err)
 		}
@@ -224,20 +235,24 @@ func markOutOfReach(err error) error {
 
 // openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
 func (s *submitter) openHere(ctx context.Context, file string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.resumeURL)
+	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
 	m, err := opener.PinData(ctx, &spec)
 	if err != nil {
 		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))
 	}
 	printNotes(s.warn, m.Notes())
+	start.checkpoint = spec.What.Start.From
 	if spec.What.DataDigest == "" {
 		return s.leaveToWorker(spec) // only a machine with a GPU opens the program as it is trained
 	}
-	resumed, err := opener.FindResume(ctx, spec, s.resumeURL, s.fork, s.warn)
-	if err != nil && backends.IsSharedPlace(s.resumeURL) {
+	resumed, err := opener.FindResume(ctx, spec, cmp.Or(resume.checkpoint, s.resumeURL), s.fork, s.warn)
+	if err != nil && place.IsAbsolute(s.resumeURL) {
 		return nil, markOutOfReach(err)
 	} else if err != nil {
 		return nil, err
 	}
+	resume.checkpoint = resumed.URL
 	if cluster.IsNamed(spec.How.Store) {
 		if err := opener.CheckRemoteStore(ctx, spec, s.warn); err != nil {
 			return nil, err
@@ -248,19 +263,11 @@ func (s *submitter) openHere(ctx context.Context, file string, spec job.Spec) (*
 
 // leaveToWorker returns the request for a job that a worker has to complete.
 func (s *submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
-	resume := s.resumeURL
-	if resume != "" && !backends.IsSharedPlace(resume) { // the worker has another working directory
-		if _, err := os.Stat(resume); err != nil {
-			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", resume, err))
-		}
-		var err error
-		if resume, err = backends.LocalPath(resume); err != nil {
-			return nil, err
+	if s.resumeURL != "" && !place.IsAbsolute(s.resumeURL) {
+		if _, err := os.Stat(s.resumeURL); err != nil {
+			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", s.resumeURL, err))
 		}
 	}
 	canonical, err := job.Canonical(spec)
-	if err != nil {
-		return nil, err
-	}
-	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: resume, Fork: s.fork && resume != ""}, nil
+	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: s.sourceOf(s.resumeURL).run}, err
 }

@@ -6,18 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/job"
@@ -28,7 +23,6 @@ import (
 type sweepJob struct {
 	sweep.Point
 	set      []string // all its assignments
-	queue    string
 	prepared *preparedJob
 	tried    bool          // the coordinators may have it, also if they have not answered
 	exists   bool          // before this command
@@ -122,7 +116,8 @@ func (s *submitter) checkSweep(ctx context.Context, file string, jobs []*sweepJo
 			return j.blame(err)
 		}
 	}
-	if err := s.checkQueues(ctx, jobs); err != nil {
+	cl, err := s.client()
+	if err != nil {
 		return err
 	}
 	told := time.Now()
@@ -131,18 +126,17 @@ func (s *submitter) checkSweep(ctx context.Context, file string, jobs []*sweepJo
 			told = time.Now()
 			fmt.Fprintf(s.warn, "checked %d of %d jobs\n", i, len(jobs))
 		}
-		var err error
 		if j.prepared, err = s.prepareJob(ctx, file, j.set, j.Key); err != nil {
 			return j.blame(err)
 		}
 		s.onWorker = jobs[0].prepared.onWorker // a failing attempt here may take seconds
-		if n := len(j.prepared.Spec); n > state.MaxSpec {
-			return j.blame(exitcode.With(exitcode.Input, fmt.Errorf("it has %d bytes; want at most %d", n, state.MaxSpec)))
-		}
-	}
-	for _, j := range jobs {
-		if err := s.compareWithCluster(ctx, j); err != nil {
+		old, err := cl.Check(ctx, j.prepared.SubmitJobRequest)
+		if err != nil {
 			return j.blame(exitcode.WithStatus(err))
+		}
+		// A job that no worker could open leaves its key to the new one.
+		if j.exists = old != nil && (old.State != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(old)); j.exists {
+			j.sent = &submittedJob{JobInfo: old}
 		}
 	}
 	return nil
@@ -154,62 +148,10 @@ func (j *sweepJob) readFile(file string, startSet []string) error {
 	if err != nil {
 		return err
 	}
-	j.queue = spec.How.Queue
 	if store := spec.How.Store; store != "" && !strings.Contains(store, "{key}") && !strings.Contains(store, job.StoreID) {
 		j.set = append(j.set, "how.store="+strings.TrimRight(store, "/")+"/{key}")
 	}
 	return nil
-}
-
-// checkQueues returns an error if a job names a queue that does not exist, or that the token is not
-// for.
-func (s *submitter) checkQueues(ctx context.Context, jobs []*sweepJob) error {
-	cl, err := s.client()
-	if err != nil {
-		return err
-	}
-	queues, err := cl.ListQueues(ctx)
-	if err != nil {
-		return exitcode.WithStatus(err)
-	}
-	keys, err := s.cluster.openKeys(slog.New(slog.DiscardHandler)) // no second warning
-	if err != nil {
-		return err
-	}
-	var allowed []string
-	for _, q := range queues {
-		if t := keys.Token(); q.Name == "" || t == nil || t.Queue == "" || t.Queue == q.Name {
-			allowed = append(allowed, q.Name)
-		}
-	}
-	for _, j := range jobs {
-		if !slices.Contains(allowed, j.queue) {
-			return j.blame(exitcode.With(exitcode.Input, fmt.Errorf("how.queue is %q; allowed: %q", j.queue, allowed)))
-		}
-	}
-	return nil
-}
-
-// compareWithCluster returns an error if the job's key belongs to another job. The coordinators
-// compare the two: a submission under a key that exists changes nothing.
-func (s *submitter) compareWithCluster(ctx context.Context, j *sweepJob) error {
-	old, err := s.dialed.Get(ctx, j.Key)
-	if status.Code(err) == codes.NotFound {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	if old.State == rpcpb.JobState_JOB_STATE_FAILED && isUnopened(old) {
-		return nil // a corrected job takes over the key
-	}
-	j.exists = true
-	repeated := proto.CloneOf(j.prepared.SubmitJobRequest)
-	repeated.Retry, repeated.Reopen = false, false
-	old, err = s.dialed.Submit(ctx, repeated)
-	if err == nil {
-		j.sent = &submittedJob{JobInfo: old}
-	}
-	return err
 }
 
 // sendSweep submits the jobs, and prints their ids in the order of the grid. If workers have to

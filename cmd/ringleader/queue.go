@@ -29,16 +29,18 @@ weight 1, no guarantee and no limit.`,
 func queueSet() *cobra.Command {
 	var guarantee, limit map[string]int
 	var weight int
+	var share bool
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or change a queue",
 		Long: `
 What the flags do not name stays as it is. A guarantee or limit of 0 removes it.`,
-		Example: "  ringleader queue set ads --guarantee cuda=8 --limit cuda=32 --weight 2",
+		Example: "  ringleader queue set ads --guarantee cuda=8 --limit cuda=32 --weight 2\n  ringleader queue set ads --share",
 	}
 	f := cmd.Flags()
 	f.StringToIntVar(&guarantee, "guarantee", nil, "DEVICE=N,...: workers with cpu or cuda that the queue gets back from others when its jobs need them")
 	f.StringToIntVar(&limit, "limit", nil, "DEVICE=N,...: most workers of the queue")
 	f.IntVar(&weight, "weight", 1, "N: share of the other workers, compared with other queues")
+	f.BoolVar(&share, "share", false, "let the holders of the queue's tokens read and fork all its jobs; --share=false ends that")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if weight < 1 || weight > 1000 {
 			return exitcode.With(exitcode.Usage, fmt.Errorf("--weight %d: allowed: 1 to 1000", weight))
@@ -59,7 +61,16 @@ What the flags do not name stays as it is. A guarantee or limit of 0 removes it.
 		if f.Changed("weight") {
 			q.Weight = int32(weight)
 		}
-		return cl.SetQueue(ctx, q)
+		if f.Changed("share") {
+			q.Share = share
+		}
+		if err := cl.SetQueue(ctx, q); err != nil || !share {
+			return err
+		}
+		if q, err = findQueue(ctx, cl, q.Name); err == nil && !q.Share {
+			err = exitcode.With(exitcode.Input, errors.New("--share: the leader is of a version that cannot do this; upgrade the coordinators"))
+		}
+		return err
 	})
 }
 
@@ -102,7 +113,11 @@ func queueList() *cobra.Command {
 			return err
 		}
 		return printList(out, asJSON, api.DescribeQueues(queues), "QUEUE\tWEIGHT\tRUNNING\tWAITING\tWORKERS", func(q api.Queue) string {
-			return fmt.Sprintf("%s\t%d\t%d\t%d\t%s", cmp.Or(q.Name, "(default)"), q.Weight, q.Running, q.Waiting, strings.Join(q.DescribeDevices(), "; "))
+			notes := q.DescribeDevices()
+			if q.Share {
+				notes = append(notes, "shares its jobs")
+			}
+			return fmt.Sprintf("%s\t%d\t%d\t%d\t%s", cmp.Or(q.Name, "(default)"), q.Weight, q.Running, q.Waiting, strings.Join(notes, "; "))
 		})
 	})
 }

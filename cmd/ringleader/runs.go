@@ -73,6 +73,9 @@ func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*ru
 	if err != nil {
 		return nil, err
 	}
+	if newest, err := found.findNewest(); err == nil { // curves need no checkpoint
+		found.url = newest
+	}
 	s, err := runs.Summarize(cmd.Context(), found.opener, found.url)
 	if s != nil && errors.Is(err, checkpoints.ErrCorrupt) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: a part of the curves is missing: %v\n", err)

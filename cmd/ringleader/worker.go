@@ -142,7 +142,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 		confined.EnvironmentsSize = w.cacheGiB << 30
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
-	cfg.LearnStores = hideStores(confined.Sandbox)
+	cfg.CheckStore, cfg.LearnStores = confined.CheckStore, hideStores(confined.Sandbox)
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}

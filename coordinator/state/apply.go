@@ -154,7 +154,10 @@ func (s *State) editJob(id string, change func(*logpb.Job, *Result) error) (Resu
 }
 
 func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result, error) {
-	old := s.view.JobByKey(c.Key)
+	old := s.view.JobOf(c.Owner, c.Key)
+	if old == nil && !c.OwnKey {
+		old = s.view.JobByKey(c.Key)
+	}
 	if old != nil && (old.Id != c.Replaces || !FailedUnopened(old)) {
 		if !repeatsRequest(old, c) && (!HasSpec(old, c.Spec) || !resumesAs(old, c)) {
 			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",

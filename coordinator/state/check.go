@@ -33,7 +33,7 @@ func (v View) checkNext(j *logpb.Job) (errs []error) {
 	if v.Job(j.Id) != nil {
 		bad("another job has the same id")
 	}
-	if other := v.JobByKey(j.Key); other != nil {
+	if other := v.JobOf(j.Owner, j.Key); other != nil {
 		bad("job %s has the same key", other.Id)
 	}
 	for _, m := range gangMembers(j) {

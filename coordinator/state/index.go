@@ -10,7 +10,8 @@ import (
 // snapshot does not contain the index: newView builds it from the jobs, and Check compares the two.
 type index struct {
 	ids    table[string, uint64] // by job id
-	keys   table[string, uint64] // by idempotency key
+	keys   table[string, uint64] // by keyEntry
+	places table[string, uint64] // by each of listPlaceEntries
 	seats  table[string, Seat]   // by the id of each member of a live job's gang
 	stores table[string, int]    // by each of listPlaces: its unfinished jobs and deletions
 
@@ -56,7 +57,7 @@ func (v View) jobIn(in table[string, uint64], key string) *logpb.Job {
 	return j
 }
 
-// FindJob returns the job with this id, or else the job that was submitted under this key, or nil.
+// FindJob returns the job with this id, or else the first one with this key, or nil.
 func (v View) FindJob(name string) *logpb.Job {
 	if j := v.Job(name); j != nil {
 		return j
@@ -70,9 +71,10 @@ func (v *View) putJob(old, j *logpb.Job) {
 	if old == nil {
 		v.ids = v.ids.with(j.Id, j.SubmittedIndex)
 		if j.Key != "" {
-			v.keys = v.keys.with(j.Key, j.SubmittedIndex)
+			v.keys = v.keys.with(keyEntry(j.Owner, j.Key), j.SubmittedIndex)
 		}
 	}
+	v.movePlaces(old, j)
 	if old == nil || Ended(old) || Ended(j) || listPlaces(old.Demand) != listPlaces(j.Demand) {
 		v.countJob(old, -1)
 		v.countJob(j, 1)
@@ -91,9 +93,10 @@ func (v *View) putJob(old, j *logpb.Job) {
 func (v *View) removeJob(j *logpb.Job) {
 	v.removeGang(j)
 	v.countJob(j, -1)
+	v.movePlaces(j, nil)
 	v.ids, v.jobs = v.ids.without(j.Id), v.jobs.without(j.SubmittedIndex)
 	if j.Key != "" {
-		v.keys = v.keys.without(j.Key)
+		v.keys = v.keys.without(keyEntry(j.Owner, j.Key))
 	}
 }
 
@@ -128,7 +131,8 @@ func (x *index) countJob(j *logpb.Job, n int) {
 // equal reports whether two indexes have the same content.
 func (x index) equal(y index) bool {
 	return equalTables(x.ids, y.ids) && equalTables(x.keys, y.keys) && equalTables(x.seats, y.seats) &&
-		equalTables(x.stores, y.stores) && x.unfinished == y.unfinished && x.archived == y.archived
+		equalTables(x.stores, y.stores) && equalTables(x.places, y.places) &&
+		x.unfinished == y.unfinished && x.archived == y.archived
 }
 
 // gangMembers returns the members of the job's gang, if the job has one.

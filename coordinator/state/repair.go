@@ -25,7 +25,7 @@ func newView(snap *logpb.Snapshot) View {
 	}
 	v.usage = v.usage.withAll(rows...)
 	for _, j := range snap.Jobs {
-		if _, taken := v.jobs.get(j.SubmittedIndex); taken || v.Job(j.Id) != nil || v.JobByKey(j.Key) != nil {
+		if _, taken := v.jobs.get(j.SubmittedIndex); taken || v.Job(j.Id) != nil || v.JobOf(j.Owner, j.Key) != nil {
 			continue
 		}
 		if errs := v.checkNext(j); len(errs) > 0 {
@@ -52,7 +52,7 @@ func newBrokenJob(j *logpb.Job, cause error) *logpb.Job {
 	}
 	failed := &logpb.Job{
 		Id: j.Id, Key: j.Key, Spec: j.Spec, Demand: j.Demand, ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
-		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs,
+		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs, Owner: j.Owner,
 	}
 	if failed.Demand == nil {
 		failed.Demand = &logpb.Demand{}

@@ -90,9 +90,6 @@ func (v View) WorkerCount() int { return v.workers.length }
 // Job returns the job with this id, or nil.
 func (v View) Job(id string) *logpb.Job { return v.jobIn(v.ids, id) }
 
-// JobByKey returns the job that was submitted under a key, or nil. No job has the empty key.
-func (v View) JobByKey(key string) *logpb.Job { return v.jobIn(v.keys, key) }
-
 // Worker returns the worker with this id, or nil.
 func (v View) Worker(id string) *logpb.Worker {
 	w, _ := v.workers.get(id)

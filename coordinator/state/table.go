@@ -119,6 +119,21 @@ func (t table[K, V]) values() iter.Seq[V] {
 	}
 }
 
+// from iterates over the entries from a key on, in the order of their keys.
+func (t table[K, V]) from(key K) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) {
+		first, at, _ := t.find(key)
+		for _, chunk := range t.chunks[first:] {
+			for _, e := range chunk[at:] {
+				if !yield(e.key, e.value) {
+					return
+				}
+			}
+			at = 0
+		}
+	}
+}
+
 // cursor finds keys of a table in increasing order, without a search.
 type cursor[K cmp.Ordered, V any] struct {
 	chunks [][]entry[K, V] // from the one that may have the next key

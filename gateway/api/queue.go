@@ -11,9 +11,10 @@ import (
 type Queue struct {
 	Name    string           `json:"name"`
 	Weight  int              `json:"weight"`
-	Running int              `json:"running"` // jobs
-	Waiting int              `json:"waiting"` // jobs
-	Devices map[string]Quota `json:"devices"` // by kind: cpu, cuda
+	Running int              `json:"running"`         // jobs
+	Waiting int              `json:"waiting"`         // jobs
+	Devices map[string]Quota `json:"devices"`         // by kind: cpu, cuda
+	Share   bool             `json:"share,omitempty"` // as in queue set --share
 }
 
 // Quota counts the workers of a queue with one kind of device.
@@ -31,7 +32,7 @@ func DescribeQueues(queues []*rpcpb.Queue) []Queue {
 		for _, x := range q.Quotas {
 			devices[x.Device] = Quota{int(x.Used), int(x.Guarantee), int(x.Limit)}
 		}
-		list = append(list, Queue{q.Name, int(q.Weight), int(q.Running), int(q.Waiting), devices})
+		list = append(list, Queue{q.Name, int(q.Weight), int(q.Running), int(q.Waiting), devices, q.Share})
 	}
 	return list
 }

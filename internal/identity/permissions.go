@@ -22,6 +22,9 @@ var permissions = map[string][]Role{
 	rpcpb.StoreService_ListFiles_FullMethodName:        {Submitter, Admin},
 	rpcpb.StoreService_ReadFile_FullMethodName:         {Submitter, Admin},
 
+	rpcpb.AdmissionService_ChooseCheckpoint_FullMethodName: {Submitter, Admin},
+	rpcpb.AdmissionService_CheckJob_FullMethodName:         {Submitter, Admin},
+
 	rpcpb.ProjectService_FindProject_FullMethodName:  {Submitter, Admin},
 	rpcpb.ProjectService_ReadProject_FullMethodName:  {Submitter, Admin},
 	rpcpb.ProjectService_StoreProject_FullMethodName: {Submitter, Admin},

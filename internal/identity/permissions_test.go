@@ -19,9 +19,9 @@ var allowed = map[Role][]string{
 	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
 	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage"},
+		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage"},
 	Admin: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "ChangeQueue", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
-		"FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
+		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
 		"DrainWorker", "UndrainWorker", "BackUp", "AddCoordinator", "RemoveCoordinator", "ListTokens", "RevokeToken"},
 	"": nil, // a caller that has proved nothing
 }

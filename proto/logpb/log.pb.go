@@ -610,14 +610,14 @@ type JobSubmitted struct {
 	// Checkpoints that earlier submissions of the run have left in the job's store. Retention counts
 	// them too.
 	Earlier []*Checkpoint `protobuf:"bytes,9,rep,name=earlier,proto3" json:"earlier,omitempty"`
-	// The job is refused also if that other job is equal. Entries of earlier versions do not set the
-	// field.
+	// The job is refused also if that other job is equal. Earlier versions do not set the field.
 	SoleStore bool `protobuf:"varint,10,opt,name=sole_store,json=soleStore,proto3" json:"sole_store,omitempty"`
 	// If the key belongs to an equal job that has failed or was cancelled, that job is queued again.
 	Retry bool `protobuf:"varint,11,opt,name=retry,proto3" json:"retry,omitempty"`
 	// Id of a job that gives up the key, if no worker could open it. Coordinators set the field only
 	// when all of them know it.
 	Replaces      string `protobuf:"bytes,12,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	OwnKey        bool   `protobuf:"varint,13,opt,name=own_key,json=ownKey,proto3" json:"own_key,omitempty"` // other people's jobs with the key do not count; set only as replaces is
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -736,6 +736,13 @@ func (x *JobSubmitted) GetReplaces() string {
 	return ""
 }
 
+func (x *JobSubmitted) GetOwnKey() bool {
+	if x != nil {
+		return x.OwnKey
+	}
+	return false
+}
+
 // Demand has the fields of the spec that decide when a job is placed and when it ends. The leader
 // that admits the job extracts them. So a later version that reads specs differently replays the
 // log to the same state.
@@ -770,7 +777,8 @@ type Demand struct {
 	Where         map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
 	Program       bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
 	Builds        bool              `protobuf:"varint,24,opt,name=builds,proto3" json:"builds,omitempty"`                                                                        // the job has a what.program.environment, which each worker has to build
-	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // with unpinned: the job may resume from a job with another "what"
+	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // the job may resume from a job with another "what"
+	Admission     *Admission        `protobuf:"bytes,50,opt,name=admission,proto3" json:"admission,omitempty"`                                                                   // absent if an earlier version has admitted the job, and in a local run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -978,6 +986,13 @@ func (x *Demand) GetFork() bool {
 		return x.Fork
 	}
 	return false
+}
+
+func (x *Demand) GetAdmission() *Admission {
+	if x != nil {
+		return x.Admission
+	}
+	return nil
 }
 
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
@@ -1297,6 +1312,7 @@ type Queue struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Weight        int32                  `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // share of what no guarantee covers, compared with other queues
 	Quotas        []*Quota               `protobuf:"bytes,3,rep,name=quotas,proto3" json:"quotas,omitempty"`  // Invariant: by ascending device, each once
+	Share         bool                   `protobuf:"varint,4,opt,name=share,proto3" json:"share,omitempty"`   // holders of the queue's tokens read and fork all its jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1350,6 +1366,13 @@ func (x *Queue) GetQuotas() []*Quota {
 		return x.Quotas
 	}
 	return nil
+}
+
+func (x *Queue) GetShare() bool {
+	if x != nil {
+		return x.Share
+	}
+	return false
 }
 
 // Quota counts workers with one kind of device.
@@ -4055,7 +4078,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\"\xa4\x0e\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\"\xa4\x0e\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -4089,7 +4112,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rjobs_archived\x18* \x01(\v2\x1f.ringleader.log.v1.JobsArchivedH\x00R\fjobsArchived\x12I\n" +
 	"\x0edeletion_began\x18+ \x01(\v2 .ringleader.log.v1.DeletionBeganH\x00R\rdeletionBegan\x12I\n" +
 	"\x0edeletion_ended\x18, \x01(\v2 .ringleader.log.v1.DeletionEndedH\x00R\rdeletionEndedB\t\n" +
-	"\acommand\"\xfb\x02\n" +
+	"\acommand\"\x94\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4106,7 +4129,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"sole_store\x18\n" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
-	"\breplaces\x18\f \x01(\tR\breplaces\"\x9a\x06\n" +
+	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xd6\x06\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -4138,7 +4162,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05where\x18\x16 \x03(\v2$.ringleader.log.v1.Demand.WhereEntryR\x05where\x12\x18\n" +
 	"\aprogram\x18\x17 \x01(\bR\aprogram\x12\x16\n" +
 	"\x06builds\x18\x18 \x01(\bR\x06builds\x12\x12\n" +
-	"\x04fork\x18\x1e \x01(\bR\x04fork\x1a8\n" +
+	"\x04fork\x18\x1e \x01(\bR\x04fork\x12:\n" +
+	"\tadmission\x182 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmission\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4171,11 +4196,12 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\achanges\x18\x06 \x01(\x05R\achanges\"X\n" +
 	"\fQueueChanged\x12.\n" +
 	"\x05queue\x18\x01 \x01(\v2\x18.ringleader.log.v1.QueueR\x05queue\x12\x18\n" +
-	"\adeleted\x18\x02 \x01(\bR\adeleted\"e\n" +
+	"\adeleted\x18\x02 \x01(\bR\adeleted\"{\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x120\n" +
-	"\x06quotas\x18\x03 \x03(\v2\x18.ringleader.log.v1.QuotaR\x06quotas\"S\n" +
+	"\x06quotas\x18\x03 \x03(\v2\x18.ringleader.log.v1.QuotaR\x06quotas\x12\x14\n" +
+	"\x05share\x18\x04 \x01(\bR\x05share\"S\n" +
 	"\x05Quota\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1c\n" +
 	"\tguarantee\x18\x02 \x01(\x05R\tguarantee\x12\x14\n" +
@@ -4509,6 +4535,7 @@ var file_logpb_log_proto_goTypes = []any{
 	nil,                         // 46: ringleader.log.v1.Demand.WhereEntry
 	nil,                         // 47: ringleader.log.v1.JobsArchived.EndedMsEntry
 	nil,                         // 48: ringleader.log.v1.Worker.LabelEntry
+	(*Admission)(nil),           // 49: ringleader.log.v1.Admission
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -4538,54 +4565,55 @@ var file_logpb_log_proto_depIdxs = []int32{
 	4,  // 24: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
 	39, // 25: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
 	46, // 26: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	4,  // 27: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 28: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 29: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	9,  // 30: ringleader.log.v1.QueueChanged.queue:type_name -> ringleader.log.v1.Queue
-	10, // 31: ringleader.log.v1.Queue.quotas:type_name -> ringleader.log.v1.Quota
-	36, // 32: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	37, // 33: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	39, // 34: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	43, // 35: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 36: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	45, // 37: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	45, // 38: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	45, // 39: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	45, // 40: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	23, // 41: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	47, // 42: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	33, // 43: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	40, // 44: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	33, // 45: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	36, // 46: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	31, // 47: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	9,  // 48: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	29, // 49: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	4,  // 50: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 51: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 52: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	43, // 53: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	37, // 54: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	39, // 55: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	42, // 56: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	44, // 57: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	41, // 58: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	40, // 59: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	39, // 60: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	35, // 61: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	23, // 62: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	34, // 63: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	39, // 64: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	39, // 65: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	48, // 66: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	38, // 67: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	45, // 68: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	45, // 69: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	49, // 27: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 28: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 29: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 30: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	9,  // 31: ringleader.log.v1.QueueChanged.queue:type_name -> ringleader.log.v1.Queue
+	10, // 32: ringleader.log.v1.Queue.quotas:type_name -> ringleader.log.v1.Quota
+	36, // 33: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	37, // 34: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	39, // 35: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	43, // 36: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 37: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	45, // 38: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	45, // 39: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	45, // 40: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	45, // 41: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	23, // 42: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	47, // 43: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	33, // 44: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	40, // 45: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	33, // 46: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	36, // 47: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	31, // 48: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	9,  // 49: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	29, // 50: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	4,  // 51: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 52: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 53: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	43, // 54: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	37, // 55: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	39, // 56: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	42, // 57: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	44, // 58: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	41, // 59: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	40, // 60: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	39, // 61: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	35, // 62: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	23, // 63: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	34, // 64: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	39, // 65: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	39, // 66: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	48, // 67: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	38, // 68: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	45, // 69: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	45, // 70: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	71, // [71:71] is the sub-list for method output_type
+	71, // [71:71] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4593,6 +4621,7 @@ func file_logpb_log_proto_init() {
 	if File_logpb_log_proto != nil {
 		return
 	}
+	file_logpb_admission_proto_init()
 	file_logpb_log_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_JobSubmitted)(nil),
 		(*Command_JobControlled)(nil),

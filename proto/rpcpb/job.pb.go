@@ -785,10 +785,14 @@ type SubmitJobRequest struct {
 	// If the key belongs to an equal job that has failed or was cancelled, queue that job again.
 	Retry      bool   `protobuf:"varint,8,opt,name=retry,proto3" json:"retry,omitempty"`
 	StorePlace string `protobuf:"bytes,9,opt,name=store_place,json=storePlace,proto3" json:"store_place,omitempty"` // the store's path without symbolic links, as the caller's machine sees it
-	Fork       bool   `protobuf:"varint,10,opt,name=fork,proto3" json:"fork,omitempty"`                             // with unpinned: resume_url may be of a job with another "what"
+	Fork       bool   `protobuf:"varint,10,opt,name=fork,proto3" json:"fork,omitempty"`                             // resume_url may be of a job with another "what"
 	// If the key belongs to a job of the caller that has failed before any worker could open it, an
 	// equal job is queued again, and another job takes over the key.
-	Reopen        bool `protobuf:"varint,11,opt,name=reopen,proto3" json:"reopen,omitempty"`
+	Reopen bool `protobuf:"varint,11,opt,name=reopen,proto3" json:"reopen,omitempty"`
+	// The checkpoints that the caller or ChooseCheckpoint has chosen for resume_url and
+	// what.start.from. Without one, the leader chooses.
+	Sources       []*Source `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
+	Local         bool      `protobuf:"varint,13,opt,name=local,proto3" json:"local,omitempty"` // the caller runs the cluster for this one job, which leaves no claim in its store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -893,6 +897,73 @@ func (x *SubmitJobRequest) GetReopen() bool {
 	return false
 }
 
+func (x *SubmitJobRequest) GetSources() []*Source {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *SubmitJobRequest) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+// Source is the checkpoint that stands for a run.
+type Source struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Checkpoint    string                 `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Source) Reset() {
+	*x = Source{}
+	mi := &file_rpcpb_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Source) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Source) ProtoMessage() {}
+
+func (x *Source) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Source.ProtoReflect.Descriptor instead.
+func (*Source) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Source) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *Source) GetCheckpoint() string {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return ""
+}
+
 type SubmitJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           *JobInfo               `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -903,7 +974,7 @@ type SubmitJobResponse struct {
 
 func (x *SubmitJobResponse) Reset() {
 	*x = SubmitJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +986,7 @@ func (x *SubmitJobResponse) String() string {
 func (*SubmitJobResponse) ProtoMessage() {}
 
 func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +999,7 @@ func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
 func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SubmitJobResponse) GetJob() *JobInfo {
@@ -959,7 +1030,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1042,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1055,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListJobsRequest) GetLimit() int32 {
@@ -1037,7 +1108,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1120,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1133,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobFilter) GetName() string {
@@ -1112,7 +1183,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1195,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1208,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobInfo {
@@ -1178,7 +1249,7 @@ type JobCount struct {
 
 func (x *JobCount) Reset() {
 	*x = JobCount{}
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1261,7 @@ func (x *JobCount) String() string {
 func (*JobCount) ProtoMessage() {}
 
 func (x *JobCount) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1274,7 @@ func (x *JobCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCount.ProtoReflect.Descriptor instead.
 func (*JobCount) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobCount) GetState() JobState {
@@ -1231,7 +1302,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1314,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1327,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -1283,7 +1354,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1366,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1379,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetJobResponse) GetJob() *JobInfo {
@@ -1338,7 +1409,7 @@ type CurvePoint struct {
 
 func (x *CurvePoint) Reset() {
 	*x = CurvePoint{}
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1421,7 @@ func (x *CurvePoint) String() string {
 func (*CurvePoint) ProtoMessage() {}
 
 func (x *CurvePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1434,7 @@ func (x *CurvePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CurvePoint.ProtoReflect.Descriptor instead.
 func (*CurvePoint) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CurvePoint) GetStep() int64 {
@@ -1404,7 +1475,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1487,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1500,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1455,7 +1526,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1538,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1551,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchJobResponse) GetJob() *JobInfo {
@@ -1500,7 +1571,7 @@ type ControlJobRequest struct {
 
 func (x *ControlJobRequest) Reset() {
 	*x = ControlJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1583,7 @@ func (x *ControlJobRequest) String() string {
 func (*ControlJobRequest) ProtoMessage() {}
 
 func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1596,7 @@ func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobRequest.ProtoReflect.Descriptor instead.
 func (*ControlJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ControlJobRequest) GetId() string {
@@ -1551,7 +1622,7 @@ type ControlJobResponse struct {
 
 func (x *ControlJobResponse) Reset() {
 	*x = ControlJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1634,7 @@ func (x *ControlJobResponse) String() string {
 func (*ControlJobResponse) ProtoMessage() {}
 
 func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1647,7 @@ func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobResponse.ProtoReflect.Descriptor instead.
 func (*ControlJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ControlJobResponse) GetJob() *JobInfo {
@@ -1597,7 +1668,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1680,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1693,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeJobRequest) GetId() string {
@@ -1648,7 +1719,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1731,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1744,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeJobResponse) GetJob() *JobInfo {
@@ -1691,13 +1762,14 @@ type Queue struct {
 	Quotas        []*Quota               `protobuf:"bytes,3,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	Running       int32                  `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"` // jobs with workers
 	Waiting       int32                  `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // queued jobs
+	Share         bool                   `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`     // holders of the queue's tokens read and fork all its jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1781,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1794,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Queue) GetName() string {
@@ -1760,6 +1832,13 @@ func (x *Queue) GetWaiting() int32 {
 	return 0
 }
 
+func (x *Queue) GetShare() bool {
+	if x != nil {
+		return x.Share
+	}
+	return false
+}
+
 // Quota counts workers with one kind of device.
 type Quota struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1773,7 +1852,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +1864,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +1877,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Quota) GetDevice() string {
@@ -1839,7 +1918,7 @@ type ChangeQueueRequest struct {
 
 func (x *ChangeQueueRequest) Reset() {
 	*x = ChangeQueueRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1930,7 @@ func (x *ChangeQueueRequest) String() string {
 func (*ChangeQueueRequest) ProtoMessage() {}
 
 func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1943,7 @@ func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ChangeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ChangeQueueRequest) GetQueue() *Queue {
@@ -1889,7 +1968,7 @@ type ChangeQueueResponse struct {
 
 func (x *ChangeQueueResponse) Reset() {
 	*x = ChangeQueueResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1980,7 @@ func (x *ChangeQueueResponse) String() string {
 func (*ChangeQueueResponse) ProtoMessage() {}
 
 func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1993,7 @@ func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ChangeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 type ListQueuesRequest struct {
@@ -1925,7 +2004,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2016,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2029,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 type ListQueuesResponse struct {
@@ -1962,7 +2041,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2053,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2066,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2006,7 +2085,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2097,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2110,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2050,7 +2129,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2141,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2154,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryJobResponse) GetJob() *JobInfo {
@@ -2106,7 +2185,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2197,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2210,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Progress) GetJobId() string {
@@ -2289,7 +2368,7 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result\"\xb4\x02\n" +
+	"\x06result\x18\a \x01(\tR\x06result\"\xff\x02\n" +
 	"\x10SubmitJobRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x1d\n" +
@@ -2304,7 +2383,14 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"storePlace\x12\x12\n" +
 	"\x04fork\x18\n" +
 	" \x01(\bR\x04fork\x12\x16\n" +
-	"\x06reopen\x18\v \x01(\bR\x06reopen\"[\n" +
+	"\x06reopen\x18\v \x01(\bR\x06reopen\x123\n" +
+	"\asources\x18\f \x03(\v2\x19.ringleader.rpc.v1.SourceR\asources\x12\x14\n" +
+	"\x05local\x18\r \x01(\bR\x05local\":\n" +
+	"\x06Source\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x02 \x01(\tR\n" +
+	"checkpoint\"[\n" +
 	"\x11SubmitJobResponse\x12,\n" +
 	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xbe\x01\n" +
@@ -2355,13 +2441,14 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vassignments\x18\x02 \x03(\tR\vassignments\"A\n" +
 	"\x11ChangeJobResponse\x12,\n" +
-	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\"\x99\x01\n" +
+	"\x03job\x18\x01 \x01(\v2\x1a.ringleader.rpc.v1.JobInfoR\x03job\"\xaf\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x120\n" +
 	"\x06quotas\x18\x03 \x03(\v2\x18.ringleader.rpc.v1.QuotaR\x06quotas\x12\x18\n" +
 	"\arunning\x18\x04 \x01(\x05R\arunning\x12\x18\n" +
-	"\awaiting\x18\x05 \x01(\x05R\awaiting\"g\n" +
+	"\awaiting\x18\x05 \x01(\x05R\awaiting\x12\x14\n" +
+	"\x05share\x18\x06 \x01(\bR\x05share\"g\n" +
 	"\x05Quota\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1c\n" +
 	"\tguarantee\x18\x02 \x01(\x05R\tguarantee\x12\x14\n" +
@@ -2423,7 +2510,7 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
@@ -2434,33 +2521,34 @@ var file_rpcpb_job_proto_goTypes = []any{
 	(*Event)(nil),               // 6: ringleader.rpc.v1.Event
 	(*Detail)(nil),              // 7: ringleader.rpc.v1.Detail
 	(*SubmitJobRequest)(nil),    // 8: ringleader.rpc.v1.SubmitJobRequest
-	(*SubmitJobResponse)(nil),   // 9: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsRequest)(nil),     // 10: ringleader.rpc.v1.ListJobsRequest
-	(*JobFilter)(nil),           // 11: ringleader.rpc.v1.JobFilter
-	(*ListJobsResponse)(nil),    // 12: ringleader.rpc.v1.ListJobsResponse
-	(*JobCount)(nil),            // 13: ringleader.rpc.v1.JobCount
-	(*GetJobRequest)(nil),       // 14: ringleader.rpc.v1.GetJobRequest
-	(*GetJobResponse)(nil),      // 15: ringleader.rpc.v1.GetJobResponse
-	(*CurvePoint)(nil),          // 16: ringleader.rpc.v1.CurvePoint
-	(*WatchJobRequest)(nil),     // 17: ringleader.rpc.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),    // 18: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobRequest)(nil),   // 19: ringleader.rpc.v1.ControlJobRequest
-	(*ControlJobResponse)(nil),  // 20: ringleader.rpc.v1.ControlJobResponse
-	(*ChangeJobRequest)(nil),    // 21: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),   // 22: ringleader.rpc.v1.ChangeJobResponse
-	(*Queue)(nil),               // 23: ringleader.rpc.v1.Queue
-	(*Quota)(nil),               // 24: ringleader.rpc.v1.Quota
-	(*ChangeQueueRequest)(nil),  // 25: ringleader.rpc.v1.ChangeQueueRequest
-	(*ChangeQueueResponse)(nil), // 26: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesRequest)(nil),   // 27: ringleader.rpc.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 28: ringleader.rpc.v1.ListQueuesResponse
-	(*RetryJobRequest)(nil),     // 29: ringleader.rpc.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),    // 30: ringleader.rpc.v1.RetryJobResponse
-	(*Progress)(nil),            // 31: ringleader.rpc.v1.Progress
+	(*Source)(nil),              // 9: ringleader.rpc.v1.Source
+	(*SubmitJobResponse)(nil),   // 10: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsRequest)(nil),     // 11: ringleader.rpc.v1.ListJobsRequest
+	(*JobFilter)(nil),           // 12: ringleader.rpc.v1.JobFilter
+	(*ListJobsResponse)(nil),    // 13: ringleader.rpc.v1.ListJobsResponse
+	(*JobCount)(nil),            // 14: ringleader.rpc.v1.JobCount
+	(*GetJobRequest)(nil),       // 15: ringleader.rpc.v1.GetJobRequest
+	(*GetJobResponse)(nil),      // 16: ringleader.rpc.v1.GetJobResponse
+	(*CurvePoint)(nil),          // 17: ringleader.rpc.v1.CurvePoint
+	(*WatchJobRequest)(nil),     // 18: ringleader.rpc.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),    // 19: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobRequest)(nil),   // 20: ringleader.rpc.v1.ControlJobRequest
+	(*ControlJobResponse)(nil),  // 21: ringleader.rpc.v1.ControlJobResponse
+	(*ChangeJobRequest)(nil),    // 22: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),   // 23: ringleader.rpc.v1.ChangeJobResponse
+	(*Queue)(nil),               // 24: ringleader.rpc.v1.Queue
+	(*Quota)(nil),               // 25: ringleader.rpc.v1.Quota
+	(*ChangeQueueRequest)(nil),  // 26: ringleader.rpc.v1.ChangeQueueRequest
+	(*ChangeQueueResponse)(nil), // 27: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesRequest)(nil),   // 28: ringleader.rpc.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 29: ringleader.rpc.v1.ListQueuesResponse
+	(*RetryJobRequest)(nil),     // 30: ringleader.rpc.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),    // 31: ringleader.rpc.v1.RetryJobResponse
+	(*Progress)(nil),            // 32: ringleader.rpc.v1.Progress
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
-	31, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
+	32, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
 	4,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
 	5,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
 	6,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
@@ -2470,27 +2558,28 @@ var file_rpcpb_job_proto_depIdxs = []int32{
 	7,  // 8: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
 	7,  // 9: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
 	5,  // 10: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	2,  // 11: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	0,  // 12: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	11, // 13: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
-	2,  // 14: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	13, // 15: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 16: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 17: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	16, // 18: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 19: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 20: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 21: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 22: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	24, // 23: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	23, // 24: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	23, // 25: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 26: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	9,  // 11: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
+	2,  // 12: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	0,  // 13: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
+	12, // 14: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 15: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	14, // 16: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 17: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 18: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	17, // 19: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 20: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 21: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 22: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 23: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	25, // 24: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	24, // 25: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	24, // 26: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 27: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2505,7 +2594,7 @@ func file_rpcpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2226,6 +2226,7 @@ type Prepared struct {
 	Packages      string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                       // what.program.packages
 	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
 	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
+	Refused       bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                        // with error: the job may not use its places, on any worker
 	Fork          bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                              // as in Prepare; earlier versions ignore it there, and do not set it here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2350,6 +2351,13 @@ func (x *Prepared) GetStartState() string {
 		return x.StartState
 	}
 	return ""
+}
+
+func (x *Prepared) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
 }
 
 func (x *Prepared) GetFork() bool {
@@ -2619,9 +2627,10 @@ type Prepare struct {
 	// The job was submitted by a caller that cannot read the data. The worker only checks the job
 	// against its data and its store, and reports the digest of the data and the checkpoint to
 	// resume from.
-	Pin           bool   `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
-	ResumeUrl     string `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
-	Fork          bool   `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
+	Pin           bool       `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
+	ResumeUrl     string     `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
+	Fork          bool       `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
+	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2698,6 +2707,13 @@ func (x *Prepare) GetFork() bool {
 	return false
 }
 
+func (x *Prepare) GetClearance() *Clearance {
+	if x != nil {
+		return x.Clearance
+	}
+	return nil
+}
+
 type Registered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2771,12 +2787,15 @@ type Assign struct {
 	ResumeStep int64                  `protobuf:"varint,7,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	// Sources of the state at resume_step: the members with these ranks; if there are none, the
 	// checkpoint at resume_url; if that is empty, the job's seed (resume_step is 0).
-	Holders       []int32 `protobuf:"varint,8,rep,packed,name=holders,proto3" json:"holders,omitempty"`
-	ResumeUrl     string  `protobuf:"bytes,9,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"`
-	StoreOnly     bool    `protobuf:"varint,10,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // store the state and leave, without a step
-	RingClear     bool    `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
-	SplitSegments bool    `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
-	Discards      []int32 `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"`                         // ranks that drop the state that they hold, before all else
+	Holders       []int32    `protobuf:"varint,8,rep,packed,name=holders,proto3" json:"holders,omitempty"`
+	ResumeUrl     string     `protobuf:"bytes,9,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"`
+	StoreOnly     bool       `protobuf:"varint,10,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // store the state and leave, without a step
+	RingClear     bool       `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
+	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
+	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
+	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
+	Fork          bool    `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
+	Discards      []int32 `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2891,6 +2910,20 @@ func (x *Assign) GetRingClear() bool {
 func (x *Assign) GetSplitSegments() bool {
 	if x != nil {
 		return x.SplitSegments
+	}
+	return false
+}
+
+func (x *Assign) GetClearance() *Clearance {
+	if x != nil {
+		return x.Clearance
+	}
+	return nil
+}
+
+func (x *Assign) GetFork() bool {
+	if x != nil {
+		return x.Fork
 	}
 	return false
 }
@@ -3596,7 +3629,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x0frpcpb/job.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x0frpcpb/job.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xde\x03\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -3782,7 +3815,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\x91\x03\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xab\x03\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3803,7 +3836,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +
-	"startState\x12\x12\n" +
+	"startState\x12\x18\n" +
+	"\arefused\x182 \x01(\bR\arefused\x12\x12\n" +
 	"\x04fork\x18( \x01(\bR\x04fork\"\x8c\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
@@ -3820,7 +3854,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drainB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\x91\x01\n" +
+	"\x05Drain\"\xcd\x01\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3828,12 +3862,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x03pin\x18\x04 \x01(\bR\x03pin\x12\x1d\n" +
 	"\n" +
 	"resume_url\x18\x05 \x01(\tR\tresumeUrl\x12\x12\n" +
-	"\x04fork\x18\x06 \x01(\bR\x04fork\"[\n" +
+	"\x04fork\x18\x06 \x01(\bR\x04fork\x12:\n" +
+	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\"[\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x8d\x03\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xdd\x03\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3853,7 +3888,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\bR\tstoreOnly\x12\x1d\n" +
 	"\n" +
 	"ring_clear\x18\v \x01(\bR\tringClear\x12%\n" +
-	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12\x1a\n" +
+	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12:\n" +
+	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x12\x12\n" +
+	"\x04fork\x18\x15 \x01(\bR\x04fork\x12\x1a\n" +
 	"\bdiscards\x18\r \x03(\x05R\bdiscards\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
@@ -4018,24 +4055,25 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Progress)(nil),                  // 50: ringleader.rpc.v1.Progress
 	(*CheckpointInfo)(nil),            // 51: ringleader.rpc.v1.CheckpointInfo
 	(*Metric)(nil),                    // 52: ringleader.rpc.v1.Metric
-	(*SubmitJobRequest)(nil),          // 53: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 54: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 55: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 56: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 57: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 58: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 59: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 60: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 61: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 62: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 63: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 64: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 65: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 66: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 67: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 68: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 69: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 70: ringleader.rpc.v1.ListQueuesResponse
+	(*Clearance)(nil),                 // 53: ringleader.rpc.v1.Clearance
+	(*SubmitJobRequest)(nil),          // 54: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 55: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 56: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 57: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 58: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 59: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 60: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 61: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 62: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 63: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 64: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 65: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 66: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 67: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 68: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 69: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 70: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 71: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4071,53 +4109,55 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	22, // 30: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
 	34, // 31: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
 	33, // 32: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	37, // 33: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	1,  // 34: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 35: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	47, // 36: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	53, // 37: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	54, // 38: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	55, // 39: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	56, // 40: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	57, // 41: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	58, // 42: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	59, // 43: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	60, // 44: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	61, // 45: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 46: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 47: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 48: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 49: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 50: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 51: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 52: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 53: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	43, // 54: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	45, // 55: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	62, // 56: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	63, // 57: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	64, // 58: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	65, // 59: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	66, // 60: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	67, // 61: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	68, // 62: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	69, // 63: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	70, // 64: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 65: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 66: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 67: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 68: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 69: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 70: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 71: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	32, // 72: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	44, // 73: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	46, // 74: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	56, // [56:75] is the sub-list for method output_type
-	37, // [37:56] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	53, // 33: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	37, // 34: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	53, // 35: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	1,  // 36: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 37: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	47, // 38: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	54, // 39: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	55, // 40: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	56, // 41: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	57, // 42: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	58, // 43: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	59, // 44: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	60, // 45: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	61, // 46: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	62, // 47: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 48: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 49: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 50: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 51: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 52: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 53: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 54: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 55: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	43, // 56: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	45, // 57: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	63, // 58: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	64, // 59: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	65, // 60: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	66, // 61: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	67, // 62: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	68, // 63: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	69, // 64: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	70, // 65: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	71, // 66: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 67: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 68: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 69: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 70: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 71: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 72: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 73: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	32, // 74: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	44, // 75: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	46, // 76: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	58, // [58:77] is the sub-list for method output_type
+	39, // [39:58] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4125,6 +4165,7 @@ func file_rpcpb_rpc_proto_init() {
 	if File_rpcpb_rpc_proto != nil {
 		return
 	}
+	file_rpcpb_admission_proto_init()
 	file_rpcpb_job_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}

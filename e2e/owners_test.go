@@ -1,0 +1,127 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// uses are the ways in which a job can name the store of another one.
+var uses = []struct {
+	name   string
+	shared bool // a teammate may do it
+	make   func(store string) attempt
+}{
+	{"resume", true, func(s string) attempt { return attempt{resume: s} }},
+	{"fork", true, func(s string) attempt { return attempt{resume: s, fork: true, set: []string{"what.steps=2"}} }},
+	{"start", true, func(s string) attempt { return attempt{set: []string{"what.start.from=" + s}} }},
+	{"data", true, func(s string) attempt { return attempt{set: []string{"what.data=" + s + "/data"}} }},
+	{"store", false, func(s string) attempt { return attempt{set: []string{"how.store=" + s}} }},
+}
+
+// TestWaysInByUsesOfPlaces: four people name a store of ada in each way that a job can, and submit
+// the job in each way that there is. A job that is allowed trains to its end.
+func TestWaysInByUsesOfPlaces(t *testing.T) {
+	slowtest.Mark(t)
+	t.Run("folder", func(t *testing.T) { testWaysIn(t, t.TempDir()) })
+	t.Run("bucket", func(t *testing.T) { startBucket(t); testWaysIn(t, "s3://bucket/jobs") })
+}
+
+func testWaysIn(t *testing.T, stores string) {
+	site, file := findFreeAddress(t), writeJob(t, 1)
+	d := startCoordinator(t, "--http", site, "--stores", stores)
+	mustRun(t, append([]string{"queue", "set", "ads", "--share"}, d.flags...)...)
+	mustRun(t, append([]string{"queue", "set", "feed", "--share"}, d.flags...)...)
+	ada := d.newMember("ada", site, "--role", "submitter", "--queue", "ads")
+	mate := d.newMember("mate", site, "--role", "submitter", "--queue", "ads")
+	stranger := d.newMember("stranger", site, "--role", "submitter", "--queue", "feed")
+	admin := d.newMember("admin", site, "--role", "admin")
+	people := []*member{stranger, mate, admin, ada}
+	judge := func(way, use string, m *member, allowed bool, err error) {
+		cause := `belongs to "ada"`
+		if use == "archive" {
+			cause = "is no project of"
+		}
+		if allowed != (err == nil) || err != nil && !strings.Contains(err.Error(), cause) {
+			t.Errorf("%s, %s, %s: %v; want allowed %t", way, use, m.name, err, allowed)
+		}
+	}
+	newAttempt := func(use int, store string) attempt {
+		a := uses[use].make(store)
+		a.file, a.set = file, append(a.set, "what.shards=1")
+		return a
+	}
+
+	// These jobs are cancelled before any worker comes. Their places become ada's afterwards.
+	retried := map[string]string{}
+	for i, use := range uses {
+		for _, m := range people {
+			later := stores + "/" + use.name + "-" + m.name
+			id, err := m.leaveToWorker(newAttempt(i, later))
+			noError(t, err)
+			_, err = m.Control(t.Context(), id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+			noError(t, err)
+			retried[later] = id
+		}
+	}
+	d.startWorker("w0", "cpu")
+	hers := stores + "/ada/study"
+	noError(t, ada.awaitSuccess(ada.leaveToWorker(newAttempt(len(uses)-1, hers))))
+	writeStore(t, hers+"/data", readStore(t, filepath.Join(filepath.Dir(file), "data")))
+	content := readStore(t, hers)
+	program := job.Program{File: filepath.Join(filepath.Dir(file), "p.py"), Project: filepath.Dir(file)}
+	noError(t, os.WriteFile(program.File, []byte("pass"), 0o644))
+	files, err := project.Collect(program)
+	noError(t, err)
+	archive, err := ada.StoreProject(t.Context(), files.Digest(), files.Pack)
+	noError(t, err)
+	archiveJob := filepath.Join(t.TempDir(), "job.yaml") // waits for a worker that does not exist
+	noError(t, os.WriteFile(archiveJob, fmt.Appendf(nil,
+		"what: {steps: 1, program: {file: p.py, source: pass, archive: %q}}\nhow: {where: {rack: none}}", archive), 0o644))
+
+	for _, m := range people {
+		ways := map[string]func(attempt) (string, error){
+			"command":   func(a attempt) (string, error) { return m.byCommand(a) },
+			"on-worker": func(a attempt) (string, error) { return m.byCommand(a, "--open-on-worker") },
+			"sweep":     func(a attempt) (string, error) { return m.byCommand(a, "--sweep", "how.priority=1") },
+			"HTTP":      m.byHTTP, "gRPC": m.byEarlierClient,
+		}
+		for i, use := range uses {
+			allowed := m == ada || m == admin || m == mate && use.shared
+			for way, submit := range ways {
+				a := newAttempt(i, hers)
+				a.key = m.name + way + use.name
+				judge(way, use.name, m, allowed, m.awaitSuccess(submit(a)))
+			}
+			later := stores + "/" + use.name + "-" + m.name
+			writeStore(t, later, content)
+			_, err := m.Retry(t.Context(), retried[later])
+			judge("retry", use.name, m, allowed, m.awaitSuccess(retried[later], err))
+		}
+		for way, submit := range ways {
+			a := attempt{file: archiveJob, key: m.name + way}
+			id, err := submit(a)
+			if judge(way, "archive", m, m == ada || m == admin, err); err == nil {
+				_, err = m.Control(t.Context(), id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+				noError(t, err)
+			}
+		}
+		now := readStore(t, hers)
+		for name, text := range content {
+			if now[name] != text && (m != ada || name != claim.FileName) {
+				t.Errorf("the jobs of %s have changed %s", m.name, name)
+			}
+		}
+		if (m == stranger || m == mate) && len(now) != len(content) {
+			t.Errorf("the jobs of %s have added files", m.name)
+		}
+	}
+}

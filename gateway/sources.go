@@ -1,0 +1,55 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// sharedPlaces lists the places that a submission can name, for errors.
+const sharedPlaces = "a place that the workers reach: " + place.Forms
+
+// findResume returns the URL of the run or checkpoint from which a submission continues.
+func (b *submission) findResume(ctx context.Context, s *session) (string, error) {
+	if b.Fork {
+		if b.Resume == "" {
+			return "", refuseValue("resume", "", "the job, run or checkpoint to fork")
+		}
+		if err := s.CheckForks(ctx); err != nil {
+			return "", err
+		}
+	}
+	return b.findSource(ctx, s, "resume", b.Resume)
+}
+
+// findSource returns the URL of the run or checkpoint that a field names. The id or key of a job
+// stands for the newest checkpoint in its record, unless the directory of a checkpoint follows.
+func (b *submission) findSource(ctx context.Context, s *session, field, name string) (string, error) {
+	if name == "" || place.IsAbsolute(name) {
+		return name, nil
+	}
+	id, dir := client.SplitName(name)
+	j, err := s.Get(ctx, id)
+	if status.Code(err) == codes.NotFound {
+		return "", refuseValue(field, name, "the id or key of a job, or "+sharedPlaces)
+	} else if err != nil {
+		return "", fmt.Errorf("%s: %w", field, err)
+	}
+	store, err := s.OpenStore(ctx, j.Id)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", field, err)
+	}
+	defer store.Close()
+	if dir == "" {
+		source := &rpcpb.Source{Run: store.URL()}
+		source.Checkpoint, err = s.ChooseCheckpoint(ctx, b.key, source.Run, j.Id)
+		b.sources = append(b.sources, source)
+	}
+	return store.URL() + dir, err
+}

@@ -1,0 +1,84 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// clearJob checks the places that a job names, and claims its store. It comes before the worker
+// reads or writes anything for the job, however the job was submitted. A refusal is a
+// *training.JobError. opened is false while the spec lacks its digests. A nil clearance means that
+// there is nothing to check.
+func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
+	var err error
+	if c != nil {
+		limit := time.Duration(spec.How.Deadlines.Store)
+		if !c.Limited {
+			limit = min(limit, probeLimit)
+		}
+		limited, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err = a.claimStore(limited, id, spec, c, opened)
+	}
+	switch {
+	case claim.IsRefusal(err), errors.Is(err, checkpoints.ErrOtherJob):
+		return &training.JobError{Err: err}
+	case errors.Is(err, checkpoints.ErrUnavailable) && c.Limited:
+		return err // the store may be another person's
+	case err != nil: // probeStore decides whether the job can train without this store
+		a.cfg.Log.Warn("claim the store of the job", "job", id, "error", err)
+	}
+	a.lines.unbar(id)
+	return nil
+}
+
+func (a *agent) claimStore(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
+	guard := claim.Guard{
+		Person: claim.Person{Name: c.Holder.GetOwner(), Limited: c.Limited, Team: c.Team},
+		Stores: place.Of(c.Stores), Open: a.cfg.OpenStore,
+	}
+	named := claim.Places{Store: spec.How.Store}
+	if !c.Stored {
+		named.Resume, named.Start, named.Data = c.ResumeUrl, spec.What.Start.From, spec.What.Data
+	}
+	verdict, err := guard.Check(ctx, named)
+	if err != nil {
+		return err
+	}
+	own := claim.Claim{Holder: readHolder(c.Holder), Job: id, Ancestors: verdict.Ancestors}
+	for _, h := range c.Ancestors {
+		own.Ancestors = append(own.Ancestors, readHolder(h))
+	}
+	store, err := a.cfg.OpenStore(ctx, spec.How.Store)
+	if err == nil {
+		defer store.Close()
+		fits := func() (bool, error) {
+			found, err := checkpoints.List(ctx, store, "")
+			switch {
+			case errors.Is(err, checkpoints.ErrDenied): // workers need not be allowed to list
+				return true, nil
+			case len(found) == 0 || !opened || a.cfg.CheckStore == nil:
+				return len(found) == 0, err
+			}
+			return true, a.cfg.CheckStore(ctx, spec)
+		}
+		err = claim.Taking{Person: guard.Person, Claim: own, Guest: c.Guest, Fits: fits}.Take(ctx, store)
+	}
+	if err != nil {
+		return fmt.Errorf("how.store %s: %w", spec.How.Store, err)
+	}
+	return nil
+}
+
+func readHolder(h *rpcpb.Holder) claim.Holder {
+	return claim.Holder{Owner: h.GetOwner(), Queue: h.GetQueue()}
+}
