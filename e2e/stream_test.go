@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -73,4 +75,25 @@ func loadParameter(t *testing.T, run, step, name string) []float32 {
 		t.Fatal(err)
 	}
 	return st.Params[slices.IndexFunc(st.Params, func(p checkpoints.Tensor) bool { return p.Name == name })].Data
+}
+
+// TestClicksExample trains the example with Parquet files and sparse tables, through a kill.
+func TestClicksExample(t *testing.T) {
+	slowtest.Mark(t)
+	python, log := pythontest.Torch(t), t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), python, "../examples/programs/clicks.py", log).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	train := func(flags ...string) (digest, out string) {
+		dir := t.TempDir()
+		out = mustRun(t, append([]string{"local", "--job", "../examples/programs/clicks.yaml", "--dir", dir,
+			"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s", "--set", "what.steps=40",
+			"--set", "what.program.config.folder=" + log, "--set", "what.program.config.rows=50000"}, flags...)...)
+		return digestOf(t, dir), out
+	}
+	faulted, _ := train("--workers", "2", "--fault", "kill:worker:1@13")
+	alone, out := train()
+	if faulted != alone || !regexp.MustCompile(`auc 0\.[78]`).MatchString(out) {
+		t.Errorf("state digest %s with a kill, %s without; want one, and an AUC above 0.7 in\n%s", faulted, alone, out)
+	}
 }
