@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pickle
 import sys
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
@@ -22,28 +21,6 @@ class Examples(NamedTuple):
     values: list[Any]
     name: Callable[[int], str]  # says which example of the data is at a place in values
     position: Position | None  # where the shard of a stream goes on
-
-
-class Batch(NamedTuple):
-    value: Any  # what collate has returned
-    position: Position | None
-
-
-def pack_batch(batch: Batch) -> bytes:
-    """Returns a batch for another copy of this process."""
-    try:
-        return pickle.dumps(batch, pickle.HIGHEST_PROTOCOL)
-    except (pickle.PicklingError, TypeError, AttributeError) as error:
-        raise Refused(
-            f"collate returns a batch that cannot be passed to another process: {error}; "
-            "want tensors, arrays and other values that pickle takes",
-            "collate",
-        ) from None
-
-
-def unpack_batch(content: Any) -> Batch:
-    batch: Batch = pickle.loads(content)
-    return batch
 
 
 class IndexedData:

@@ -11,8 +11,9 @@ import types
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, cast
 
+from .batches import Batch, pack_batch, unpack_batch
 from .channel import map_memory
-from .data import Batch, IndexedData, pack_batch, unpack_batch
+from .data import IndexedData
 from .errors import MODULE, Refused, refuse_state
 from .fingerprint import checksum
 from .forks import offer_to_children

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from numbers import Number
 from types import ModuleType
 
-from .data import Batch
+from .batches import Batch
 from .errors import refuse_global
 from .fingerprint import checksum, checksum_globals
 from .messages import ShardRequest
