@@ -36,7 +36,7 @@ type Program struct {
 	// text of the file, which is not read if the text is given; submitting a job fills in the text
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
-	Examples int    `yaml:"examples" json:"examples"` // length of the data set, or parts of the stream
+	Examples int    `yaml:"examples" json:"examples"` // of the data set, or parts of a stream
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`

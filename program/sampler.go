@@ -3,6 +3,8 @@ package program
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -128,6 +130,20 @@ func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard r
 		indices = append(indices, from+int(i))
 	}
 	return indices, nil
+}
+
+// nameExamples implements training.Model.NameExamples. Only Python knows those of a stream.
+func (s *Sampler) nameExamples(step ringleader.Step, shard ringleader.Shard) string {
+	const named = 32
+	indices, err := s.drawIndices(context.Background(), step, shard)
+	if err != nil || s.what.Program.Stream {
+		return ""
+	}
+	text := strings.Trim(fmt.Sprint(indices[:min(named, len(indices))]), "[]")
+	if more := len(indices) - named; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }
 
 // listRange returns the numbers first..end-1.

@@ -24,7 +24,8 @@ type Source struct {
 	model   training.Model
 	keeper  *keeper                               // nil unless the program has its own optimizer
 	start   func() (*checkpoints.OwnState, error) // see StartFrom
-	readers *readers                              // for a stream, or a keeper that is alone; nil before the first lane
+	// for a stream, or a keeper that is alone; nil before the first lane
+	readers *readers
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -71,7 +72,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
-		EarlyOverflow: "lower what.examples_per_shard",
+		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}
 	if o.What.Program.Stream {
 		s.model.Seek = p.seekPositions

@@ -59,6 +59,9 @@ type Model struct {
 	// EarlyOverflow says what to do about a gradient that overflows in the first steps, when the
 	// learning rate is not to blame. It may be empty.
 	EarlyOverflow string
+	// NameExamples, if it is not nil, lists the examples of a shard at a step, for an error. The
+	// text may be empty.
+	NameExamples func(step ringleader.Step, s ringleader.Shard) string
 }
 
 // Size returns the number of parameters, which is the length of the flat vector.

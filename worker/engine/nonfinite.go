@@ -61,6 +61,17 @@ func describeNonFinite(value string, found []exact.Bad, tensors []training.Tenso
 	return text
 }
 
+// nameExamples ends an error about a shard with its examples, if the source knows them.
+func (e *Engine) nameExamples(s ringleader.Shard) string {
+	if e.model.NameExamples == nil || int(s) >= e.what.Shards { // that of a joint loss has none
+		return ""
+	}
+	if names := e.model.NameExamples(e.step, s); names != "" {
+		return fmt.Sprintf("; shard %d has the examples %s", s, names)
+	}
+	return ""
+}
+
 // tensorName returns the name of a tensor. The index may come from another member and be out of
 // range.
 func tensorName(tensors []training.Tensor, i int) string {

@@ -14,7 +14,8 @@ import (
 func (e *Engine) checkFinite(tr *exact.Trailer) error {
 	tensors := e.model.Tensors
 	if found := tr.NaN(); len(found) > 0 {
-		return &training.JobError{Err: fmt.Errorf("step %d: %s", e.step+1, describeNonFinite("NaN", found, tensors, e.nameShard))}
+		return &training.JobError{Err: fmt.Errorf("step %d: %s%s",
+			e.step+1, describeNonFinite("NaN", found, tensors, e.nameShard), e.nameExamples(found[0].Shard))}
 	}
 	found := tr.Overflow()
 	if len(found) == 0 {
@@ -32,7 +33,8 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 		advice += ", or, in the first steps, " + e.model.EarlyOverflow
 	}
 	return &training.JobError{
-		Err: fmt.Errorf("step %d: %s; %s", e.step+1, describeNonFinite(value, found, tensors, e.nameShard), advice),
+		Err: fmt.Errorf("step %d: %s; %s%s",
+			e.step+1, describeNonFinite(value, found, tensors, e.nameShard), advice, e.nameExamples(found[0].Shard)),
 	}
 }
 

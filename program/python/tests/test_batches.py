@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import torch
+import pytest
 
 from ringleader_lane.batches import Batch, pack_batch, unpack_batch
+
+torch = pytest.importorskip("torch")
 
 
 def test_tensors_stay_as_they_are() -> None:
