@@ -276,7 +276,7 @@ func (c *cluster) attachFake(f *fakeWorker, incarnation string) *fakeWorker {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		r := &rpcpb.Register{WorkerId: id, Incarnation: incarnation, Address: id + ":1", Host: id, Device: "cpu", NumericsClass: "k", Holding: f.holding}
-		if f.older {
+		if r.Forks = !f.older; f.older {
 			r.Version, r.NumericsClass = "older", "j"
 		}
 		return r

@@ -87,6 +87,8 @@ func scheduledHolding(h *rpcpb.Holding, leftAt time.Time) schedule.Holding {
 func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 	if j := l.c.fsm.View().Job(m.JobId); j != nil && state.WaitsForPin(j) {
 		m.Error = judgePin(j, m)
+	} else if j != nil && j.Demand.Program && state.AwaitsFork(j) && !sess.forks {
+		m.Error = cmp.Or(m.Error, "it is of an earlier version, whose forks keep the source's settings: upgrade the worker")
 	}
 	m.Error = sess.blameVersion(m.Error)
 	w := l.workers[sess.id]
@@ -115,6 +117,15 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 		return l.noteOnce(m.JobId, history.WorkerUnable(sess.id, m.Error))
 	}
 	return nil
+}
+
+// onNoted adds a note to the history of a job that the worker trains or prepares.
+func (l *leadership) onNoted(sess *session, m *rpcpb.Noted) error {
+	j := l.c.fsm.View().Job(m.GetJobId())
+	if j == nil || state.Ended(j) || l.workers[sess.id].Asked != j.Id && l.jobOfMember(j.Id, state.Current(j).GetNumber(), sess.id) == nil {
+		return nil
+	}
+	return l.noteOnce(j.Id, history.Note(state.BoundText(m.Text)))
 }
 
 // blameVersion adds the remedy to the error of a worker that cannot read a job. The coordinators

@@ -26,6 +26,8 @@ type session struct {
 	once sync.Once
 	err  error // status with which the stream ends; read after over
 
+	forks bool // see Register
+
 	// The fields below belong to the leader's loop.
 	asked    changeKey // last Change
 	manifest stepKey   // last WriteManifest
@@ -47,7 +49,7 @@ const maxOut = 64
 
 func newSession(reg *rpcpb.Register) *session {
 	s := &session{
-		id: reg.WorkerId, version: state.BoundText(reg.Version),
+		id: reg.WorkerId, version: state.BoundText(reg.Version), forks: reg.Forks,
 		out: make(chan *rpcpb.AttachResponse, maxOut), over: make(chan struct{}),
 	}
 	if reg.Programs || reg.NoPrograms {
@@ -177,6 +179,8 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		if j := l.jobOfMember(m.Evaluated.JobId, m.Evaluated.Generation, sess.id); j != nil {
 			return l.onEvaluated(j, m.Evaluated)
 		}
+	case *rpcpb.AttachRequest_Noted:
+		return l.onNoted(sess, m.Noted)
 	case *rpcpb.AttachRequest_JobFailed:
 		return l.onJobFailed(sess, m.JobFailed)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -88,6 +89,35 @@ func TestMemberCannotReadJob(t *testing.T) {
 		other.waitForAssign()
 		if got := c.getJob(j.Id).Reason; !strings.Contains(got, "worker a cannot train it: "+unreadable) {
 			t.Errorf("reason %q", got)
+		}
+	})
+}
+
+// TestOlderWorkerGetsNoFork: it would keep the settings of the source. A worker of this version is
+// told to fork, and its notes reach the history.
+func TestOlderWorkerGetsNoFork(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		a, b, w := c.startOlderWorker("a"), c.startOlderWorker("b"), c.startWorker("c")
+		c.waitFor("all are attached", func() bool { return countAttached(c) == 3 })
+		spec := newSpec(t, func(s *job.Spec) { *s = parseProgramJob(t, s.How.Store) })
+		j, err := c.tool.Submit(t.Context(), &rpcpb.SubmitJobRequest{
+			Spec: spec, ResumeUrl: "file:///elsewhere/step-00000001-0123abcd", ResumeStep: 1, Fork: true,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.answerPrepare("")
+		b.answerPrepare("")
+		if assign := waitForMessage(w, (*rpcpb.AttachResponse).GetAssign); !assign.Fork || len(assign.Members) != 1 {
+			t.Errorf("assignment %v; want a fork by c alone", assign)
+		}
+		for f, text := range map[*fakeWorker]string{w: "of a member", a: "of a stranger"} {
+			f.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: j.Id, Text: text}}})
+		}
+		synctest.Wait()
+		told := fmt.Sprint(c.getJob(j.Id).Events)
+		if !strings.Contains(told, "upgrade the worker") || !strings.Contains(told, "note: of a member") || strings.Contains(told, "stranger") {
+			t.Errorf("history %s", told)
 		}
 	})
 }

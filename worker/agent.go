@@ -329,6 +329,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Device:         a.cfg.Device.Name(),
 		NumericsClass:  a.cfg.Device.Class(),
 		SplitsSegments: true,
+		Forks:          true,
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,
 		Programs:       !a.cfg.NoPrograms,

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // maxNotes is how many notes a worker adds to the history of a job. A program chooses their texts.
@@ -21,5 +22,6 @@ func (a *agent) newNoter(id ringleader.JobID) func(text string) {
 		}
 		sent[text] = true
 		a.cfg.Log.Info("note: "+text, "job", id)
+		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text}}})
 	}
 }

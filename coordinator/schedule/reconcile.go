@@ -82,7 +82,7 @@ func (r *reconciler) startJob(c *claim) {
 		r.noteReason(c, history.WaitsForNewLeader())
 	default:
 		slices.Sort(members)
-		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g) {
+		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g, members) {
 			resumeFromStore(c, g)
 			g.Restarts = r.carryRestarts(c)
 			r.createGeneration(c, g, history.Started(describeStart(c, g, members)))
@@ -91,10 +91,12 @@ func (r *reconciler) startJob(c *claim) {
 }
 
 // askOtherVersions has the workers of other versions prepare before a gang begins with them, and
-// reports whether the job waits for that. They may not know all fields of the job, and the first
-// gang binds the job to its numerics class.
-func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation) bool {
-	return r.askFirst(c, g, history.WaitsForVersions, func(id string) bool { return r.v.Workers[id].OtherVersion })
+// reports whether the job waits for that. They may not know all fields of the job, or the rules of
+// a fork, and the first gang binds the job to its numerics class.
+func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation, newcomers []string) bool {
+	return r.askFirst(c, g, history.WaitsForVersions, func(id string) bool {
+		return r.v.Workers[id].OtherVersion && slices.Contains(newcomers, id)
+	})
 }
 
 // askToBuild has the newcomers of a gang build the job's environment before the gang begins, and

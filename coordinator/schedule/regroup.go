@@ -54,7 +54,8 @@ func (r *reconciler) replaceGang(c *claim) {
 // resumeGang creates the next generation, at the highest step that one of its members holds.
 func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restarts int32) {
 	g, next := c.gang, r.newGeneration(c, members)
-	if r.askToBuild(c, next, slices.DeleteFunc(slices.Clone(members), func(id string) bool { return slices.Contains(g.survivors, id) })) {
+	newcomers := slices.DeleteFunc(slices.Clone(members), func(id string) bool { return slices.Contains(g.survivors, id) })
+	if r.askToBuild(c, next, newcomers) || state.AwaitsFork(c.Job) && r.askOtherVersions(c, next, newcomers) {
 		return
 	}
 	next.Restarts = restarts

@@ -17,6 +17,9 @@ import (
 // WaitsForPin reports whether the job needs a DataPinned before its first generation.
 func WaitsForPin(j *logpb.Job) bool { return j.Demand.GetUnpinned() && !Ended(j) }
 
+// AwaitsFork reports whether the job is a fork that has no checkpoint of its own.
+func AwaitsFork(j *logpb.Job) bool { return j.Demand.GetFork() && NewestCheckpoint(j) == nil }
+
 // FailedUnopened reports whether the job has failed before any worker could complete it.
 func FailedUnopened(j *logpb.Job) bool {
 	return j.GetDemand().GetUnpinned() && j.State == logpb.JobState_JOB_STATE_FAILED

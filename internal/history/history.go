@@ -36,7 +36,7 @@ const (
 	KindFailed            = "failed"
 	KindCancelled         = "cancelled"
 	KindWaiting           = "waiting" // only a reason, never an event
-	KindNote              = "note"    // of an earlier version, and of no other kind
+	KindNote              = "note"    // of a worker; or of an earlier version, and of no other kind
 )
 
 // Causes of generations, of changes of state, and of waits. docs/jobs.md describes them.

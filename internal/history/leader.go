@@ -12,6 +12,9 @@ func Evaluation(step int64, result string) Line {
 	return Line{Detail{Kind: KindEvaluation, Step: step, Result: result}, fmt.Sprintf("evaluation at step %d: %s", step, result)}
 }
 
+// Note has what a worker has noticed about a job.
+func Note(text string) Line { return Line{Detail{Kind: KindNote}, "note: " + text} }
+
 // WorkerSlow says that a member needs more seconds for a shard than the others.
 func WorkerSlow(worker, host string, step int64, seconds, usual float64) Line {
 	return Line{
