@@ -73,15 +73,16 @@ func (s *upkeepService) listSweep(ctx context.Context, key string) (ids []string
 	return ids, nil
 }
 
-// findDeletable returns the named jobs, each once, if the caller may delete them all.
-func (s *upkeepService) findDeletable(ctx context.Context, names []string, missingOK bool) (jobs []*logpb.Job, _ error) {
+// findDeletable returns the named jobs, each once, if the caller may delete them all. With byID
+// the names are ids, and those that no job has are left out.
+func (s *upkeepService) findDeletable(ctx context.Context, names []string, byID bool) (jobs []*logpb.Job, _ error) {
 	if len(names) > maxDeleted {
 		return nil, status.Errorf(codes.InvalidArgument, "%d jobs; want at most %d at a time", len(names), maxDeleted)
 	}
 	seen := map[string]bool{}
 	for _, name := range names {
 		j, err := s.jobs.findOwnJob(ctx, name)
-		if missingOK && status.Code(err) == codes.NotFound {
+		if byID && (status.Code(err) == codes.NotFound || j != nil && j.Id != name) {
 			continue
 		} else if err != nil {
 			return nil, err

@@ -200,6 +200,8 @@ func TestDeletionIsAllOrNone(t *testing.T) {
 		fork := c.queueJob(c.ada, "", store+"/"+storedStep, nil)
 		started, store := c.endJob("", "", nil)
 		start := c.queueJob(c.ada, "", "", func(s *job.Spec) { s.What.Start.From = "file://" + store + "/" })
+		bos := c.queueJob(bo, "tune:lr=1", "", nil)
+		c.controlJob(bos, rpcpb.JobAction_JOB_ACTION_CANCEL)
 		before := listFiles(c.stores)
 		for _, x := range []struct {
 			who  *client.Client
@@ -228,13 +230,19 @@ func TestDeletionIsAllOrNone(t *testing.T) {
 		if err := c.ada.DeleteJobs(t.Context(), []*rpcpb.Deletion{{Id: started}}); !errors.Is(err, client.ErrDeleting) {
 			t.Errorf("a job that another one needs: %v", err)
 		}
+		// A call that is repeated after the deletion takes the id for no key.
+		named := c.queueJob(c.ada, "job-aaaaaaaaaa", "", nil)
+		c.controlJob(named, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		if err := c.ada.DeleteJobs(t.Context(), []*rpcpb.Deletion{{Id: "job-aaaaaaaaaa"}}); err != nil || !c.hasJob(named) {
+			t.Errorf("a job whose key is an id: error %v, or it is gone", err)
+		}
 		if after := listFiles(c.stores); !slices.Equal(after, before) || !c.hasJob(free) {
 			t.Errorf("files %q, want %q", after, before)
 		}
 		if _, err := c.ada.CancelJobs(t.Context(), client.Selection{Jobs: []string{fork, start}}, false); err != nil {
 			t.Fatal(err)
 		}
-		if plan, err := c.deleteJobs(c.ada, client.Selection{Sweep: "tune"}); err != nil || len(plan) != 2 {
+		if plan, err := c.deleteJobs(c.ada, client.Selection{Sweep: "tune"}); err != nil || len(plan) != 2 || !c.hasJob(bos) {
 			t.Errorf("plan %v, error %v", plan, err)
 		}
 		c.waitFor("no files", func() bool { return len(listFiles(c.stores)) == 0 })

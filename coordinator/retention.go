@@ -92,7 +92,10 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 		}
 	}
 	for _, other := range l.listStoreMates(j) {
-		if state.Ended(other) && other.Owner == j.Owner && other.Demand.JobDigest == j.Demand.JobDigest {
+		// Scores of another metric do not say which checkpoints are best.
+		ranked := j.Demand.KeepBest == 0 ||
+			other.Metric.GetName() == j.Metric.GetName() && other.Metric.GetLowest() == j.Metric.GetLowest()
+		if ranked && state.Ended(other) && other.Owner == j.Owner && other.Demand.JobDigest == j.Demand.JobDigest {
 			for _, c := range other.Checkpoints {
 				add(c)
 			}

@@ -42,6 +42,32 @@ func TestRetentionContinuesAfterResume(t *testing.T) {
 	})
 }
 
+// TestRetentionComparesOneMetric: an earlier submission's checkpoint with a lower score is deleted
+// only if its score is of the same metric.
+func TestRetentionComparesOneMetric(t *testing.T) {
+	for metric, deleted := range map[string]int{"auc": 1, "accuracy": 0} {
+		testCluster(t, 1, func(t *testing.T, c *cluster) {
+			w, retired := c.startWorker("w"), []string(nil)
+			for i, name := range []string{metric, "auc"} {
+				j := c.submitJob("", newSpec(t, func(s *job.Spec) {
+					inOneStore(s)
+					s.How.Checkpoint.Every, s.How.Checkpoint.Keep, s.How.Checkpoint.KeepBest, s.How.Evaluate.Every = 10, 1, 1, 10
+				}))
+				a, step := w.waitForAssign(), int64(10+10*i)
+				w.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: &rpcpb.Evaluated{
+					JobId: j.Id, Generation: a.Generation, Step: step, Score: new(float64(i)), Metric: &rpcpb.Metric{Name: name}}}})
+				retired = commitCheckpoint(a, step, "d", false, false, w)[0].Retire
+				c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+				w.reportLeft(a, step, rpcpb.LeftReason_LEFT_REASON_PLANNED, "", "")
+				c.waitForState(j.Id, rpcpb.JobState_JOB_STATE_CANCELLED)
+			}
+			if len(retired) != deleted {
+				t.Errorf("after a job with %s, %q are deleted; want %d", metric, retired, deleted)
+			}
+		})
+	}
+}
+
 // TestRetentionWaitsForEvaluation commits newer checkpoints while the best one is being evaluated.
 func TestRetentionWaitsForEvaluation(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {

@@ -31,7 +31,7 @@ func TestDeleteTrainedJobs(t *testing.T) {
 			store, err := backends.Opener{Getenv: os.Getenv}.OpenStore(t.Context(), stores)
 			noError(t, err)
 			defer store.Close()
-			countFiles := func() (n int) { // outside of the other job's store, whose log may still come
+			countFiles := func() (n int) { // outside of the other store, whose log may still come
 				files, err := store.List(t.Context(), "")
 				noError(t, err)
 				return len(slices.DeleteFunc(files, func(f checkpoints.Info) bool { return strings.HasPrefix(f.Name, other+"/") }))
