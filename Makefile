@@ -49,7 +49,7 @@ SEED   ?= 1
 .PHONY: chaos
 chaos: build ## inject random faults into clusters of real processes and compare the bits (FAULTS=20 SEED=1)
 	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED) \
-		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}"
+		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}" --torch "$${RINGLEADER_TORCH:-$$(scripts/program-python.sh)}"
 
 CUT_EVERY ?= 1
 .PHONY: test-cuts

@@ -64,7 +64,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if !elsewhere && w.Program.Environment == "" { // all workers build the same environment
 		w.Program.Files = project.WithImports(w.Program.Files, p.Imports)
 	}
-	w.Program.Packages = p.Packages()
+	w.Program.Packages, w.Program.Joint = p.Packages(), p.Joint
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample = p.DataSample
@@ -94,7 +94,7 @@ func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Da
 func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
 	limits := spec.How.Deadlines
 	return program.Options{
-		What: spec.What, Python: spec.How.Python, Data: data,
+		What: spec.What, Python: spec.How.Python, Data: data, Recompute: spec.How.Recompute,
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
 		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize,

@@ -23,6 +23,7 @@ type Pin struct {
 	DataSample string // for What.Program
 	Files      string // for What.Program
 	Packages   string // for What.Program
+	Joint      bool   // for What.Program
 	Start      Start  // for What
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step

@@ -37,6 +37,8 @@ type Program struct {
 	// and the fields below
 	Source   string `yaml:"source" json:"source"`
 	Examples int    `yaml:"examples" json:"examples"` // of the data set, or parts of a stream
+	// the file has encode and joint_loss; the field keeps the job from workers that lack them
+	Joint bool `yaml:"joint" json:"joint,omitzero"`
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
@@ -73,7 +75,7 @@ func (w *What) HasProgram() bool { return w.Program != (Program{}) }
 func (w *What) HasOwnOptimizer() bool { return w.Optimizer.Name == OfProgram }
 
 // Gathers tells whether the workers gather more than the extras of the shards in a step.
-func (w *What) Gathers() bool { return w.Program.Sparse }
+func (w *What) Gathers() bool { return w.Program.Sparse || w.Program.Joint }
 
 // ExampleNoun returns what people call the examples of the job.
 func (w *What) ExampleNoun() string {
@@ -163,6 +165,9 @@ func (c *checker) checkFieldsOfPrograms(s *Spec) {
 	if s.What.HasOwnOptimizer() && !s.What.HasProgram() {
 		c.addError("what.optimizer.name", "is %q without what.program; want a program, or %s, %s, %s or %s",
 			OfProgram, AdamW, Adam, SGD, Lion)
+	}
+	if s.How.Recompute && !s.What.HasProgram() {
+		c.addError("how.recompute", "is true without what.program; want false: it applies to a program's encode")
 	}
 	switch name := best.Min + best.Max; {
 	case name == "":

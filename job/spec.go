@@ -124,8 +124,10 @@ type How struct {
 	// cpu or cuda; a job with what.mixed: allow takes workers with any device
 	Device string `yaml:"device" json:"device"`
 	// Python interpreter for what.program, on each worker; empty: python3
-	Python   string `yaml:"python" json:"python,omitempty"`
-	Priority int    `yaml:"priority" json:"priority"`
+	Python string `yaml:"python" json:"python,omitempty"`
+	// a program's encode runs again for the backward pass, so that a lane holds one graph at a time
+	Recompute bool `yaml:"recompute" json:"recompute,omitzero"`
+	Priority  int  `yaml:"priority" json:"priority"`
 	// queue of the cluster (`ringleader queue`); empty: the default one
 	Queue string `yaml:"queue" json:"queue,omitzero"`
 	// the job takes only workers that have all these labels (`ringleader worker --label`)

@@ -20,6 +20,13 @@ func (a attachments) listAttached() []string { return a.parts }
 
 func (a *attachments) attach(parts []string) { a.parts = parts }
 
+func (a attachments) firstPart() string {
+	if len(a.parts) == 0 {
+		return ""
+	}
+	return a.parts[0]
+}
+
 // maxAttached bounds the memory that a program can make the worker allocate for one part.
 const maxAttached = 16 << 30
 

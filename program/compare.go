@@ -25,6 +25,8 @@ func (p *Program) compare(w *job.What) error {
 			file, fmt.Sprintf(format, args...), p.nameFiles())
 	}
 	switch here, isMixed := p.Numerics(), w.Mixed == "allow"; {
+	case p.Joint != want.Joint:
+		return fmt.Errorf("what.program.joint is %v, which does not match %s; want no value: submitting the job fills it in", want.Joint, file)
 	case p.Examples != want.Examples:
 		return differ("dataset has %d %s on this worker, and had %d", p.Examples, unit, want.Examples)
 	case want.Stream && !SameData(p.DataSample, want.DataSample):

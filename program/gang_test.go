@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,17 @@ func newGang(t *testing.T, p *Program, members int) (g gang) {
 	return g
 }
 
+// countedLink counts the bytes that a member sends.
+type countedLink struct {
+	allreduce.Link
+	sent *atomic.Int64
+}
+
+func (l countedLink) Send(ctx context.Context, f *allreduce.Frame) error {
+	l.sent.Add(int64(f.Payload.Len()))
+	return l.Link.Send(ctx, f)
+}
+
 var errStatesDiffer = errors.New("states differ")
 
 // trainTo makes steps in a new ring, and returns the error of each member. In each third step a
@@ -43,7 +55,7 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 	for r, tr := range g {
 		cfg := allreduce.DefaultConfig()
 		cfg.Rank, cfg.Size, cfg.Hang, cfg.Assemble = ringleader.Rank(r), len(g), time.Minute, time.Minute
-		group, err := allreduce.NewGroup(cfg, links[r][0], links[(r+len(g)-1)%len(g)][1])
+		group, err := allreduce.NewGroup(cfg, countedLink{links[r][0], &tr.sent}, links[(r+len(g)-1)%len(g)][1])
 		noError(t, err)
 		var work engine.Work
 		for s := r; s < tr.source.program.options.What.Shards; s += len(g) {

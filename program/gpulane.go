@@ -18,6 +18,7 @@ type gpuLane struct {
 	keeper  *keeper
 	grad    *os.File
 	failure error // that ends the job; Reload forgets it
+	reload  bool  // see shardRequest.Load
 }
 
 var _ training.Summer = (*gpuLane)(nil)
@@ -40,18 +41,29 @@ func (l *gpuLane) AddShard(
 func (l *gpuLane) computeShard(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, summed bool,
 ) (res training.Result, unfit training.Unfit, err error) {
-	k, p := l.keeper, l.keeper.source.program
-	answer := shardAnswer{NaN: -1, Overflow: -1}
-	indices, err := p.sampler.drawIndices(ctx, step, s)
-	if err == nil && len(indices) > 0 {
-		if err = l.failure; err == nil { // only the first failure is shown
-			err = l.askKeeper(ctx, p.askForShard(step, s, indices), summed, &answer)
-		}
-		if err = k.source.explainFailure(err, step, s); training.IsJobError(err) {
-			l.failure = err
-		}
+	request, answer, err := l.askShard(ctx, opGradient, step, s, summed)
+	if err == nil && request != nil {
+		res, err = l.keeper.source.finishShard(request, answer)
 	}
-	return answer.result(indices, step), training.Unfit{NaN: answer.NaN, Overflow: answer.Overflow}, err
+	return res, training.Unfit{NaN: answer.NaN, Overflow: answer.Overflow}, err
+}
+
+// askShard has the process do an operation on a shard. The request is nil if the shard is empty.
+func (l *gpuLane) askShard(
+	ctx context.Context, op string, step ringleader.Step, s ringleader.Shard, summed bool,
+) (request *shardRequest, answer shardAnswer, err error) {
+	answer.NaN, answer.Overflow = -1, -1
+	if request, err = l.keeper.source.prepareShard(ctx, op, step, s); err != nil || request == nil {
+		return nil, answer, err
+	}
+	if err = l.failure; err == nil { // only the first failure is shown
+		request.Load, l.reload = l.reload, false
+		err = l.askKeeper(ctx, *request, summed, &answer)
+	}
+	if err = l.keeper.source.explainFailure(err, step, s); training.IsJobError(err) {
+		l.failure = err
+	}
+	return request, answer, err
 }
 
 func (l *gpuLane) askKeeper(ctx context.Context, request shardRequest, summed bool, answer *shardAnswer) error {
@@ -70,7 +82,7 @@ func (l *gpuLane) askKeeper(ctx context.Context, request shardRequest, summed bo
 	k.source.program.recordShard(time.Since(began))
 	if answer.Checksum != nil { // the replay repeats the shard: the GPU holds only one process
 		request.Want, request.Summed = answer.Checksum, false
-		k.repeat = &request
+		k.repeats[request.Shard] = request
 	}
 	return nil
 }
@@ -116,7 +128,7 @@ func (l *gpuLane) TakeSum(ctx context.Context) (training.Sum, error) {
 }
 
 // Reload implements training.Reloader.
-func (l *gpuLane) Reload() { l.failure = nil }
+func (l *gpuLane) Reload() { l.reload, l.failure = true, nil }
 
 // Close implements training.Gradients.
 func (l *gpuLane) Close() {}

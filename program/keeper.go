@@ -27,8 +27,9 @@ type keeper struct {
 	mu      sync.Mutex // of the fields below; held during a call
 	process *process   // nil: the state is lost
 	kept    training.Kept
-	repeat  *shardRequest // that the next replay computes again, if the process is alone
-	rows    *rowsRequest  // of the coming update, for its replay; nil: the model has no tables
+	// what the next replay computes again, if the process is alone
+	repeats map[ringleader.Shard]shardRequest
+	rows    *rowsRequest // of the coming update, for its replay; nil: the model has no tables
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -60,13 +61,14 @@ type forkRequest struct {
 
 // updateRequest asks for an update.
 type updateRequest struct {
-	Op     string            `json:"op"`
-	Step   uint64            `json:"step"`
-	Seed   uint64            `json:"seed"`
-	Shards []json.RawMessage `json:"shards"` // the extras of the shards that have examples
-	Count  int64             `json:"count"`  // see training.Update
-	Check  bool              `json:"check"`  // the answer must have a proof
-	Want   json.RawMessage   `json:"want"`   // the proof of another process; nil: none
+	Op          string            `json:"op"`
+	Step        uint64            `json:"step"`
+	Seed        uint64            `json:"seed"`
+	Shards      []json.RawMessage `json:"shards"` // the extras of the shards that have examples
+	Count       int64             `json:"count"`  // see training.Update
+	Check       bool              `json:"check"`  // the answer must have a proof
+	Want        json.RawMessage   `json:"want"`   // the proof of another process; nil: none
+	attachments                   // the buffers that joint_loss has written
 }
 
 // KeeperName is the name in ps of the process that holds the state of a program with its own
@@ -79,7 +81,7 @@ const updateShard ringleader.Shard = -1
 var errNoState = errors.New("the process that held the program's state has ended")
 
 func newKeeper(s *Source) (k *keeper, err error) {
-	k = &keeper{source: s}
+	k = &keeper{source: s, repeats: map[ringleader.Shard]shardRequest{}}
 	if s.program.options.isOnHost() {
 		k.memory, err = memoryFile("model")
 	}
@@ -220,6 +222,9 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	p := k.source.program
 	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
 	p.forgetTables() // before the first replay, which then refuses an optimizer that needs them
+	if p.Joint {
+		request.attach([]string{k.source.joint.buffers})
+	}
 	for _, extra := range u.Extras {
 		if extra != "" {
 			request.Shards = append(request.Shards, json.RawMessage(extra))

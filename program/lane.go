@@ -49,7 +49,6 @@ type Gradient struct {
 	Extra string `json:"extra"` // JSON with named sums, and with what the program's update needs
 	// where the shard of a stream goes on; zero without a stream
 	Position checkpoints.Position `json:"position"`
-	Rows     string               `json:"-"` // see training.Result
 }
 
 // shardRequest asks for the gradient of a shard.
@@ -72,6 +71,11 @@ type shardRequest struct {
 	Lowest   bool            `json:"lowest"`   // no lower shard has examples in this step
 	Settings json.RawMessage `json:"settings"` // of the keeper; nil: as before
 	Summed   bool            `json:"summed"`   // the process adds the gradient to its own sum
+
+	// for a program with encode and joint_loss
+	Joint       bool `json:"joint"` // the gradient is that of the joint loss
+	Keep        bool `json:"keep"`  // the process keeps the graph of the encoded shard
+	attachments      // the encoded values of all shards, or the slice of this one
 }
 
 // shardAnswer is the answer to a shardRequest.
@@ -79,18 +83,12 @@ type shardAnswer struct {
 	Gradient
 	Checksum      *uint32 // of the result, if the shard is to be repeated
 	NaN, Overflow int     // see training.Unfit
-}
-
-// attach takes the parts of an answer.
-func (a *shardAnswer) attach(parts []string) {
-	if len(parts) > 0 {
-		a.Rows = parts[0]
-	}
+	attachments           // the rows first; or the encoded values
 }
 
 func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	seed := seedOf(w, uint64(step), uint64(s))
-	return shardRequest{Op: "gradient", Step: uint64(step), Shard: s, Seed: seed, Indices: indices}
+	return shardRequest{Op: opGradient, Step: uint64(step), Shard: s, Seed: seed, Indices: indices}
 }
 
 // askForShard is newShardRequest for a shard of the training.
@@ -116,10 +114,15 @@ const maxAttempts = 3
 func (l *Lane) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, indices []int, early func(span int),
 ) (Gradient, error) {
-	request := l.program.askForShard(step, s, indices)
+	answer, err := l.attemptShard(ctx, l.program.askForShard(step, s, indices), early)
+	return answer.Gradient, err
+}
+
+// attemptShard is Gradient for any request about a shard.
+func (l *Lane) attemptShard(ctx context.Context, request shardRequest, early func(span int)) (shardAnswer, error) {
 	batch, err := l.readers.takeBatch(ctx, request)
 	if err != nil {
-		return Gradient{}, err
+		return shardAnswer{}, err
 	}
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
@@ -134,17 +137,17 @@ func (l *Lane) Gradient(
 		}
 		// Another process of this machine would not end an endless loop either.
 		if err == nil || ctx.Err() != nil || l.process != nil || l.patience.endsWithin(time.Since(began)) {
-			return answer.Gradient, err
+			return answer, err
 		}
 		if log := l.program.options.Log; log != nil {
 			log.Warn("a process of the program ended; another one computes the shard again",
-				"step", step, "shard", s, "attempt", attempt, "error", err)
+				"step", request.Step, "shard", request.Shard, "attempt", attempt, "error", err)
 		}
 		if attempt == maxAttempts {
 			if !errors.As(err, new(*Error)) {
 				err = &Error{err.Error(), true}
 			}
-			return answer.Gradient, fmt.Errorf("%w (%d attempts)", err, attempt)
+			return answer, fmt.Errorf("%w (%d attempts)", err, attempt)
 		}
 		request.Clear = true
 	}

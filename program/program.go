@@ -52,6 +52,8 @@ type Options struct {
 	Advise bool
 	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
 	Note func(text string)
+	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
+	Recompute bool
 	// Checkpoint says which number of evaluate is the score.
 	Checkpoint job.Checkpoint
 	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
@@ -85,6 +87,7 @@ type Description struct {
 	Evaluates  bool   `json:"evaluates"`  // the program has a function evaluate
 	Embeds     bool   `json:"embeds"`     // it has the functions users and items
 	Exports    bool   `json:"exports"`    // it has a function export
+	Joint      bool   `json:"-"`          // it has encode and joint_loss in the place of loss
 	Statistics bool   `json:"statistics"` // its model has running statistics
 	Extras     bool   `json:"extras"`     // its shards have a Gradient.Extra
 
@@ -219,7 +222,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
 		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
-		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse,
+		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse, "shards": o.What.Shards,
 	}
 	if w.Stream {
 		request["stream"] = newStreamOptions(&o.What)
@@ -228,11 +231,14 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	if s := o.sequences; s != nil {
 		request["data"], request["items"], files = s.digest, s.items, []*os.File{s.file}
 	}
-	var opened struct{ Examples int }
+	var opened struct {
+		Examples int
+		Joint    bool
+	}
 	if err := p.call(ctx, request, &opened, files...); err != nil {
 		return d, nil, err
 	}
-	d.Examples = opened.Examples
+	d.Examples, d.Joint = opened.Examples, opened.Joint
 	what := o.What
 	if what.Program.Shuffle == job.ShuffleAll {
 		what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
@@ -257,8 +263,8 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	}
 	defer file.Close()
 	var shards []shardRequest
-	// A small data set leaves the first shards empty.
-	for s := ringleader.Shard(0); int(s) < what.Shards && len(shards) < 2; s++ {
+	// A small data set leaves the first shards empty. A joint loss may need all examples.
+	for s := ringleader.Shard(0); int(s) < what.Shards && (len(shards) < 2 || d.Joint); s++ {
 		indices, err := sampler.drawIndices(ctx, 0, s)
 		if err != nil {
 			return d, nil, err

@@ -72,7 +72,7 @@ func newReaders(p *Program, n int) *readers {
 // shard, and begins to read that of the next step. Without a file, the process that computes reads
 // the batch, and meets its errors. r may be nil.
 func (r *readers) takeBatch(ctx context.Context, request shardRequest) ([]*os.File, error) {
-	if r == nil {
+	if r == nil || request.Joint {
 		return nil, nil
 	}
 	step, s, b := ringleader.Step(request.Step), request.Shard, r.findShard(request.Shard)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"math/bits"
 	"os"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
@@ -77,9 +79,12 @@ func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *o
 	if err := k.startProcess(ctx, state, nil); err != nil {
 		return answer, err
 	}
-	if repeat := k.repeat; repeat != nil && repeat.Step == request.Step {
-		if err := k.change(ctx, repeat, nil, grad); err != nil {
-			return answer, err
+	defer clear(k.repeats)
+	for _, shard := range slices.Sorted(maps.Keys(k.repeats)) {
+		if repeat := k.repeats[shard]; repeat.Step == request.Step {
+			if err := k.change(ctx, repeat, nil, grad); err != nil {
+				return answer, err
+			}
 		}
 	}
 	if err := k.source.program.copyFile(grad, mean); err != nil {

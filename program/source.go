@@ -26,6 +26,7 @@ type Source struct {
 	start   func() (*checkpoints.OwnState, error) // see StartFrom
 	// for a stream, or a keeper that is alone; nil before the first lane
 	readers *readers
+	joint   jointLoss
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -38,9 +39,6 @@ var _ training.Source = (*Source)(nil)
 // OpenSource opens a program for a worker. It compares the program with what was found when the job
 // was submitted.
 func OpenSource(ctx context.Context, o Options) (*Source, error) {
-	if o.What.Program.Sparse {
-		return nil, &training.JobError{Err: errors.New("what.program.sparse is true; want false: this build compares no tables")}
-	}
 	o.imports = slices.Collect(maps.Keys(project.ReadImports(o.What.Program.Files)))
 	p, err := Open(ctx, o)
 	if err != nil {
@@ -80,6 +78,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	if s.model.Tables = o.What.Program.Sparse; s.model.Tables {
 		s.model.Trained = training.SizeOf(p.ModelTensors())
 	}
+	s.model.Joint, s.model.SteadyLanes = p.Joint, p.Joint
 	if p.Extras {
 		s.model.Figures = averageSums
 	}
@@ -187,17 +186,6 @@ func (g *gradients) Gradient(
 		g.isLate = true
 		g.program.forgetFirst()
 	}
-	indices, err := g.program.sampler.drawIndices(ctx, step, s)
-	if err != nil {
-		return training.Result{}, err
-	}
-	res := Gradient{}.result(indices, step)
-	if len(indices) == 0 {
-		return res, nil
-	}
-	if g.failure != nil && s > g.failedShard {
-		return res, g.failure // only the first failure is shown, and each may take long
-	}
 	known := 0 // spans; a process that died may have completed some
 	var early func(span int)
 	if final != nil {
@@ -208,12 +196,9 @@ func (g *gradients) Gradient(
 			}
 		}
 	}
-	answer, err := g.Lane.Gradient(ctx, step, s, indices, early)
-	if err != nil {
-		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
-			g.failure, g.failedShard = err, s
-		}
-		return res, err
+	request, answer, err := g.askShard(ctx, opGradient, step, s, early)
+	if err != nil || request == nil {
+		return training.Result{}, err
 	}
 	spans := len(g.source.model.Spans)
 	if g.settings != nil {
@@ -222,13 +207,31 @@ func (g *gradients) Gradient(
 	for ; final != nil && known < spans; known++ {
 		final(known)
 	}
-	return answer.result(indices, step), nil
+	return g.source.finishShard(request, answer)
+}
+
+// askShard has the lane do an operation on a shard. The request is nil if the shard is empty.
+func (g *gradients) askShard(
+	ctx context.Context, op string, step ringleader.Step, s ringleader.Shard, early func(span int),
+) (request *shardRequest, answer shardAnswer, err error) {
+	if request, err = g.source.prepareShard(ctx, op, step, s); err != nil || request == nil {
+		return nil, answer, err
+	}
+	if g.failure != nil && s > g.failedShard {
+		return nil, answer, g.failure // only the first failure is shown, and each may take long
+	}
+	if answer, err = g.attemptShard(ctx, *request, early); err != nil {
+		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
+			g.failure, g.failedShard = err, s
+		}
+	}
+	return request, answer, err
 }
 
 // result returns the result of the shard that has these examples at a step.
-func (g Gradient) result(indices []int, step ringleader.Step) training.Result {
+func (g shardAnswer) result(indices []int, step ringleader.Step) training.Result {
 	res := training.Result{
-		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.Rows,
+		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.firstPart(),
 		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
 	}
 	if g.Position.Offset > 0 {

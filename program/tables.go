@@ -29,6 +29,15 @@ func (k *keeper) TakeRows(ctx context.Context, step ringleader.Step, rows []stri
 	return answer.Hash, asTrainingError(err)
 }
 
+// HashTables implements training.TableKeeper.
+func (k *keeper) HashTables(ctx context.Context) (uint64, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var answer published
+	err := k.change(ctx, map[string]any{"op": "hash_tables"}, &answer)
+	return answer.Hash, asTrainingError(err)
+}
+
 // forgetTables releases the first values of the tables in the process that has opened the program.
 // A state has all their rows, so only a keeper without one needs them again.
 func (p *Program) forgetTables() {

@@ -54,6 +54,19 @@ func TestTables(t *testing.T) {
 			t.Errorf("the ring sums the elements %v; want one block for the dense layer", summed)
 		}
 	})
+	t.Run("bytes", func(t *testing.T) {
+		sent := map[string]int64{}
+		for _, rows := range []string{"1 << 9", "1 << 20"} {
+			p, err := s.open(t, s.sparseOptions(t, strings.Replace(oneTable, "1 << 20", rows, 1)))
+			noError(t, err)
+			g := newGang(t, p, 2)
+			noError(t, errors.Join(g.trainTo(t, 1)...))
+			sent[rows] = g[0].sent.Load()
+		}
+		if t.Logf("bytes in a step, by rows of the table: %v", sent); sent["1 << 9"] != sent["1 << 20"] {
+			t.Error("want as many for both tables")
+		}
+	})
 	t.Run("flips", func(t *testing.T) {
 		// The row 31 has a gradient in each step. The last row has none, and is in the fourth slice.
 		for row, step := range map[int64]int{31: 1, 1<<20 - 1: 3} {
@@ -61,11 +74,17 @@ func TestTables(t *testing.T) {
 			noError(t, err)
 			g := newGang(t, p, 2)
 			noError(t, errors.Join(g.trainTo(t, 1)...))
+			if g[0].Digest() != g[1].Digest() {
+				t.Error("digests differ before the flip")
+			}
 			low, memory := make([]byte, 1), g[1].source.keeper.memory
 			_, err = memory.ReadAt(low, 16*row)
 			noError(t, err)
 			_, err = memory.WriteAt([]byte{low[0] ^ 1}, 16*row)
 			noError(t, err)
+			if g[0].Digest() == g[1].Digest() {
+				t.Errorf("flip in row %d: members that leave report one digest", row)
+			}
 			for r, err := range g.trainTo(t, 8) {
 				if at := int(g[r].StateStep()); !errors.Is(err, errStatesDiffer) || at != step {
 					t.Errorf("flip in row %d: rank %d ends at step %d with %v; want a difference at %d", row, r, at, err, step)

@@ -3,6 +3,7 @@ package program
 import (
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -59,6 +60,7 @@ type trainer struct {
 	*engine.Engine
 	source *Source
 	group  *allreduce.Group
+	sent   atomic.Int64 // bytes, in a gang
 }
 
 // newTrainer returns a trainer without a state.
@@ -81,7 +83,7 @@ func newTrainer(t *testing.T, p *Program, lanes int) *trainer {
 		}
 		noError(t, dev.Close())
 	})
-	return &trainer{e, source, group}
+	return &trainer{Engine: e, source: source, group: group}
 }
 
 // trainTo makes steps, from the first state if the trainer has none, and returns the last result.

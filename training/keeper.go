@@ -39,6 +39,8 @@ type TableKeeper interface {
 	// a hash of the present values of these rows, and of a slice of the tables that rotates with
 	// the step.
 	TakeRows(ctx context.Context, step ringleader.Step, rows []string, compare bool) (uint64, error)
+	// HashTables reads all rows of the tables.
+	HashTables(ctx context.Context) (uint64, error)
 }
 
 // Update is the step that a Keeper applies.

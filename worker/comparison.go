@@ -37,6 +37,10 @@ func (g *generation) compareDigests(tr *exact.Trailer) error {
 		return nil
 	case len(ranks) == g.size || g.copiesOutvoteHolders(ranks):
 		return g.doubtAll(tr)
+	case g.spec.What.Program.Sparse:
+		// A step compares only parts of the tables. So a wrong row may have entered a gradient, and
+		// with it the majority's states.
+		return g.doubtAll(tr)
 	}
 	return g.doubtRanks(tr, ranks)
 }

@@ -62,7 +62,8 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
 		Store: saver.Store{URL: how.Store, Open: a.cfg.OpenStore, Limit: time.Duration(how.Deadlines.Store)},
 		Manifest: checkpoints.Manifest{
-			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Volatile: checkpoints.Volatile{
+			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
+			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
 		Inputs:  func() json.RawMessage { return g.replica.source.Model().Inputs },

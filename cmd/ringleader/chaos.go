@@ -62,6 +62,7 @@ injects further faults:
 	f.StringVar(&o.Store, "store", "", "KIND: store for checkpoints: directory, s3, or both in turn (default: both, or directory without --minio)")
 	f.StringVar(&o.Minio, "minio", os.Getenv(minio.Variable), "FILE: program of a MinIO server to start for s3 (default: $"+minio.Variable+")")
 	f.StringVar(&o.Python, "python", "", "FILE: a Python with NumPy; each third cluster then trains a program with its own optimizer")
+	f.StringVar(&o.Torch, "torch", "", "FILE: a Python with PyTorch; each third cluster then trains a program with a table and a joint loss")
 	f.BoolVar(&plan, "plan", false, "print the clusters and faults as flags of \"ringleader local\", and run nothing")
 	f.StringVar(&o.Dir, "dir", "", "DIR: new or empty directory for the runs (default: a temporary one); only wrong runs stay")
 	addJSONFlag(cmd, &jsonFile)

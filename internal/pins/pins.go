@@ -30,7 +30,7 @@ func listTexts(w *job.What, p *job.Pin, m *rpcpb.Prepared) []text {
 // Of returns the pinned fields of a job that has been opened, and resumes from a checkpoint or
 // none.
 func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
-	p := job.Pin{Examples: w.Program.Examples, ResumeURL: resumeURL, ResumeStep: step}
+	p := job.Pin{Examples: w.Program.Examples, Joint: w.Program.Joint, ResumeURL: resumeURL, ResumeStep: step}
 	for _, t := range listTexts(&w, &p, new(rpcpb.Prepared)) {
 		*t.pin = *t.what
 	}
@@ -39,7 +39,8 @@ func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
 
 // Report puts the pinned fields into a worker's answer.
 func Report(p job.Pin, m *rpcpb.Prepared) {
-	m.Examples, m.ResumeUrl, m.ResumeStep = int64(p.Examples), p.ResumeURL, int64(p.ResumeStep)
+	m.Examples, m.Joint = int64(p.Examples), p.Joint
+	m.ResumeUrl, m.ResumeStep = p.ResumeURL, int64(p.ResumeStep)
 	for _, t := range listTexts(new(job.What), &p, m) {
 		*t.message = *t.pin
 	}
@@ -47,7 +48,7 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 
 // Complete puts the fields of a worker's answer into a job.
 func Complete(w *job.What, m *rpcpb.Prepared) {
-	w.Program.Examples = int(m.Examples)
+	w.Program.Examples, w.Program.Joint = int(m.Examples), m.Joint
 	for _, t := range listTexts(w, new(job.Pin), m) {
 		*t.what = *t.message
 	}
@@ -57,7 +58,7 @@ func Complete(w *job.What, m *rpcpb.Prepared) {
 // equal afterwards if they can have come from the same job file.
 func Borrow(w *job.What, opened job.What) {
 	p := Of(opened, "", 0)
-	w.Program.Examples = p.Examples
+	w.Program.Examples, w.Program.Joint = p.Examples, p.Joint
 	for _, t := range listTexts(w, &p, new(rpcpb.Prepared)) {
 		if !t.given || *t.what == "" {
 			*t.what = *t.pin

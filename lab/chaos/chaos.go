@@ -27,6 +27,9 @@ type Options struct {
 	// Python has NumPy, and trains a program with its own optimizer in each third round.
 	// Empty: all rounds train the recommender.
 	Python string
+	// Torch has PyTorch, and trains a program with a table and a joint loss in the rounds 3, 6, 9
+	// and so on. It may be empty.
+	Torch string
 }
 
 // Check completes the options, and returns an error for values that are not allowed. planOnly
@@ -59,6 +62,9 @@ func (o *Options) EachRound(f func(round int, s Schedule) error) error {
 		if o.Python != "" && round%3 == 2 {
 			s.trainProgram()
 		}
+		if o.Torch != "" && round%3 == 0 && round > 0 {
+			s.trainTowers(round)
+		}
 		return s
 	}
 	if o.Round >= 0 {
@@ -78,6 +84,7 @@ type chaos struct {
 	opener              backends.Opener
 	dir                 string
 	recommender, recipe *subject  // recipe is nil without Options.Python
+	towers              *subject  // nil without Options.Torch
 	server              *s3Server // nil: all checkpoints are in directories
 	report              *Report
 	log                 io.Writer
@@ -223,7 +230,9 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 // explainRepetition prints what was wrong about a round, and the commands that repeat the round.
 func (c *chaos) explainRepetition(r *RoundReport) {
 	python := ""
-	if r.Program {
+	if r.Towers {
+		python = " --torch " + c.options.Torch
+	} else if r.Program {
 		python = " --python " + c.options.Python
 	}
 	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s%s\n",

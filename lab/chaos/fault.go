@@ -89,6 +89,9 @@ var forms = []form{
 	{"tear", targetCheckpoint, false, "a file of the newest checkpoint loses its end"},
 	{killUpdate, targetWorker, false, "SIGKILL of the process with its program's own optimizer"},
 	{flipCut, targetWorker, false, "flip-sum, and a member's links break during the next steps"},
+	{inject.FlipRows, targetWorker, false, "a bit of the sparse rows that it sends is flipped"},
+	{inject.FlipEncoded, targetWorker, false, "a bit of the encoded values that it has gathered is flipped"},
+	{inject.FlipTable, targetWorker, false, "a bit in the middle of its model, as in a table, is flipped"},
 }
 
 // serverForms need an S3 server that belongs to the run.

@@ -94,7 +94,7 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		return target.Signal(syscall.SIGSTOP)
 	case "part":
 		partitionCoordinator(c, target, f.duration)
-	case "flip", "flip-sum", flipCut, falseGradient:
+	case "flip", "flip-sum", flipCut, falseGradient, inject.FlipRows, inject.FlipEncoded, inject.FlipTable:
 		if at, waits := i.waiting[target]; !waits || at.Size < 2 {
 			return fmt.Errorf("%s has no other member that could notice the fault: %w", target.Name, errNoTarget)
 		}
@@ -104,6 +104,9 @@ func (i *injector) injectProcessFault(ctx context.Context, c *cluster.Cluster, t
 		if f.kind == falseGradient && i.plan.Job.What.Task == job.TaskRank {
 			return fmt.Errorf("what.task is %s, and the fault changes only gradients of models that find items: %w",
 				job.TaskRank, errNoTarget)
+		}
+		if slices.Contains(towerFlips, f.kind) && !inject.CanFlipGathered(&i.plan.Job) {
+			return fmt.Errorf("the job is no program with what.program.sparse and a joint loss on CPUs: %w", errNoTarget)
 		}
 		if target.Send(f.formatOrder()); f.kind == flipCut {
 			i.breakLinks(c, f)

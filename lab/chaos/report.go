@@ -60,6 +60,9 @@ func (r *RoundReport) String() string {
 	if r.Program {
 		cluster = ", a program"
 	}
+	if r.Towers {
+		cluster += " with a table and a joint loss"
+	}
 	if r.S3 {
 		cluster += ", S3"
 	}

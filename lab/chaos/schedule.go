@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/lab/inject"
 )
 
 // The job of a round is short, with small steps. Its checkpoints are frequent, so that faults
@@ -29,6 +30,7 @@ type Schedule struct {
 	// VerifyEvery is how.verify.every of the job: 1 if a worker computes a false gradient, else 0.
 	VerifyEvery int64 `json:"verify_every,omitempty"`
 	Program     bool  `json:"program,omitempty"` // the job is a program with its own optimizer
+	Towers      bool  `json:"towers,omitempty"`  // that program has a table and a joint loss
 }
 
 // trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
@@ -40,6 +42,28 @@ func (s *Schedule) trainProgram() {
 			s.Faults[i] = fmt.Sprintf("%s:%s:%d@%d", killUpdate, f.target, f.worker, f.step)
 		}
 	}
+}
+
+// towerFlips are the faults that only the job with a table and a joint loss has.
+var towerFlips = []string{inject.FlipRows, inject.FlipEncoded, inject.FlipTable}
+
+// towerSteps is how many more steps that job has. They have towerFlips, each a checkpoint before
+// the next fault: if the other members were lost earlier, nothing could show a flip in a table.
+const towerSteps = 3*checkpointEvery + 2
+
+// trainTowers makes the program with a table and a joint loss the job of the schedule.
+func (s *Schedule) trainTowers(round int) {
+	s.trainProgram()
+	var specs []string
+	for i, kind := range towerFlips {
+		specs = append(specs, fmt.Sprintf("%s:%s:%d@%d", kind, targetWorker, (round+i)%s.Workers, 2+i*checkpointEvery))
+	}
+	for _, spec := range s.Faults {
+		if f, err := parseFault(spec); err == nil {
+			specs = append(specs, strings.Replace(spec, fmt.Sprintf("@%d", f.step), fmt.Sprintf("@%d", f.step+towerSteps), 1))
+		}
+	}
+	s.Towers, s.Faults = true, specs
 }
 
 // Flags returns the schedule as flags of `ringleader local`.
@@ -112,7 +136,7 @@ func (d *drawer) drawFault(step ringleader.Step) string {
 		return d.drawServerFault(step)
 	}
 	for {
-		f := forms[d.IntN(len(forms)-2)] // the last two have rounds of their own
+		f := forms[d.IntN(len(forms)-2-len(towerFlips))] // the last ones have rounds of their own
 		if d.excludesForm(f, step) {
 			continue
 		}

@@ -24,7 +24,10 @@ func TestDrawSchedule(t *testing.T) {
 			t.Errorf("round %d: %v; want %d faults in the order of their steps", round, s.Faults, FaultsPerRound)
 		}
 		checkSchedule(t, s, faults)
-		s.trainProgram()
+		s.trainTowers(round)
+		if err := checkFaults(mustParse(t, s.Faults...), s.Workers, 0, jobSteps+towerSteps); err != nil {
+			t.Errorf("round %d with towers: %v", round, err)
+		}
 		for _, f := range append(faults, mustParse(t, s.Faults...)...) {
 			seen[f.kind+":"+f.target] = true
 		}

@@ -15,6 +15,9 @@ import (
 //go:embed recipe.py
 var recipeSource []byte
 
+//go:embed towers.py
+var towersSource []byte
+
 // subject is a job that rounds train.
 type subject struct {
 	file string
@@ -31,15 +34,22 @@ func (c *chaos) prepareSubjects(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.report.StateDigest = c.recommender.want.digest; c.options.Python == "" {
-		return nil
+	if c.report.StateDigest = c.recommender.want.digest; c.options.Python != "" {
+		c.recipe, err = c.runProgram(ctx, "recipe", recipeSource, "how.python="+c.options.Python)
 	}
-	if err := atomicfile.WriteFile(filepath.Join(c.dir, "recipe.py"), recipeSource, 0o644); err != nil {
-		return err
+	if err == nil && c.options.Torch != "" {
+		c.towers, err = c.runProgram(ctx, "towers", towersSource, "how.python="+c.options.Torch,
+			"what.program.sparse=true", fmt.Sprintf("what.steps=%d", jobSteps+towerSteps))
 	}
-	c.recipe, err = c.runUndisturbed(ctx, "recipe", "program: {file: recipe.py}\n  optimizer: {name: program}",
-		"how.python="+c.options.Python)
 	return err
+}
+
+// runProgram is runUndisturbed for a program with its own optimizer, which it writes to NAME.py.
+func (c *chaos) runProgram(ctx context.Context, name string, source []byte, set ...string) (*subject, error) {
+	if err := atomicfile.WriteFile(filepath.Join(c.dir, name+".py"), source, 0o644); err != nil {
+		return nil, err
+	}
+	return c.runUndisturbed(ctx, name, "program: {file: "+name+".py}\n  optimizer: {name: program}", set...)
 }
 
 // runUndisturbed writes the job file NAME.yaml, with further lines of "what", and runs it.
@@ -74,6 +84,9 @@ how:
 
 // subjectOf returns the job that a round trains.
 func (c *chaos) subjectOf(s Schedule) *subject {
+	if s.Towers {
+		return c.towers
+	}
 	if s.Program {
 		return c.recipe
 	}

@@ -39,6 +39,11 @@ const (
 	// N: a bit of the gradients' sum is flipped before the next update reads it
 	FlipSum = "flip-sum"
 
+	// Flips in a job with tables and a joint loss. N selects the bit.
+	FlipRows    = "flip-rows"    // N: in the next rows that a shard sends
+	FlipEncoded = "flip-encoded" // N: in the next encoded values, after their gather
+	FlipTable   = "flip-table"   // N: in the middle of the model's memory
+
 	// Lies of a worker. N selects the false value.
 	FalseStep   = "false-step"   // N: the worker reports a step that the gang has not made
 	FalseDigest = "false-digest" // N: the next checkpoint is reported with another digest
@@ -57,11 +62,12 @@ const sendDelay = 3 * time.Millisecond
 
 // Injector executes the orders in one process.
 type Injector struct {
-	network faultnet.Network
-	ahead   atomic.Int64 // of the clock, in nanoseconds
-	store   storeFault
-	memory  memory
-	liar    liar
+	network  faultnet.Network
+	ahead    atomic.Int64 // of the clock, in nanoseconds
+	store    storeFault
+	memory   memory
+	liar     liar
+	gathered gathered
 
 	mu           sync.Mutex
 	coordinators []string                          // of a worker
@@ -118,6 +124,10 @@ func (i *Injector) Execute(order, argument string) bool {
 		i.memory.flipState(number)
 	case FlipSum:
 		i.memory.flipSum(number)
+	case FlipRows, FlipEncoded:
+		i.gathered.addOrder(order, number)
+	case FlipTable:
+		flipModel(number, true)
 	case FalseStep, FalseDigest, FalseCheckpoint:
 		i.liar.addOrder(order, number)
 	case FalseGradient:
@@ -150,6 +160,7 @@ func (i *Injector) WrapWorker(ctx context.Context, cfg *worker.Config) {
 	i.coordinators = cfg.Coordinators
 	cfg.Intercept = i.liar.interceptStream
 	cfg.OpenStore = i.store.wrapOpen(cfg.OpenStore)
+	cfg.OpenSource = i.gathered.wrapOpen(cfg.OpenSource)
 	i.memory.Device = cfg.Device
 	cfg.Device = &i.memory
 	cfg.Observer = &observer{cfg.Observer, i, ctx}

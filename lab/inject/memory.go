@@ -70,7 +70,7 @@ func (m *memory) applyFlips() {
 	firsts := slices.Sorted(maps.Keys(m.hashed))
 	for _, n := range m.stateFlips {
 		if len(firsts) == 0 {
-			flipModel(n)
+			flipModel(n, false)
 			continue
 		}
 		buffer := m.hashed[firsts[n%uint64(len(firsts))]]

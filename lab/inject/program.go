@@ -34,8 +34,8 @@ func listChildren(pid string) (children []string) {
 }
 
 // flipModel flips a low bit among the first floats of the memory in which a program with its own
-// optimizer publishes its model. n chooses the bit.
-func flipModel(n uint64) {
+// optimizer publishes its model, or among those in its middle. n chooses the bit.
+func flipModel(n uint64, inMiddle bool) {
 	files, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
 	for _, path := range files {
 		if target, _ := os.Readlink(path); !strings.HasPrefix(target, "/memfd:model ") {
@@ -46,6 +46,9 @@ func flipModel(n uint64) {
 			continue // the job has ended meanwhile
 		}
 		at, low := int64(4*(n/8%4)), make([]byte, 1)
+		if info, err := file.Stat(); err == nil && inMiddle {
+			at += info.Size() / 8 * 4
+		}
 		if _, err := file.ReadAt(low, at); err == nil {
 			low[0] ^= 1 << (n % 8)
 			_, _ = file.WriteAt(low, at)

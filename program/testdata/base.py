@@ -38,7 +38,7 @@ def evaluate(trained, config, step, steps):
         parts = call(optimizer, plain, config, steps=steps)
         for i in range(step):
             plain.zero_grad()
-            total = call(loss, plain, X, step=i)
+            total = call(globals().get("loss") or whole_loss, plain, X, step=i)
             ((total["loss"] if isinstance(total, dict) else total) / len(X)).backward()
             if "update" in globals():
                 call(globals()["update"], plain, parts, step=i, steps=steps)

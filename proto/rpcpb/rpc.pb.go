@@ -2301,6 +2301,7 @@ type Prepared struct {
 	DataSample    string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`  // what.program.data_sample
 	Files         string `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                             // what.program.files
 	Packages      string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                       // what.program.packages
+	Joint         bool   `protobuf:"varint,12,opt,name=joint,proto3" json:"joint,omitempty"`                            // what.program.joint
 	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`    // what.start.from
 	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"` // what.start.state
 	Refused       bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                        // with error: the job may not use its places, on any worker
@@ -2414,6 +2415,13 @@ func (x *Prepared) GetPackages() string {
 		return x.Packages
 	}
 	return ""
+}
+
+func (x *Prepared) GetJoint() bool {
+	if x != nil {
+		return x.Joint
+	}
+	return false
 }
 
 func (x *Prepared) GetStartFrom() string {
@@ -3897,7 +3905,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xab\x03\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xc1\x03\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3914,7 +3922,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"dataSample\x12\x14\n" +
 	"\x05files\x18\n" +
 	" \x01(\tR\x05files\x12\x1a\n" +
-	"\bpackages\x18\v \x01(\tR\bpackages\x12\x1d\n" +
+	"\bpackages\x18\v \x01(\tR\bpackages\x12\x14\n" +
+	"\x05joint\x18\f \x01(\bR\x05joint\x12\x1d\n" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +

@@ -22,7 +22,11 @@ func (e *Engine) WatchMemory(on bool) {
 // and the moments only if the engine watches its memory. Otherwise it uses the moments' hash from
 // when they were written: a change of a moment then shows in the digest after the next step. Only
 // the goroutine that trains calls Digest.
-func (e *Engine) Digest() ringleader.Digest { return e.digestForPass(false) }
+//
+// Unlike the digest that a step compares, it covers whole tables.
+func (e *Engine) Digest() ringleader.Digest {
+	return e.digestForPass(false) + ringleader.Digest(e.hashTables())
+}
 
 // digestForPass is Digest for a pass over the step's shards. The second pass of a step converts
 // gradients by other exponents, so its digest has those in the place of the state's own.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"sync"
@@ -127,6 +128,9 @@ func (e *Engine) compareJoint(ctx context.Context, group *allreduce.Group, j *jo
 	tr := exact.NewTrailer(group.Size(), 1, 0)
 	tr.SetDigest(group.Rank(), ringleader.Digest(j.hash))
 	if err := SumTrailer(ctx, group, e.step, jointBucket, tr); err != nil {
+		if open, ok := errors.AsType[*OpenComparison](err); ok {
+			return open.Err // the states have been compared
+		}
 		return err
 	}
 	ranks := tr.Disagree()

@@ -80,6 +80,18 @@ func (e *Engine) giveRows(rows []string, compare bool) (hash uint64, err error) 
 	return hash, err
 }
 
+// hashTables calls HashTables of the keeper, if the model has tables, and sets failure.
+func (e *Engine) hashTables() (hash uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if k := e.kept; e.model.Tables && k.failure == nil && len(e.failures) == 0 {
+		if hash, k.failure = k.keeper.(training.TableKeeper).HashTables(context.Background()); k.failure != nil {
+			e.step = NoState
+		}
+	}
+	return hash
+}
+
 // largeDump is the number of parameters from which on a dump is worth a collection of garbage.
 // Without one, the heap would grow to twice the dump's size.
 const largeDump = 1 << 24

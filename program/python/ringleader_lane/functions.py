@@ -17,6 +17,8 @@ OPTIONAL = ("step", "steps", "epoch", "steps_per_epoch", "key")
 # it: steps=50 in loss may be the steps of a diffusion.
 DESPITE_DEFAULT = {
     "loss": ("step",),
+    "encode": ("step",),
+    "joint_loss": ("step",),
     "gradient": ("step",),
     "optimizer": ("step", "steps"),
     "update": ("step", "steps"),
@@ -40,6 +42,10 @@ class Functions:
     def has_arrays(self) -> bool:
         """Tells whether the program computes its gradients itself. It may import numpy.gradient."""
         return self.has("gradient") and (self.has("init") or not self.has("model"))
+
+    def has_joint_loss(self) -> bool:
+        """Tells whether encode and joint_loss take the place of loss."""
+        return self.has("joint_loss") and not self.has("loss") and not self.has_arrays()
 
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.module, name), os.getpid()
@@ -80,6 +86,12 @@ def list_optional(name: str, function: Callable[..., Any], positional: int) -> l
         and (p.default is p.empty or p.name in DESPITE_DEFAULT.get(name, ()))
         and (p.name != "key" or "jax" in sys.modules)
     ]
+
+
+class Gathered(NamedTuple):
+    """The batch of joint_loss: what encode has returned for each shard, as bytes."""
+
+    parts: list[bytearray]
 
 
 class Loss(NamedTuple):

@@ -43,6 +43,8 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     answer, gradient = inspect(program, request, file)
     if request["advise"] and not program.is_sparse and network.function != "gradient":
         cast("TorchProgram | TorchRecipe", network).advise_sparse()
+    if program.is_joint:
+        shards = inspect_encoder(program, shards)
     results, first_hash = check_gradients(program, shards, gradient)
     answer |= {
         "aliases": network.list_aliases(),
@@ -123,6 +125,17 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     return answer, None
 
 
+def inspect_encoder(program: Program, shards: list[ShardRequest]) -> list[ShardRequest]:
+    """Checks the gradient through encode. Returns the request for the joint loss of the step."""
+    encoded = {shard["shard"]: bytearray(program.encode(shard)) for shard in shards}
+    parts = [encoded.get(shard, bytearray()) for shard in range(program.shards)]
+    joint: ShardRequest = {**shards[0], "joint": True, "indices": [], "attached": parts}
+    slices = program.add_gradient(joint, program.load_batch(joint))["attached"][2:]
+    first: ShardRequest = {**shards[0], "attached": [bytearray(slices[shards[0]["shard"]])]}
+    check_gradients(program, [first], None)
+    return [joint]
+
+
 def describe_tensor(name: str, t: Stored) -> Constant:
     return {"name": name, "dtype": TYPES[t.dtype][0], "shape": t.shape}
 
@@ -161,7 +174,8 @@ def check_gradients(
         if value != variables.get(name):
             raise refuse_global(function, name)
     if found[0] != found[-1]:
-        blame_data(program, shards[0])
+        if not shards[0]["joint"]:
+            blame_data(program, shards[0])
         raise Refused(
             f"{function} gives another gradient when it is called again with the same examples; "
             "want a result that depends only on the arguments, and on the random numbers of torch, "

@@ -9,6 +9,7 @@ import numpy
 
 from .channel import map_memory
 from .errors import Refused, describe_error
+from .fingerprint import checksum
 from .inspection import inspect_program
 from .keeper import Keeper, read_state
 from .keepers import open_keeper
@@ -19,6 +20,7 @@ from .messages import (
     Description,
     DumpRequest,
     Empty,
+    Encoded,
     Evaluated,
     EvaluateRequest,
     ExportRequest,
@@ -105,14 +107,21 @@ class Lane:
         if not self.program.has_recipe:
             return self._add_gradient(request, *files)
         gradient, *batch = files
-        self.recipe.gradient.map_file(gradient)
-        if request["settings"] is not None:
-            self.recipe.follow_settings(request["settings"])
+        self._follow(request, gradient)
         result = self._add_gradient(request, *batch)
         if request["summed"]:
             return {**result, **self.sum.add_gradient()}
         self.recipe.gradient.store()
         return result
+
+    def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
+        self._follow(request, gradient)
+        return {"attached": [self.program.encode(request, batch)]}
+
+    def _follow(self, request: ShardRequest, gradient: int) -> None:
+        self.recipe.gradient.map_file(gradient)
+        if request["settings"] is not None:
+            self.recipe.follow_settings(request["settings"])
 
     def _add_gradient(self, request: ShardRequest, batch: int | None = None) -> ShardAnswer:
         answer = self.program.add_gradient(request, self.program.load_batch(request, batch))
@@ -148,6 +157,9 @@ class Lane:
 
     def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.combine(self.keeper.read_hashes())}
+
+    def hash_tables(self, _: Empty) -> Published:
+        return {"hash": checksum(self.keeper.hash_tables())}
 
     def dump(self, request: DumpRequest, file: int) -> Outline:
         self.keeper.dump(file, request["whole"])

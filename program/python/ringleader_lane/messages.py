@@ -57,6 +57,7 @@ class OpenRequest(_OpenOptions):
     device: str  # as PyTorch names it
     recipe: bool  # the program has its own optimizer
     sparse: bool  # what.program.sparse
+    shards: int  # of the job
     withheld: list[str]  # names of environment variables
     project: str  # its folder; empty: none
     files: dict[str, str]  # see modules.Modules
@@ -64,6 +65,7 @@ class OpenRequest(_OpenOptions):
 
 class Opened(TypedDict):
     examples: int  # or parts
+    joint: bool  # the program has encode and joint_loss
 
 
 class ModelRequest(TypedDict):
@@ -137,6 +139,9 @@ class ShardRequest(TypedDict):
     lowest: bool
     settings: Settings | None
     summed: bool
+    joint: bool
+    keep: bool
+    attached: list[bytearray]  # the inspection's requests lack it
 
 
 class ReadRequest(ShardRequest):
@@ -154,6 +159,7 @@ class ShardExtra(TypedDict, total=False):
     touched: str  # for each summed parameter, 1 if it has a gradient, else 0
     buffers: dict[str, str]  # new values, in base64
     sums: dict[str, int]  # bits of float64
+    checksum: int  # of the encoded values, or of what the joint loss has attached
 
 
 class Unfit(TypedDict, total=False):
@@ -167,12 +173,16 @@ class _ShardOptions(Unfit, total=False):
     extra: str  # a ShardExtra
     checksum: int
     position: Position  # where the shard of a stream goes on
-    attached: list[bytes]  # the rows of tables, if the job has what.program.sparse
+    attached: list[bytes]  # the rows of tables; see also TorchJoint.take_attached
 
 
 class ShardAnswer(_ShardOptions):
     loss: int  # bits of a float64
     count: int
+
+
+class Encoded(TypedDict):
+    attached: list[bytes]  # one part: see encoded.py
 
 
 class SumRequest(TypedDict):
@@ -319,6 +329,7 @@ class UpdateRequest(TypedDict):
     count: int  # by which the rows are divided
     check: bool
     want: Proof | None
+    attached: list[bytearray]  # the buffers that joint_loss has written
 
 
 class Published(TypedDict, total=False):

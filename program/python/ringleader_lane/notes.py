@@ -7,7 +7,7 @@ import json
 import os
 import sys
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, cast
 
 from .errors import describe_hidden, find_function
 from .messages import ShardAnswer, ShardRequest
@@ -83,13 +83,14 @@ def is_mean(program: Program, shard: ShardRequest) -> bool:
     A softmax over the batch falls with the batch's size, so its halves add up to less. Its mean
     shows in a half that comes twice, which would at least double a sum.
     """
-    indices = shard["indices"]
+    key = "attached" if shard["joint"] else "indices"  # a joint loss has halves of the shards
+    indices = [part for part in shard["attached"] if part] if shard["joint"] else shard["indices"]
     half = len(indices) // 2
     if not half:
         return False
 
-    def compute(part: list[int]) -> Any:
-        return program.compute_loss({**shard, "indices": part}).total
+    def compute(part: list[Any]) -> Any:
+        return program.compute_loss(cast(ShardRequest, {**shard, key: part})).total
 
     with probe_program():
         whole = program.compute_loss(shard)

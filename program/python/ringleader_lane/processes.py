@@ -59,7 +59,7 @@ class Opener:
         # serve notices the end of the worker, but not before the program is open.
         end_with_parent(self.worker)
         self.program = Program(request, files)
-        return {"examples": len(self.program.data)}
+        return {"examples": len(self.program.data), "joint": self.program.is_joint}
 
     def model(self, request: ModelRequest) -> LeftOpen:
         self.program.open_network(request)

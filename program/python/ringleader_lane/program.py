@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import linecache
+import os
 import struct
 import sys
 import time
@@ -17,7 +18,7 @@ from .data import IndexedData
 from .errors import MODULE, Refused, refuse_state
 from .fingerprint import checksum
 from .forks import offer_to_children
-from .functions import Functions, Loss, read_number
+from .functions import Functions, Gathered, Loss, read_number
 from .messages import (
     Evaluated,
     ModelRequest,
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from .arrayrecipe import ArrayRecipe
     from .arrays import ArrayProgram
     from .sequences import Sequences
+    from .torchjoint import Graph, TorchJoint
     from .torchprogram import TorchProgram
     from .torchrecipe import TorchRecipe
 
@@ -63,6 +65,8 @@ class Program:
         self.seed: int = request["seed"]
         self.has_recipe: bool = request["recipe"]  # the program has its own optimizer
         self.is_sparse: bool = request["sparse"]
+        self.shards: int = request["shards"]
+        self.graphs: dict[int, Batch] = {}  # of encoded shards, by their seeds
         self.has_extras: bool | None = (
             None  # the worker takes them from shards; None: not known yet
         )
@@ -79,6 +83,7 @@ class Program:
         with seed_imports(self.seed), watch_paths():
             self.module = run_file(self.file, request["source"])
             self.functions = Functions(self.module, self.seed)
+            self.is_joint = self.functions.has_joint_loss()
             self.check_functions("stream" in request)
             self.restore_generators = save_generators(self.seed)
             self.data = self.open_data(request.get("stream"))
@@ -92,9 +97,14 @@ class Program:
             self.network: Network = choose_network(self)(self.functions, self.config, self.device)
         if self.is_sparse:
             cast("TorchRecipe", self.network).keep_sparse()
+        if self.is_joint:
+            cast("TorchJoint", self.network).shards = self.shards
 
     def check_functions(self, is_stream: bool) -> None:
         computes = ["init", "gradient"] if self.functions.has_arrays() else ["model", "loss"]
+        if self.is_joint:
+            self.check_joint()
+            computes = ["model"]
         for name in ["dataset", *computes]:
             if not self.functions.has(name):
                 raise Refused(
@@ -112,6 +122,19 @@ class Program:
         if self.has_recipe and not self.functions.has("optimizer"):
             raise Refused(
                 "has no function optimizer; want one, because what.optimizer.name is program"
+            )
+
+    def check_joint(self) -> None:
+        if not self.functions.has("encode") or not self.functions.has("model"):
+            raise Refused(
+                "joint_loss needs a PyTorch program with the functions model and encode",
+                "joint_loss",
+            )
+        if not self.has_recipe:
+            raise Refused(
+                "joint_loss needs the program's own optimizer; want a function optimizer, and "
+                "what.optimizer.name program",
+                "joint_loss",
             )
 
     def open_data(self, stream: StreamOptions | None) -> IndexedData | Stream:
@@ -164,7 +187,16 @@ class Program:
         return {"position": batch.position}
 
     def load_batch(self, request: ShardRequest, file: int | None = None) -> Batch:
-        """Returns the batch that write_batch has written to a file, or reads it."""
+        """Returns the batch that write_batch has written to a file, or reads it.
+
+        The graph of an encoded shard takes the place of its batch, once.
+        """
+        if request["joint"]:
+            return Batch(Gathered(request["attached"]), None)
+        if kept := self.graphs.pop(request["seed"], None):
+            if file is not None:
+                os.close(file)
+            return kept
         if file is not None:
             return unpack_batch(map_memory(file, False))
         batch = self.read_batch(request)
@@ -184,6 +216,20 @@ class Program:
         loss = self.call_network(request)[0]
         return loss._replace(total=read_number(loss.total, "the loss", self.network.function))
 
+    def encode(self, request: ShardRequest, file: int | None = None) -> bytes:
+        """Returns what encode returns for a shard, and keeps its graph if the request says so."""
+        if request["load"]:  # a pass that has failed may have left some
+            self.graphs.clear()
+        self.graphs.pop(request["seed"], None)
+        network, batch = cast("TorchJoint", self.network), self.load_batch(request, file)
+        network.begin_shard(request)
+        graph: Graph = self.call_batch(request, batch.value)[1]
+        network.take_changes(lambda: self.call_network(request))
+        self.numbers.check_values(network.function)
+        if request["keep"]:
+            self.graphs[request["seed"]] = Batch(graph, batch.position)
+        return graph.packed
+
     def add_gradient(self, request: ShardRequest, batch: Batch) -> ShardAnswer:
         """Adds the gradient of some examples to the worker's memory."""
         network, repeated = self.network, request["repeated"]
@@ -193,14 +239,18 @@ class Program:
             # The worker may overwrite spans that it knows, before they are in the checksum.
             early = request["early"] and not repeated
             extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
-            attached = cast("TorchRecipe", network).take_attached() if self.is_sparse else []
+            gathers = self.is_sparse or self.is_joint
+            attached = cast("TorchRecipe", network).take_attached() if gathers else []
         except BaseException:
             network.abandon_shard()
             raise
         self.numbers.check_values(network.function)
+        examples = (
+            cast("TorchJoint", network).examples if request["joint"] else len(request["indices"])
+        )
         result: ShardAnswer = {
             "loss": float_bits(read_number(loss.total, "the loss", network.function)),
-            "count": len(request["indices"]) if loss.divisor is None else self.check_count(loss),
+            "count": examples if loss.divisor is None else self.check_count(loss),
         }
         if batch.position is not None:
             result["position"] = batch.position
@@ -252,8 +302,10 @@ def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]
         from . import arrayrecipe, arrays
 
         return arrayrecipe.ArrayRecipe if program.has_recipe else arrays.ArrayProgram
-    from . import torchprogram, torchrecipe
+    from . import torchjoint, torchprogram, torchrecipe
 
+    if program.is_joint:
+        return torchjoint.TorchJoint
     return torchrecipe.TorchRecipe if program.has_recipe else torchprogram.TorchProgram
 
 

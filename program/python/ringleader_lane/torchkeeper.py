@@ -28,7 +28,7 @@ from .messages import (
     ShardExtra,
     UpdateRequest,
 )
-from .tensorfile import Stored
+from .tensorfile import Stored, unpack_tensors
 from .torchcarry import Carrier, Source
 from .torchfork import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .torchgradient import lay_out_dense
@@ -167,11 +167,22 @@ class TorchKeeper(Keeper):
         norms = [
             torch.linalg.vector_norm(g.values().div_(request["count"])) for g in self.rows.values()
         ]
+        for packed in request["attached"]:
+            self.take_joint_buffers(unpack_tensors(packed)[0], request["shards"])
         answer = super().update(request)
         if norms and math.isfinite(norm := math.hypot(*map(float, norms))):
             answer["norm"] = norm
         self.rows = {}
         return answer
+
+    def take_joint_buffers(self, written: dict[str, Stored], shards: list[ShardExtra]) -> None:
+        for name in sorted(written.keys() & {name for s in shards for name in s["buffers"]}):
+            raise Refused(
+                f"encode and joint_loss both change {name}; want that in one of them, so give each "
+                "its own buffer, or its own batch normalization",
+                "joint_loss",
+            )
+        load_tensors(self.network, written)
 
     def dump(self, file: int, whole: bool) -> None:
         for name, table in self.list_tables().items():  # update may write rows without a gradient
@@ -259,7 +270,7 @@ class TorchKeeper(Keeper):
         for shard in shards:
             touched |= int(shard["touched"][::-1] or "0", 2)
         self.touched = {n: g for i, (n, g) in enumerate(gradients.items()) if touched >> i & 1}
-        for name in self.rows.keys() & self.touched.keys():
+        for name in sorted(self.rows.keys() & self.touched.keys()):
             raise refuse_dense(self.recipe.function, name)
         self.tables.update(self.rows)
         for name, p in parameters.items():

@@ -154,42 +154,52 @@ class TorchModel:
     def collate(self, examples: list[Any]) -> Any:
         return torch.utils.data.default_collate(examples)
 
-    def call(self, batch: Any) -> tuple[Loss, None]:
+    def call(self, batch: Any) -> tuple[Loss, Any]:
         if self.device != CPU:
             batch = move_batch(batch, self.device)
         with self.make_tensors():
-            loss = split_loss(self.functions.call("loss", self.network, batch), "loss")
+            return self.check_loss(self.functions.call("loss", self.network, batch)), None
+
+    def check_loss(self, answer: Any) -> Loss:
+        loss = split_loss(answer, self.function)
         if not isinstance(loss.total, torch.Tensor) or loss.total.numel() != 1:
             what = f"a {type(loss.total).__name__}"
             if isinstance(loss.total, torch.Tensor):
                 what = f"a tensor of shape {list(loss.total.shape)}"
             raise Refused(
-                f"loss returned {what}; want one number, summed over the examples, or (sum, count)",
-                "loss",
+                f"{self.function} returned {what}; "
+                "want one number, summed over the examples, or (sum, count)",
+                self.function,
             )
-        return loss, None
+        return loss
 
     def run_backward(self, total: torch.Tensor, early: bool) -> None:
         """Adds to the gradients. early: the worker learns of each span that is complete."""
         if not total.requires_grad:
             raise Refused(
-                "loss returned a number that depends on no parameter; "
+                f"{self.function} returned a number that depends on no parameter; "
                 "want no torch.no_grad() and no .item()",
-                "loss",
+                self.function,
             )
+        self.run_graph([total], None, early)
+
+    def run_graph(
+        self, roots: list[torch.Tensor], gradients: list[torch.Tensor] | None, early: bool
+    ) -> None:
+        """Is run_backward for tensors of any shape, whose gradients are given."""
         if self.spans:
             self.spans.watch(early)
         # torch.utils.checkpoint computes parts of loss again. Tensor.backward would end the mode.
         with self.make_tensors():
-            torch.autograd.backward(total)
+            torch.autograd.backward(roots, gradients)
         if self.spans:
             self.spans.watch(False)
         for name, gradient in self.gradients.items():
             if name in self.parameters and self.parameters[name].grad is not gradient:
                 raise Refused(
-                    f"loss replaced the gradient of {name}; "
+                    f"{self.function} replaced the gradient of {name}; "
                     "want no zero_grad() and no assignment to .grad",
-                    "loss",
+                    self.function,
                 )
 
     def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
@@ -199,11 +209,11 @@ class TorchModel:
         layer = self.network.get_submodule(name.rpartition(".")[0])
         if getattr(layer, "max_norm", None) or "max_norm" in linecache.getline(file, line or 0):
             text = (
-                f"loss changes {name}, because max_norm rescales the rows that a shard looks up; "
+                f"{self.function} changes {name}, because max_norm rescales the rows that a shard looks up; "
                 "want no max_norm, and weight.data.renorm_(2, 0, limit) in a function update, or "
-                "vectors that loss normalizes"
+                f"vectors that {self.function} normalizes"
             )
-        return Refused(text, "loss", line=line)
+        return Refused(text, self.function, line=line)
 
     def evaluate(self, config: Any) -> Any:
         self.network.eval()

@@ -135,10 +135,14 @@ class TorchRecipe(TorchModel):
     def follow_settings(self, settings: Settings) -> None:
         self.settings, self.watch = settings, None
 
+    def list_written(self) -> set[str]:
+        """Returns the buffers that a shard may write in place."""
+        return {name for name, _ in self.network.named_buffers()} & self.first.keys()
+
     def prepare_model(self) -> Watch:
         """Makes the model that of the settings, and begins to watch it."""
         stored = set(self.settings["stored"])
-        buffers = {name for name, _ in self.network.named_buffers()} & self.first.keys()
+        buffers = self.list_written()
         if self.slots:
             apply_settings(self.network, self.settings)
             for name, first in self.first.items():
@@ -208,36 +212,46 @@ class TorchRecipe(TorchModel):
         for name in names:
             self.watch.held[name].copy_(self.pristine[name])
 
+    def propagate(self, loss: Loss, _: Any, early: bool, /) -> None:
+        self.run_backward(loss.total, early)
+
     def add_gradient(
-        self, loss: Loss, _: None, early: bool, again: Callable[[], Any]
+        self, loss: Loss, graph: Any, early: bool, again: Callable[[], Any]
     ) -> ShardExtra:
         """Adds the gradient. Returns which parameters have one, and the buffers' new values."""
         versions = [g._version for g in self.gradients.values()]
         summed = {name: self.parameters[name] for name in self.gradients}
         with self.rows.watch(summed) if self.rows else nullcontext():
-            self.run_backward(loss.total, early)
+            self.propagate(loss, graph, early)
         touched = (
             g._version != v and not (self.rows and name in self.rows.aside)
             for (name, g), v in zip(self.gradients.items(), versions, strict=True)
         )
-        extra: ShardExtra = {"touched": "".join("1" if t else "0" for t in touched), "buffers": {}}
+        flags = "".join("1" if t else "0" for t in touched)
+        return {"touched": flags, "buffers": self.take_changes(again)}
+
+    def take_changes(self, again: Callable[[], Any]) -> dict[str, str]:
+        """Returns the buffers' new values and undoes them. Refuses other changes of the model."""
+        function, buffers = self.function, {}
         for name, (p, flag) in self.flags.items():
             if p.requires_grad != flag or (p.grad is not None and name not in self.parameters):
                 p.requires_grad_(flag)
-                text = f"loss changes requires_grad of {name}; want that in update, or undone"
-                raise self.refuse_change(f"{text} before loss returns", name, again)
+                text = f"{function} changes requires_grad of {name}; want that in update, or undone"
+                raise self.refuse_change(f"{text} before {function} returns", name, again)
         if self.settings["extra"]["dict"] and read_extra(self.network) != self.settings["extra"]:
-            raise Refused("loss changes get_extra_state() of a layer; want that in update", "loss")
+            raise Refused(
+                f"{function} changes get_extra_state() of a layer; want that in update", function
+            )
         assert self.watch is not None
         for name, now in self.watch.find_changes().items():
             held = self.watch.held.get(name)
             if now is None or held is None or not is_like(now, held) or name not in self.pristine:
                 raise self.refuse_change(self.explain_change(name), name, again)
             if self.lowest or name in self.running:
-                extra["buffers"][name] = base64.b64encode(store_tensor(now).read()).decode()
+                buffers[name] = base64.b64encode(store_tensor(now).read()).decode()
             self.restore_buffers([name])
             replace_tensor(self.network, name, held)
-        return extra
+        return buffers
 
     def take_attached(self) -> list[bytes]:
         """Returns what the last shard gives the worker beside its dense gradient."""
@@ -247,10 +261,10 @@ class TorchRecipe(TorchModel):
         return [self.rows.pack(tables, self.function)]
 
     def explain_change(self, name: str) -> str:
-        if name in self.flags:
-            return f"loss changes parameters, first {name}; only update may do so"
+        if name in self.flags and isinstance(self.flags[name][0], torch.nn.Parameter):
+            return f"{self.function} changes parameters, first {name}; only update may do so"
         return (
-            f"loss changes {name} in a way that the state cannot follow; "
+            f"{self.function} changes {name} in a way that the state cannot follow; "
             "want a buffer that state_dict has, with the same shape and type in each step"
         )
 

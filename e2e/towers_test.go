@@ -1,0 +1,55 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/pythontest"
+)
+
+// TestTowersOnGroceries trains the example of docs/recommenders.md for some steps, and compares it
+// with the baselines.
+func TestTowersOnGroceries(t *testing.T) {
+	python, data, shipped := pythontest.Torch(t), filepath.Join(t.TempDir(), "data"), "../examples/data/complete-journey/"
+	mustRun(t, "data", "import", shipped+"purchases.parquet", "--out", data, "--user", "household_id", "--item", "product_id",
+		"--time", "unix_s", "--cut", "2017-12-03", "--holdout", "0.25", "--eval-days", "28")
+	dir, _ := runLocal(t, "../examples/programs/towers.yaml", "--set", "what.data="+data, "--set", "what.epochs=0",
+		"--set", "what.steps=20", "--set", "how.python="+python, "--set", "how.deadlines.hang=20s")
+	report := mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs")
+	if !strings.Contains(report, "Recall@10") || !strings.Contains(report, "popularity") {
+		t.Errorf("evaluate printed\n%s", report)
+	}
+}
+
+// TestTowers: a flipped bit in a row that no step touches returns a gang of three to its
+// checkpoint. The checkpoints have version 5.
+func TestTowers(t *testing.T) {
+	python := pythontest.Torch(t)
+	source, err := filepath.Abs("../lab/chaos/towers.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := filepath.Join(t.TempDir(), "job.yaml")
+	spec := "what: {program: {file: " + source + ", sparse: true}, optimizer: {name: program}, shards: 3, steps: 12}\n" +
+		"how: {python: " + python + ", checkpoint: {every: 5}, deadlines: {hang: 20s, assemble: 2m}}\n"
+	if err := os.WriteFile(job, []byte(spec), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	alone, _ := runLocal(t, job)
+	faulted, r := runLocal(t, job, "--workers", "3", "--fault", "flip-table:worker:1@7")
+	if a, b := digestOf(t, faulted), digestOf(t, alone); a != b {
+		t.Errorf("state digest %s after a flip, %s without", a, b)
+	}
+	if g := r.Generations; len(g) < 2 || g[1].FirstStep > 5 {
+		t.Errorf("generations %+v; want a second one from a checkpoint", g)
+	}
+	manifests, _ := filepath.Glob(alone + "/store/step-00000012-*/manifest.json")
+	if len(manifests) != 1 {
+		t.Fatalf("manifests %q; want one", manifests)
+	}
+	if text, err := os.ReadFile(manifests[0]); err != nil || !strings.Contains(string(text), `"version": 5`) {
+		t.Errorf("manifest: %v\n%s\nwant version 5", err, text)
+	}
+}
