@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -19,12 +20,13 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/uploads"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 const (
-	maxUploads  = 4 // at a time: each is in memory, packed and unpacked
+	maxUploads  = 4 // complete ones at a time: each is in memory, packed and unpacked
 	uploadLimit = 30 * time.Minute
 )
 
@@ -32,11 +34,11 @@ const (
 type projectService struct {
 	rpcpb.UnimplementedProjectServiceServer
 	cfg     *Config
-	uploads chan struct{}
+	uploads *uploads.Queue
 }
 
 func newProjectService(cfg *Config) *projectService {
-	return &projectService{cfg: cfg, uploads: make(chan struct{}, maxUploads)}
+	return &projectService{cfg: cfg, uploads: uploads.NewQueue(maxUploads)}
 }
 
 // projectFolder returns the URL of the caller's projects. Each person has a folder, since all can
@@ -97,27 +99,39 @@ func (s *projectService) StoreProject(stream rpcpb.ProjectService_StoreProjectSe
 		return err
 	}
 	defer store.Close()
-	select {
-	case s.uploads <- struct{}{}:
-		defer func() { <-s.uploads }()
-	case <-ctx.Done():
-		return status.FromContextError(ctx.Err()).Err()
-	}
-	var packed []byte
-	for ; err == nil && len(packed) <= project.MaxArchive; part, err = stream.Recv() {
-		packed = append(packed, part.Data...)
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	receive := func(w io.Writer) (err error) {
+		for size := 0; err == nil && size <= project.MaxArchive; part, err = stream.Recv() {
+			if _, err := w.Write(part.Data); err != nil || ctx.Err() != nil {
+				return cmp.Or(err, ctx.Err())
+			}
+			size += len(part.Data)
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
 		return err
+	}
+	err = s.uploads.Receive(ctx, identity.CallerOf(ctx).Name, receive, func(r io.Reader) error { return putProject(ctx, store, name, r) })
+	switch {
+	case errors.Is(err, uploads.ErrSpool):
+		return status.Error(codes.ResourceExhausted, err.Error())
+	case err != nil:
+		return err // gRPC gives errors of a context their codes
+	}
+	return stream.SendAndClose(&rpcpb.StoreProjectResponse{})
+}
+
+// putProject checks a packed project, and stores it under its name.
+func putProject(ctx context.Context, store checkpoints.Store, name string, r io.Reader) error {
+	packed, err := io.ReadAll(r)
+	if err != nil {
+		return fmt.Errorf("%w: %w", uploads.ErrSpool, err)
 	}
 	if _, err := project.Read(bytes.NewReader(packed), name); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	sum := sha256.Sum256(packed)
-	if err := store.Put(ctx, name, bytes.NewReader(packed), int64(len(packed)), sum[:], false); err != nil {
-		return explainProjectStore(err)
-	}
-	return stream.SendAndClose(&rpcpb.StoreProjectResponse{})
+	return explainProjectStore(store.Put(ctx, name, bytes.NewReader(packed), int64(len(packed)), sum[:], false))
 }
 
 // checkProject refuses a job whose project is another person's, or a folder that a worker would

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/uploads"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
 
@@ -52,7 +53,7 @@ type Gateway struct {
 	Config
 	sessions sessions
 	drawings drawings
-	uploads  chan struct{} // has an element for each upload in progress
+	uploads  *uploads.Queue
 	handler  http.Handler
 }
 
@@ -61,7 +62,7 @@ func New(c Config) *Gateway {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	g := &Gateway{Config: c, uploads: make(chan struct{}, maxUploads), sessions: sessions{coordinators: c.Coordinators, open: map[string]*session{}}}
+	g := &Gateway{Config: c, uploads: uploads.NewQueue(maxUploads), sessions: sessions{coordinators: c.Coordinators, open: map[string]*session{}}}
 	if g.Ready == nil {
 		g.Ready = g.askForLeader
 	}

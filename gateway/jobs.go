@@ -54,23 +54,26 @@ type submission struct {
 func (g *Gateway) submitJob(w http.ResponseWriter, r *http.Request, s *session) error {
 	var body submission
 	if isUpload(r) {
-		end, err := g.beginUpload(w, r)
-		if err != nil {
-			return err
-		}
-		defer end()
-		if err := body.readForm(r); err != nil {
-			return err
-		}
-	} else if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
+		return g.receiveUpload(w, r, s, func() error {
+			if err := body.readForm(r); err != nil {
+				return err
+			}
+			return body.submit(w, r, s)
+		})
+	}
+	if err := readBody(r, &body, `{"job": {...}, "resume": ID or URL, "fork": true}`); err != nil {
 		return err
 	}
-	body.key = r.Header.Get("Idempotency-Key")
-	req, err := body.makeRequest(r.Context(), s)
+	return body.submit(w, r, s)
+}
+
+func (b *submission) submit(w http.ResponseWriter, r *http.Request, s *session) error {
+	b.key = r.Header.Get("Idempotency-Key")
+	req, err := b.makeRequest(r.Context(), s)
 	if err != nil {
 		return err
 	}
-	for _, note := range body.notes[:min(len(body.notes), maxWarnings)] {
+	for _, note := range b.notes[:min(len(b.notes), maxWarnings)] {
 		w.Header().Add(warningHeader, printable.Escape(note))
 	}
 	done, err := s.SubmitOnce(r.Context(), req)

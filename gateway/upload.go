@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/uploads"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
 const (
-	maxUploads  = 2 // at a time: each is in memory
+	maxUploads  = 2 // complete ones at a time: each is in memory
 	uploadLimit = 30 * time.Minute
 	formParts   = "job, project, set, resume, fork"
 )
@@ -33,16 +34,29 @@ func limitBody(r *http.Request) int64 {
 	return maxBody
 }
 
-// beginUpload waits until an upload may begin, and gives it time. The caller calls end.
-func (g *Gateway) beginUpload(w http.ResponseWriter, r *http.Request) (end func(), err error) {
+// receiveUpload gives the body of a request time to arrive, and then calls use, for which r.Body is
+// complete.
+func (g *Gateway) receiveUpload(w http.ResponseWriter, r *http.Request, s *session, use func() error) error {
 	// A writer that cannot do this has no deadline either.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(uploadLimit))
-	select {
-	case g.uploads <- struct{}{}:
-		return func() { <-g.uploads }, nil
-	case <-r.Context().Done():
-		return nil, r.Context().Err()
+	receive := func(spool io.Writer) error {
+		_, err := io.Copy(spool, r.Body)
+		switch {
+		case errors.As(err, new(*http.MaxBytesError)):
+			return refuse(http.StatusRequestEntityTooLarge, "the form has more than %d MiB; want only the files that the job needs", project.MaxBytes>>20)
+		case err != nil && !errors.Is(err, uploads.ErrSpool):
+			return refuse(http.StatusBadRequest, "body: %v; want the whole form within %v", err, uploadLimit)
+		}
+		return err
 	}
+	err := g.uploads.Receive(r.Context(), s.name, receive, func(body io.Reader) error {
+		r.Body = io.NopCloser(body)
+		return use()
+	})
+	if errors.Is(err, uploads.ErrSpool) {
+		return refuse(http.StatusServiceUnavailable, "%v", err)
+	}
+	return err
 }
 
 // readForm reads a submission whose parts are the job file, the project, and the options.
@@ -67,8 +81,6 @@ func (b *submission) readForm(r *http.Request) error {
 		}
 	}
 	switch {
-	case errors.As(err, new(*http.MaxBytesError)):
-		return refuse(http.StatusRequestEntityTooLarge, "the form has more than %d MiB; want only the files that the job needs", project.MaxBytes>>20)
 	case err != io.EOF: // a form that is cut off gives an error that wraps io.EOF
 		return refuse(http.StatusBadRequest, "body: %v; want a form with the parts %s", err, formParts)
 	case b.file == nil:
