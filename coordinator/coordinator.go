@@ -149,7 +149,8 @@ var admits = map[string][]identity.Role{
 }
 
 func (c *Coordinator) serveGRPC(who *identity.Identity) {
-	c.grpc = grpc.NewServer(append(who.ServerOptions(c.guard, admits[identity.GRPC]...),
+	options := append(who.ServerOptions(c.guard, admits[identity.GRPC]...), hideCredentials()...)
+	c.grpc = grpc.NewServer(append(options,
 		grpc.MaxRecvMsgSize(4<<20),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: 5 * time.Minute, Time: 10 * time.Second, Timeout: 5 * time.Second,

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/runs"
 )
 
@@ -97,7 +98,7 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 	fmt.Fprintf(w, "checkpoint      %s\nstep            %d\nstate digest    %s\njob digest      %s\n",
 		c.URL, c.State.Step, c.State.Digest(), c.Manifest.Job)
 	fmt.Fprintf(w, "numerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
-		c.Manifest.Numerics, c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
+		printable.Escape(c.Manifest.Numerics), c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, f := range c.Manifest.Files {
 		fmt.Fprintf(t, "file\t%s\t%d bytes\tsha256 %s\n", f.Name, f.Size, f.SHA256)
@@ -108,7 +109,7 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 		if p.Type == safetensors.F32 {
 			dtype = "float32"
 		}
-		fmt.Fprintf(t, "tensor\t%s\t%v\t%s\n", p.Name, p.Shape, dtype)
+		fmt.Fprintf(t, "tensor\t%s\t%v\t%s\n", printable.Escape(p.Name), p.Shape, dtype)
 		parameters += len(p.Data) / p.Type.Size()
 	}
 	if err := t.Flush(); err != nil {

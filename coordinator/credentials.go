@@ -1,0 +1,81 @@
+package coordinator
+
+import (
+	"context"
+	"regexp"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// Every token sees every job, and a job may have credentials in its program, in its config, or in
+// what an earlier version has stored. Commands, the HTTP API and pages all get jobs over gRPC, so
+// the server hides credentials in its answers.
+
+// hideCredentials returns the options of a server that does so.
+func hideCredentials() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+			answer, err := handle(ctx, req)
+			if err == nil {
+				hideInAnswer(identity.CallerOf(ctx), answer)
+			}
+			return answer, err
+		}),
+		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+			return handle(srv, hidingStream{stream})
+		}),
+	}
+}
+
+type hidingStream struct{ grpc.ServerStream }
+
+func (s hidingStream) SendMsg(answer any) error {
+	hideInAnswer(identity.CallerOf(s.Context()), answer)
+	return s.ServerStream.SendMsg(answer)
+}
+
+// hideInAnswer changes the jobs in the fields of an answer. Each answer has its own JobInfo.
+func hideInAnswer(caller identity.Caller, answer any) {
+	message, ok := answer.(proto.Message)
+	if !ok {
+		return
+	}
+	jobs := (*rpcpb.JobInfo)(nil).ProtoReflect().Descriptor()
+	message.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		switch {
+		case field.Message() != jobs:
+		case field.IsList():
+			for i := range value.List().Len() {
+				hideInJob(caller, value.List().Get(i).Message().Interface().(*rpcpb.JobInfo))
+			}
+		default:
+			hideInJob(caller, value.Message().Interface().(*rpcpb.JobInfo))
+		}
+		return true
+	})
+}
+
+// secretField matches a text in JSON whose name says that it is a credential. Most names that end
+// in "token" are those of a tokenizer.
+var secretField = regexp.MustCompile(
+	`(?i)([{,]"[\w.-]*(?:password|passwd|secret|(?:api|access|secret|private)[_-]?key|(?:access|auth|api|hf|hub)[_-]?token)":")(?:[^"\\]|\\.)+`)
+
+// hideInJob leaves the spec to those who may control the job, so that they can submit it again.
+func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
+	j.Reason = printable.HideCredentials(j.Reason)
+	for _, e := range j.Events {
+		e.Text = printable.HideCredentials(e.Text)
+	}
+	for _, g := range j.Generations {
+		g.Reason = printable.HideCredentials(g.Reason)
+	}
+	if len(j.Spec) > 0 && (caller.Role == identity.Viewer || caller.Role == identity.Submitter && caller.Name != j.Owner) {
+		j.Spec = secretField.ReplaceAll([]byte(printable.HideCredentials(string(j.Spec))), []byte("${1}"+printable.Hidden))
+	}
+}

@@ -1,0 +1,68 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+func TestOthersSeeNoCredentials(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		spec, err := job.Parse([]byte(`
+what:
+  steps: 1
+  program:
+    file: train.py
+    source: 'URL = "https://logs/a?day=1&token=hunter1"'
+    config: {db: "postgres://ada:hunter2@db/logs", hf_token: hunter3, pad_token: "<pad>"}
+how: {store: /stores/ada}`), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := job.Canonical(spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ada, _ := c.person(identity.Submitter, "ada", "")
+		submitted, err := ada.Submit(t.Context(), &rpcpb.SubmitJobRequest{Spec: text, Unpinned: true})
+		if err == nil {
+			_, err = ada.Control(t.Context(), submitted.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range []struct {
+			role identity.Role
+			name string
+			sees int
+		}{{identity.Viewer, "ada", 0}, {identity.Submitter, "bo", 0}, {identity.Submitter, "ada", 3}, {identity.Admin, "operator", 3}} {
+			cl, _ := c.person(p.role, p.name, "")
+			check := func(j *rpcpb.JobInfo, err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+				seen, err := job.FromCanonical(j.Spec)
+				if err != nil || strings.Count(string(j.Spec), "hunter") != p.sees || !strings.Contains(string(seen.What.Program.Config), "pad\\u003e") {
+					t.Errorf("%s %s sees %s: %v", p.role, p.name, j.Spec, err)
+				}
+			}
+			check(cl.Get(t.Context(), submitted.Id))
+			var watched *rpcpb.JobInfo
+			err := cl.Watch(t.Context(), submitted.Id, func(j *rpcpb.JobInfo) error { watched = j; return nil })
+			check(watched, err)
+		}
+	})
+}
+
+func TestNoOneSeesCredentialsInEvents(t *testing.T) {
+	const text = "fetch https://reader:hunter2@index/simple: 401"
+	j := &rpcpb.JobInfo{Reason: text, Events: []*rpcpb.Event{{Text: text}}, Generations: []*rpcpb.GenerationInfo{{Reason: text}}}
+	hideInAnswer(identity.Caller{Role: identity.Admin}, &rpcpb.ListJobsResponse{Jobs: []*rpcpb.JobInfo{j}})
+	if got := j.String(); strings.Count(got, "****@index") != 3 {
+		t.Error(got)
+	}
+}
