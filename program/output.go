@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,6 +18,11 @@ const (
 	maxLineBytes = 2000
 )
 
+const (
+	barInterval = 10 * time.Second // between two states of a progress bar in the log
+	lastLines   = 100              // that the log gets when the program ends, however much it has printed
+)
+
 // output passes on what the processes of a program print: as text, without credentials, and
 // not too much of it.
 type output struct {
@@ -27,14 +33,24 @@ type output struct {
 	line []byte    // has not ended yet
 	paid time.Time // when the lines so far will count no more
 	told bool      // that something was dropped
+
+	state     string    // of a progress bar: a line that has ended with \r, and is not passed on yet
+	nextState time.Time // when the next state may be passed on
+	last      []string  // the newest lines
+	whole     int       // how many lines were passed on since one was dropped
+	lossy     bool      // a whole line was dropped
 }
 
 // Write never fails: a program goes on without its log.
 func (o *output) Write(text []byte) (int, error) {
 	for _, b := range text {
 		switch {
-		case b == '\n' || b == '\r': // progress bars end their lines with \r
+		case b == '\n':
 			o.endLine()
+		case b == '\r':
+			if len(o.line) > 0 {
+				o.replaceState(o.takeLine())
+			}
 		case len(o.line) < maxLineBytes:
 			o.line = append(o.line, b)
 		default:
@@ -44,21 +60,59 @@ func (o *output) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-func (o *output) endLine() {
-	line, now := o.line, o.now()
-	if o.line = o.line[:0]; len(line) == 0 {
-		return
+func (o *output) takeLine() string {
+	line := string(o.line)
+	o.line = o.line[:0]
+	return line
+}
+
+// replaceState drops most states of a progress bar, as a terminal overwrites them.
+func (o *output) replaceState(state string) {
+	if now := o.now(); o.state != "" && !now.Before(o.nextState) {
+		o.nextState = now.Add(barInterval)
+		o.addLine(o.state)
 	}
+	o.state = state
+}
+
+// endLine passes on the line, or else the last state of a progress bar.
+func (o *output) endLine() {
+	line := cmp.Or(o.takeLine(), o.state)
+	if o.state = ""; line != "" {
+		o.addLine(line)
+	}
+}
+
+// end passes on the program's last lines if one of them was dropped, since they say why it has
+// ended.
+func (o *output) end() {
+	if o.endLine(); o.lossy && o.whole < len(o.last) {
+		o.passOn(fmt.Sprintf("the program's last %d lines follow", len(o.last)))
+		for _, line := range o.last {
+			o.passOn(cleanLine(line))
+		}
+	}
+}
+
+func (o *output) addLine(line string) {
+	now := o.now()
+	o.last = append(o.last[max(0, len(o.last)-lastLines+1):], line)
 	if o.paid.Before(now) {
 		o.paid = now
 	}
 	if o.paid.Sub(now) > (maxLines-1)*lineInterval {
+		o.lossy, o.whole = true, 0
 		o.tellOfLoss()
 		return
 	}
 	o.paid = o.paid.Add(lineInterval)
-	text := strings.ToValidUTF8(strings.ReplaceAll(string(line), "\t", "    "), "\uFFFD")
-	o.passOn(printable.Escape(printable.HideCredentials(text)))
+	o.whole++
+	o.passOn(cleanLine(line))
+}
+
+func cleanLine(line string) string {
+	text := strings.ToValidUTF8(strings.ReplaceAll(line, "\t", "    "), "\uFFFD")
+	return printable.Escape(printable.HideCredentials(text))
 }
 
 func (o *output) passOn(line string) {

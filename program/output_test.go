@@ -30,6 +30,32 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 }
 
+// TestLastWords: neither a progress bar nor a flood of lines keeps a traceback from the log.
+func TestLastWords(t *testing.T) {
+	const words = "Traceback\nValueError\n"
+	for _, c := range []struct {
+		format string
+		lines  int
+		end    string
+	}{
+		{"\r%d", 6, "\n1999\n" + words}, {"%d\r", 6, "\n1999\n" + words}, // a state each 10 s
+		{"%d\n", maxLines + 2*maxLines/100 + 2 + lastLines, "\n1998\n1999\n" + words},
+	} {
+		var log strings.Builder
+		now := time.Unix(0, 0)
+		o := &output{to: &log, now: func() time.Time { return now }}
+		for i := range 2 * maxLines {
+			now = now.Add(10 * time.Millisecond)
+			fmt.Fprintf(o, c.format, i)
+		}
+		fmt.Fprint(o, "\n"+words)
+		o.end()
+		if got := log.String(); strings.Count(got, "\n") > c.lines || !strings.HasSuffix(got, c.end) {
+			t.Errorf("%q: %d lines that end with %q; want at most %d, and %q", c.format, strings.Count(got, "\n"), got[max(0, len(got)-50):], c.lines, c.end)
+		}
+	}
+}
+
 // TestPrintingProgram: standard error gets text, a part of a huge line, and the last words.
 func TestPrintingProgram(t *testing.T) {
 	const prints = `    if len(batch) == 1: import os; print("x" * 10**7); os.write(2, b"\x1b[2J\x9b\tend")`

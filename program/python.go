@@ -87,7 +87,7 @@ func startPython(o *Options) (*process, error) {
 	p.pid, p.wait = p.tree.First, func() string {
 		_ = cmd.Wait() // the state says more
 		p.tree.Release()
-		printed.endLine()
+		printed.end()
 		log.Close(time.Second)
 		if findCrash(p.crashes, p.program).place != "" && cmd.ProcessState.ExitCode() >= 0 {
 			return cmd.ProcessState.String() + "; the program must not end its process"

@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -17,6 +18,7 @@ import (
 // account is the user that runs a command.
 type account struct {
 	uid, gid int
+	groups   []uint32   // of the other user
 	other    *user.User // nil for the user of this process
 }
 
@@ -34,7 +36,25 @@ func findAccount(name string) (account, error) {
 	if uidErr != nil || gidErr != nil {
 		return account{}, fmt.Errorf("run the program as %s: user %s and group %s: want numbers", name, u.Uid, u.Gid)
 	}
-	return account{uid, gid, u}, nil
+	names, err := u.GroupIds()
+	if err != nil {
+		return account{}, fmt.Errorf("run the program as %s: %w", name, err)
+	}
+	a := account{uid: uid, gid: gid, other: u}
+	for _, name := range names {
+		if group, err := strconv.ParseUint(name, 10, 32); err == nil {
+			a.groups = append(a.groups, uint32(group))
+		}
+	}
+	return a, nil
+}
+
+// credential returns what a process needs to become this user, or nil if it is that user.
+func (a account) credential() *syscall.Credential {
+	if a.other == nil {
+		return nil
+	}
+	return &syscall.Credential{Uid: uint32(a.uid), Gid: uint32(a.gid), Groups: a.groups}
 }
 
 // findOwnHome returns the home of this process's user in the list of users, or "".

@@ -37,20 +37,49 @@ func (s *Sandbox) Chown(dir string) error {
 }
 
 // listRoots returns the directories for private folders, the best one first. All workers of one
-// user choose the same root, so each of them hides the folders of the others. /var/tmp precedes
-// /tmp because the parent of a hidden path takes no new files, and many programs write to /tmp.
-// For the same reason no root lies in /dev/shm.
+// user choose the same root, so each of them hides the folders of the others. /tmp comes last,
+// because the parent of a hidden path takes no new files, and many programs write to /tmp. Only
+// another user, who may be unable to enter Spare, gets /tmp first. No root lies in /dev/shm.
 func (s *Sandbox) listRoots() (roots []string) {
-	parents := []string{"/var/tmp", "/tmp", s.config.Spare}
+	parents := []string{varTmp, s.config.Spare, "/tmp"}
+	if who, err := findAccount(s.config.User); err == nil && who.uid != os.Geteuid() {
+		parents = []string{varTmp, "/tmp", s.config.Spare}
+	}
 	if chosen := os.TempDir(); chosen != "/tmp" {
 		parents = append([]string{chosen}, parents...)
 	}
 	for _, parent := range parents {
 		if parent != "" && !strings.HasPrefix(resolve(parent)+"/", SharedMemory+"/") {
-			roots = append(roots, filepath.Join(resolve(parent), "ringleader-"+strconv.Itoa(os.Getuid())))
+			roots = append(roots, nameRoot(parent))
 		}
 	}
 	return roots
+}
+
+// varTmp is a variable for tests.
+var varTmp = "/var/tmp"
+
+func nameRoot(parent string) string {
+	return filepath.Join(resolve(parent), "ringleader-"+strconv.Itoa(os.Getuid()))
+}
+
+// maxTemporary is the length of a TMPDIR in which the sockets of multiprocessing and of PyTorch
+// still have paths of at most 107 bytes.
+const maxTemporary = 72
+
+// shortenPath returns a name for a temporary folder that leaves room for sockets. That is a link,
+// if the folder's own name is too long and a link can be made. The caller calls release.
+func shortenPath(temporary string) (short string, release func()) {
+	if root := nameRoot(varTmp); len(temporary) > maxTemporary && createRoot(root) == nil {
+		if dir, err := scratch.CreateIn(root, ""); err == nil {
+			release = func() { _ = dir.Remove() } // the next folder's creation removes what stays
+			if short = dir.Path + "/tmp"; errors.Join(os.Symlink(temporary, short), os.Chmod(dir.Path, 0o711)) == nil {
+				return short, release
+			}
+			release()
+		}
+	}
+	return temporary, func() {}
 }
 
 // createFolder creates a private folder in the first root that can be written.
@@ -58,6 +87,9 @@ func (s *Sandbox) createFolder() (*scratch.Dir, error) {
 	var failures []string
 	for _, root := range s.listRoots() {
 		var dir *scratch.Dir
+		if spare := s.config.Spare; spare != "" && root == nameRoot(spare) {
+			_ = os.MkdirAll(spare, 0o755) // createRoot reports what is missing
+		}
 		err := createRoot(root)
 		if err == nil {
 			dir, err = scratch.CreateIn(root, "")

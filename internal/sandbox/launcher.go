@@ -29,10 +29,9 @@ const launcherName = "ringleader-sandbox"
 // order tells the launcher or the supervisor what to execute. These have the environment and
 // directory of their parent, so that a job cannot choose the libraries that they load.
 type order struct {
-	Path, Dir  string
-	Args, Env  []string
-	SwitchUser bool
-	UID, GID   int
+	Path, Dir string
+	Args, Env []string
+	User      *syscall.Credential // nil: that of the parent
 }
 
 // failure says why a command could not be executed.
@@ -90,10 +89,14 @@ func (o *order) execute(socket int) *failure {
 }
 
 func (o *order) switchUser() error {
-	if !o.SwitchUser {
+	if o.User == nil {
 		return nil
 	}
-	return errors.Join(syscall.Setgroups(nil), syscall.Setgid(o.GID), syscall.Setuid(o.UID))
+	var groups []int
+	for _, group := range o.User.Groups {
+		groups = append(groups, int(group))
+	}
+	return errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(o.User.Gid)), syscall.Setuid(int(o.User.Uid)))
 }
 
 func (o *order) enterDir() error {

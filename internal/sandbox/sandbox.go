@@ -23,7 +23,7 @@ type Config struct {
 	// All commands may read and change these paths, also if they lie below hidden ones.
 	Allow       []string
 	Environment []string // of this process, os.Environ(), which names places of credentials
-	// Spare gets the private folders if no directory for temporary files can be written; optional.
+	// Spare gets the private folders if neither TMPDIR nor /var/tmp can be written; optional.
 	Spare string
 }
 
@@ -99,7 +99,12 @@ func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	release := func() { _ = own.Remove() } // the next folder's creation removes what stays
+	temporary, removeLink := shortenPath(own.Path + "/tmp")
+	cmd.Env = append(cmd.Env, "TMPDIR="+temporary, "TMP="+temporary, "TEMP="+temporary)
+	release := func() {
+		removeLink()
+		_ = own.Remove() // the next folder's creation removes what stays
+	}
 	tree, err := s.startIn(own.Path, cmd, who, access)
 	if err != nil {
 		release()
@@ -123,7 +128,7 @@ func (s *Sandbox) startIn(own string, cmd *exec.Cmd, who account, access Access)
 	if err != nil {
 		return nil, fmt.Errorf("make a home for the program: %w", err)
 	}
-	cmd.Env = append(cmd.Env, "HOME="+home, "TMPDIR="+temporary, "TMP="+temporary, "TEMP="+temporary)
+	cmd.Env = append(cmd.Env, "HOME="+home)
 	if s.abi == 0 {
 		return startTree(cmd, who)
 	}

@@ -223,7 +223,7 @@ func TestWithoutLandlock(t *testing.T) {
 		dir := makeTree(t, "token")
 		s := New(Config{User: user, Hide: []string{dir + "/token"}})
 		s.abi = 0
-		startShell(t, s, dir, Access{}).can("cat token", "touch ~/a $TMPDIR/b", "test $(dirname ~) = $(dirname $TMPDIR)")
+		startShell(t, s, dir, Access{}).can("cat token", "touch ~/a $TMPDIR/b", "test $(dirname ~) = $(dirname $(realpath $TMPDIR))")
 	})
 }
 

@@ -75,9 +75,7 @@ func supervise(socket int) syscall.WaitStatus {
 // startChild starts the command in a process group of its own, with the descriptors below socket.
 func (o *order) startChild(socket int) started {
 	attributes := &syscall.ProcAttr{Dir: o.Dir, Env: o.Env, Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
-	if o.SwitchUser {
-		attributes.Sys.Credential = &syscall.Credential{Uid: uint32(o.UID), Gid: uint32(o.GID)}
-	}
+	attributes.Sys.Credential = o.User
 	for fd := range socket {
 		attributes.Files = append(attributes.Files, uintptr(fd))
 	}

@@ -65,7 +65,7 @@ func startTree(cmd *exec.Cmd, who account) (*Tree, error) {
 // process escapes from their trees if it leaves the command's group and loses its parent.
 func startUnsupervised(cmd *exec.Cmd, who account) (*Tree, error) {
 	if who.other != nil {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(who.uid), Gid: uint32(who.gid)}
+		cmd.SysProcAttr.Credential = who.credential()
 	}
 	if cmd.Cancel != nil {
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -173,7 +173,7 @@ func openSockets() (here, there *os.File, err error) {
 // replaceCommand makes cmd start a copy of this executable under a name, with further files. It
 // returns the order for that copy. Call restore after the start.
 func replaceCommand(cmd *exec.Cmd, who account, name string, more ...*os.File) (o order, restore func()) {
-	o = order{Path: cmd.Path, Dir: cmd.Dir, Args: cmd.Args, Env: cmd.Environ(), SwitchUser: who.other != nil, UID: who.uid, GID: who.gid}
+	o = order{Path: cmd.Path, Dir: cmd.Dir, Args: cmd.Args, Env: cmd.Environ(), User: who.credential()}
 	files := cmd.ExtraFiles
 	cmd.Path, cmd.Dir, cmd.Env = "/proc/self/exe", "", nil
 	cmd.Args, cmd.ExtraFiles = []string{name, strconv.Itoa(3 + len(files))}, slices.Concat(files, more)
