@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import os
 import random
 import sys
 from collections.abc import Callable, Iterator
@@ -16,7 +17,8 @@ def seed_numpy(numpy: Any, seed: int) -> None:
 
 def seed_torch(torch: Any, seed: int) -> None:
     torch.default_generator.manual_seed(seed)  # torch.manual_seed takes a millisecond
-    if torch.cuda.is_initialized():
+    # Only a program on a GPU sees one. Before CUDA starts, PyTorch keeps the seed for its start.
+    if os.environ.get("CUDA_VISIBLE_DEVICES"):
         torch.cuda.manual_seed(seed)
 
 

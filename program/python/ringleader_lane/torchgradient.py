@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Any
 
 import torch
@@ -52,9 +53,14 @@ class TorchGradient:
         if self.device.type == "cuda" and len(self.shared):
             runtime, address = torch.cuda.cudart(), self.shared.data_ptr()
             if wanted:
-                runtime.cudaHostRegister(address, self.shared.nbytes, 0)
+                status = runtime.cudaHostRegister(address, self.shared.nbytes, 0)
             else:
-                runtime.cudaHostUnregister(address)
+                status = runtime.cudaHostUnregister(address)
+            if int(status):
+                # CUDA keeps the error until it is read. PyTorch reads and raises it only after the
+                # next kernel, which must not be one of the program.
+                with suppress(RuntimeError):
+                    torch.ones(1, device=self.device)
 
     def cut(self, parameters: Tensors, tables: Collection[str]) -> Tensors:
         """Returns the gradient of each parameter that is no table, in its memory format.
