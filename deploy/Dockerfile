@@ -14,11 +14,13 @@ ARG VERSION=dev
 RUN make build VERSION=${VERSION}
 
 FROM ${DEBIAN}
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libdnnl2 python3 python3-venv tzdata && \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git libdnnl2 python3 python3-venv tzdata && \
     rm -rf /var/lib/apt/lists/* && \
     install -d -m 0700 -o 65532 -g 65532 /data && install -d -m 0755 -o 65532 -g 65532 /workspace
 # uv builds the environments of jobs. With SSL_CERT_FILE it trusts the image's certificates, not its own list.
 ENV PATH=/opt/python/bin:$PATH SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+# GKE mounts the driver of a GPU there, and tells the loader nothing.
+ENV PATH=$PATH:/usr/local/nvidia/bin LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 COPY deploy/uv-requirements.txt /opt/
 RUN python3 -m venv /opt/python && pip install --no-cache-dir --only-binary :all: --require-hashes -r /opt/uv-requirements.txt
 # The packages for programs that bring no environment.

@@ -59,6 +59,7 @@ services:
       - >-
         exec ringleader worker --dir /data --token-file worker.key --bind 0.0.0.0:7700 --advertise $$(hostname):7700
         ${RINGLEADER_WORKER_FLAGS:-}
+    shm_size: ${RINGLEADER_SHM_SIZE:-8g} # programs pass batches through /dev/shm; only what they use takes memory
     init: true # collects the processes that programs leave
     volumes: [workspace:/workspace]
     read_only: false # /data, with the worker's identity and caches, belongs to one container

@@ -50,21 +50,27 @@ coordinator=$!
 # run_worker DEVICE RUN is a task. Slurm sends a signal to all processes of a task, but a worker needs those of its program to finish a
 # step. So the task turns SIGWINCH, which they ignore, into SIGTERM for the worker alone.
 run_worker() {
-  local device=$1 gpus pid
+  local device=$1 gpus pid status scratch=${TMPDIR:-/tmp}
+  # Programs cannot create files in the folders above --dir, and many want to in /tmp.
+  if [ "$scratch" -ef /tmp ] && [ -w /var/tmp ]; then scratch=/var/tmp; fi
+  scratch=${RINGLEADER_SCRATCH:-$scratch}/ringleader-job-$SLURM_JOB_ID
   if [ "$device" = cuda ]; then
     # A task sees its own GPU (--gpus-per-task), or all that the job has on the node (--gpus-per-node).
     IFS=, read -ra gpus <<<"${CUDA_VISIBLE_DEVICES:?the task has no GPU; want sbatch --gpus-per-task=1}"
     device=cuda:$((SLURM_LOCALID % ${#gpus[@]}))
   fi
   ringleader worker --device "$device" --bind "${RINGLEADER_HEAD:-$(hostname)}:0" --token-file "$2/worker.key" --allow-programs --sandbox-hide "$2" \
-    --dir "$SCRATCH_DIR/$SLURM_PROCID" --cache "$SCRATCH_DIR/cache" ${RINGLEADER_WORKER_FLAGS:-} &
+    --dir "$scratch/$SLURM_PROCID" --cache "$scratch/cache" ${RINGLEADER_WORKER_FLAGS:-} &
   pid=$!
   trap : TERM
   trap 'trap "" WINCH; kill $pid' WINCH
   while kill -0 $pid 2>/dev/null; do wait $pid; done
+  status=$?
+  rm -rf "${scratch:?}/$SLURM_PROCID"
+  [ "$(ls "$scratch" 2>/dev/null)" != cache ] || rm -rf "$scratch" # the node's last task removes the cache
+  return $status
 }
 
-export SCRATCH_DIR=${TMPDIR:-/tmp}/ringleader-$SLURM_JOB_ID
 # srun does not take --cpus-per-task from sbatch.
 [ -z "${SLURM_CPUS_PER_TASK:-}" ] || export SRUN_CPUS_PER_TASK=$SLURM_CPUS_PER_TASK
 srun --kill-on-bad-exit=0 bash -fc "$(declare -f run_worker); run_worker \"\$@\"" - "$device" "$run" &

@@ -7,6 +7,9 @@
 {{- range $resource, $_ := dig "limits" dict ($workers.resources | default dict) }}
 {{- if hasPrefix "nvidia.com/" $resource }}{{ $ownGPU = true }}{{ end }}
 {{- end }}
+{{- /* Programs need both. A container has only 64 MB in /dev/shm, and cannot write /var/tmp. */}}
+{{- $scratch := dict "/dev/shm" "programs-shm" "/var/tmp" "programs-var-tmp" }}
+{{- range $workers.volumeMounts }}{{ $_ := unset $scratch (clean .mountPath) }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -89,6 +92,9 @@ spec:
             - {name: data, mountPath: /data}
             - {name: worker-key, mountPath: /token, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- range $path, $volume := $scratch }}
+            - {name: {{ $volume }}, mountPath: {{ $path }}}
+            {{- end }}
             {{- if $metricsSecret }}
             - {name: metrics, mountPath: /metrics, readOnly: true}
             {{- end }}
@@ -99,6 +105,9 @@ spec:
       volumes:
         - {name: data, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
+        {{- range $path, $volume := $scratch }}
+        - {name: {{ $volume }}, emptyDir: { {{- if eq $path "/dev/shm" }}medium: Memory{{ end -}} }}
+        {{- end }}
         {{- if $workerSecret }}
         - {name: worker-key, secret: {secretName: {{ $workerSecret }}, defaultMode: 0440}}
         {{- else }}
