@@ -20,7 +20,7 @@ const (
 
 const (
 	barInterval = 10 * time.Second // between two states of a progress bar in the log
-	lastLines   = 100              // that the log gets when the program ends, however much it has printed
+	lastLines   = 100              // that the log keeps, however much the program prints
 )
 
 // output passes on what the processes of a program print: as text, without credentials, and
@@ -34,7 +34,7 @@ type output struct {
 	paid time.Time // when the lines so far will count no more
 	told bool      // that something was dropped
 
-	state     string    // of a progress bar: a line that has ended with \r, and is not passed on yet
+	state     string    // of a progress bar: a line that ends with \r, not passed on yet
 	nextState time.Time // when the next state may be passed on
 	last      []string  // the newest lines
 	whole     int       // how many lines were passed on since one was dropped

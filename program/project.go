@@ -110,6 +110,11 @@ func (p *Program) openEnvironment(ctx context.Context) error {
 		return err
 	}
 	p.releases = append(p.releases, built.Close)
+	if !o.Advise && o.Log != nil { // this worker may lack a package that the first one has built
+		for _, note := range built.Notes {
+			o.Log.Warn(note)
+		}
+	}
 	w.Packages, o.Python, o.Environment = built.Packages, built.Python(), built.Activate(o.Environment)
 	o.access.Read, p.environment = built.Dirs(), built
 	return nil
