@@ -30,7 +30,7 @@ func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletio
 	if (len(names) == 0) == (req.Sweep == "") {
 		return nil, status.Error(codes.InvalidArgument, "want jobs or a sweep, and not both")
 	} else if req.Sweep != "" {
-		if names, err = s.listSweep(ctx, req.Sweep); err != nil {
+		if names, err = s.listSweep(ctx, req.Sweep, req.Owner); err != nil {
 			return nil, err
 		}
 	}
@@ -56,9 +56,9 @@ func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletio
 }
 
 // listSweep returns the ids of a sweep's jobs, also of the archived ones.
-func (s *upkeepService) listSweep(ctx context.Context, key string) (ids []string, _ error) {
+func (s *upkeepService) listSweep(ctx context.Context, key, owner string) (ids []string, _ error) {
 	v := s.jobs.c.fsm.View()
-	owner, err := findSweepOwner(v, identity.CallerOf(ctx).Name, key)
+	owner, err := findSweepOwner(v, identity.CallerOf(ctx).Name, key, owner)
 	if err != nil {
 		return nil, err
 	}

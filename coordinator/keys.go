@@ -21,10 +21,13 @@ func findByKey(v state.View, person, key string) (*logpb.Job, error) {
 	return v.JobOf(owner, key), err
 }
 
-// findSweepOwner returns the person whose sweep a key names for a person.
-func findSweepOwner(v state.View, person, key string) (string, error) {
+// findSweepOwner returns the person whose sweep a key names for a person, unless that is given.
+func findSweepOwner(v state.View, person, key, given string) (string, error) {
+	if given != "" || key == "" {
+		return given, nil
+	}
 	jobs := slices.DeleteFunc(slices.Collect(v.JobsWithKeyPrefix(key+":")), func(j *logpb.Job) bool { return sweep.Of(j.Key) != key })
-	return chooseOwner(slices.Values(jobs), person, key, "the owner as a filter, or the ids of the jobs")
+	return chooseOwner(slices.Values(jobs), person, key, "one of them as the owner (--owner)")
 }
 
 func chooseOwner(jobs iter.Seq[*logpb.Job], person, key, want string) (string, error) {

@@ -50,6 +50,15 @@ func TestKeysBelongToPeople(t *testing.T) {
 			wantOwner(cl, name)
 		}
 		wantOwner(eve, "")
+		his := client.Selection{Sweep: "tune", Owner: "bob"}
+		if jobs, err := c.tool.CancelJobs(t.Context(), his, false); len(jobs) != 1 || jobs[0].Owner != "bob" {
+			t.Errorf("his sweep is cancelled: %v, %v", jobs, err)
+		}
+		for cl, s := range map[*client.Client]client.Selection{c.tool: his, bob: {Sweep: "tune"}} {
+			if plan, err := cl.PlanDeletion(t.Context(), s); len(plan) != 1 {
+				t.Errorf("his sweep is deleted: %v, %v", plan, err)
+			}
+		}
 		_, err := c.tool.Submit(t.Context(), request)
 		c.wantCode("an administrator repeats one of two jobs", codes.InvalidArgument, err)
 		c.waitForEqualReplicas()

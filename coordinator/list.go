@@ -23,10 +23,8 @@ func (s *service) ListJobs(ctx context.Context, req *rpcpb.ListJobsRequest) (*rp
 	}
 	v := s.c.fsm.View()
 	out := &rpcpb.ListJobsResponse{Filtered: req.Filter != nil}
-	if key := req.Filter.GetSweep(); key != "" && req.Owner == "" {
-		if req.Owner, err = findSweepOwner(v, identity.CallerOf(ctx).Name, key); err != nil {
-			return nil, err
-		}
+	if req.Owner, err = findSweepOwner(v, identity.CallerOf(ctx).Name, req.Filter.GetSweep(), req.Owner); err != nil {
+		return nil, err
 	}
 	matches := newMatcher(req)
 	if req.Limit <= 0 {

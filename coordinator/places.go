@@ -43,7 +43,7 @@ func findTeam(v state.View, queue string) string {
 func (c *Coordinator) newGuard(v state.View, caller identity.Caller) claim.Guard {
 	stores := place.Of(c.cfg.Stores)
 	open := func(ctx context.Context, url string) (checkpoints.Store, error) {
-		if c.cfg.OpenStore == nil || !place.Of(url).Below(stores) {
+		if !c.managesStore(place.Of(url)) {
 			return nil, checkpoints.ErrDenied
 		}
 		return c.cfg.OpenStore(ctx, url)

@@ -53,12 +53,12 @@ func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb
 	if !guard.MayRead(holderOf(j)) {
 		return nil, checkOwner(ctx, j)
 	}
-	if c.cfg.Stores == "" || c.cfg.OpenStore == nil {
+	if !c.hasStores() {
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"coordinators read only stores below --stores, and %s was started without it; the store is %s", c.addr, storeURL)
 	}
-	store, stores := place.Of(storeURL), guard.Stores
-	if !store.Below(stores) || claim.IsReserved(store, stores) || store.Resolve() != store.Move(stores, stores.Resolve()) {
+	store := place.Of(storeURL)
+	if !c.managesStore(store) || c.locateStore(storeURL) != store {
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"coordinators read only stores below %s (--stores), without links and outside of its folders %s and %s; the store is %s",
 			c.cfg.Stores, claim.ProjectsFolder, claim.RecordsFolder, storeURL)

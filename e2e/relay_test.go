@@ -164,10 +164,11 @@ func TestTokenIsEnough(t *testing.T) {
 	for _, command := range []string{
 		"job logs first", "runs compare " + first, "checkpoint export first --out m.safetensors",
 		"job submit job.yaml --resume first", "job submit job.yaml --start-from " + first,
-		"job submit job.yaml --resume s3://bucket/jobs/" + first, "job submit job.yaml --set how.store=s3://bucket/jobs",
+		"job submit job.yaml --resume s3://bucket/jobs/" + first, "job submit job.yaml --set how.store=s3://bucket/jobs/" + first,
 	} {
 		bob.run(command, 3, `belongs to "ada"`)
 	}
+	bob.run("job submit job.yaml --set how.store=s3://bucket/jobs", 3, "it contains --stores")
 	bob.ask("/v1/jobs/first/logs", nil, http.StatusForbidden)
 	bob.ask("/v1/jobs/first/weights", nil, http.StatusForbidden)
 	bob.ask("/v1/jobs", request, http.StatusForbidden)

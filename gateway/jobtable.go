@@ -18,6 +18,7 @@ import (
 type jobTable struct {
 	Title   string
 	Sweep   string // its key, if the query names one
+	Owner   string // of the sweep
 	List    string // link to the same jobs in the list of jobs; empty if the query names them
 	More    bool   // older jobs are left out
 	Columns []column
@@ -60,6 +61,9 @@ func newJobTable(jobs []api.Job, q url.Values) *jobTable {
 	}
 	if key := q.Get("sweep"); key != "" {
 		t.Title, t.Sweep = "Sweep "+key, key
+		if len(jobs) > 0 {
+			t.Owner = jobs[0].Owner
+		}
 	}
 	by, descending := chooseOrder(t.Columns, q.Get("sort"))
 	by.Order = map[bool]string{false: "ascending", true: "descending"}[descending != by.negated]

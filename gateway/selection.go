@@ -15,10 +15,13 @@ import (
 type selection struct {
 	Jobs   []string `json:"jobs"`
 	Sweep  string   `json:"sweep"`
+	Owner  string   `json:"owner"`
 	DryRun bool     `json:"dry_run"`
 }
 
-func (b selection) chosen() client.Selection { return client.Selection{Jobs: b.Jobs, Sweep: b.Sweep} }
+func (b selection) chosen() client.Selection {
+	return client.Selection{Jobs: b.Jobs, Sweep: b.Sweep, Owner: b.Owner}
+}
 
 // readSelection reads a body. A parameter that is ignored may be a dry_run, so it is an error.
 func readSelection(r *http.Request) (b selection, _ error) {
@@ -101,7 +104,7 @@ func readPageSelection(r *http.Request) (selection, error) {
 	if err := r.ParseForm(); err != nil {
 		return selection{}, refuse(http.StatusBadRequest, "form: %v", err)
 	}
-	b := selection{Jobs: r.Form["job"], Sweep: r.Form.Get("sweep"), DryRun: r.Method != http.MethodPost}
+	b := selection{Jobs: r.Form["job"], Sweep: r.Form.Get("sweep"), Owner: r.Form.Get("owner"), DryRun: r.Method != http.MethodPost}
 	if len(b.Jobs) == 0 && b.Sweep == "" {
 		return b, refuse(http.StatusBadRequest, "No job is chosen. Tick some in the list of jobs.")
 	}

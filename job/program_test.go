@@ -133,3 +133,21 @@ func TestAssignedConfig(t *testing.T) {
 		}
 	}
 }
+
+// TestEnvironmentNeedsAProject: a request over gRPC can have fields that no job file gives.
+func TestEnvironmentNeedsAProject(t *testing.T) {
+	for _, environment := range []string{"uv.lock", "pyproject.toml", "srv/requirements.txt", "train.py.lock"} {
+		spec, err := job.Parse([]byte(withProgram), "/jobs")
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec.What.Program.Environment = environment
+		text, err := job.Canonical(spec)
+		if err == nil {
+			_, err = job.FromCanonical(text)
+		}
+		if err == nil || !strings.Contains(err.Error(), "has no project") {
+			t.Errorf("%s: %v", environment, err)
+		}
+	}
+}

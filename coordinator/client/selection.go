@@ -19,12 +19,16 @@ import (
 type Selection struct {
 	Jobs  []string // ids or keys
 	Sweep string   // key of a sweep
+	Owner string   // of the sweep; empty: the caller, or else the only person who has it
 }
 
-// Check returns an error unless exactly one field is set.
+// Check returns an error unless there are either jobs or a sweep.
 func (s Selection) Check() error {
 	if (len(s.Jobs) == 0) == (s.Sweep == "") {
 		return refuse(codes.InvalidArgument, "want jobs or a sweep, and not both")
+	}
+	if s.Owner != "" && s.Sweep == "" {
+		return refuse(codes.InvalidArgument, "an owner is given; want a sweep, too")
 	}
 	return nil
 }
@@ -64,7 +68,7 @@ func (c *Client) findCancellable(ctx context.Context, s Selection) (jobs []*rpcp
 	}
 	isDone := func(j *rpcpb.JobInfo) bool { return j.EndedMs != 0 }
 	if s.Sweep != "" {
-		list, err := c.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &rpcpb.JobFilter{Sweep: s.Sweep}})
+		list, err := c.ListPage(ctx, &rpcpb.ListJobsRequest{Owner: s.Owner, Filter: &rpcpb.JobFilter{Sweep: s.Sweep}})
 		if err != nil {
 			return nil, err
 		} else if len(list.Jobs) == 0 {
@@ -108,7 +112,7 @@ func (c *Client) PlanDeletion(ctx context.Context, s Selection) ([]*rpcpb.Deleti
 		service rpcpb.UpkeepServiceClient, _ context.Context, req *rpcpb.PlanDeletionRequest, o ...grpc.CallOption,
 	) (*rpcpb.PlanDeletionResponse, error) {
 		return service.PlanDeletion(long, req, o...) // the time of an attempt is too short
-	}, &rpcpb.PlanDeletionRequest{Jobs: s.Jobs, Sweep: s.Sweep})
+	}, &rpcpb.PlanDeletionRequest{Jobs: s.Jobs, Sweep: s.Sweep, Owner: s.Owner})
 	return out.GetJobs(), err
 }
 

@@ -28,6 +28,7 @@ type PlanDeletionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // ids or keys
 	Sweep         string                 `protobuf:"bytes,2,opt,name=sweep,proto3" json:"sweep,omitempty"` // key of a sweep
+	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"` // of the sweep; empty: the caller, or else the only person who has it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -72,6 +73,13 @@ func (x *PlanDeletionRequest) GetJobs() []string {
 func (x *PlanDeletionRequest) GetSweep() string {
 	if x != nil {
 		return x.Sweep
+	}
+	return ""
+}
+
+func (x *PlanDeletionRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
 	}
 	return ""
 }
@@ -532,10 +540,11 @@ var File_rpcpb_upkeep_proto protoreflect.FileDescriptor
 
 const file_rpcpb_upkeep_proto_rawDesc = "" +
 	"\n" +
-	"\x12rpcpb/upkeep.proto\x12\x11ringleader.rpc.v1\"?\n" +
+	"\x12rpcpb/upkeep.proto\x12\x11ringleader.rpc.v1\"U\n" +
 	"\x13PlanDeletionRequest\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\tR\x04jobs\x12\x14\n" +
-	"\x05sweep\x18\x02 \x01(\tR\x05sweep\"G\n" +
+	"\x05sweep\x18\x02 \x01(\tR\x05sweep\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"G\n" +
 	"\x14PlanDeletionResponse\x12/\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1b.ringleader.rpc.v1.DeletionR\x04jobs\"\x94\x01\n" +
 	"\bDeletion\x12\x0e\n" +
