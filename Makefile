@@ -53,7 +53,7 @@ chaos: build ## inject random faults into clusters of real processes and compare
 
 CUT_EVERY ?= 1
 .PHONY: test-cuts
-test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write; 15 minutes (CUT_EVERY=10: at every tenth)
+test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write, in thousands of jobs (CUT_EVERY=10: at every tenth)
 	go test ./e2e/fates -count=1 -timeout 2h -run TestEveryCut -cut-every $(CUT_EVERY)
 
 CLUSTERS ?= 500

@@ -59,15 +59,15 @@ func (x cut) String() string {
 	return fmt.Sprintf("%d workers, flip %s, link from w%d, deafens %t, %s", x.workers, x.flip.name, x.from, x.deafens, x.then)
 }
 
-// TestCuts is the part of TestEveryCut that gives wrong models if one of the leader's rules is
-// missing. It cuts at each write up to the verdict.
+// TestCuts is a part of TestEveryCut: links whose break can hide a verdict, or leave w1 a step
+// ahead. It cuts at each write up to the verdict.
 func TestCuts(t *testing.T) {
 	slowtest.Mark(t)
 	want := undisturbedDigest(t, cutJob...)
 	for _, x := range []cut{
-		{2, flipInLastUpdate, 0, true, nothingElse},
+		{2, flipInStep, 0, true, nothingElse},
 		{2, flipInLastUpdate, 1, false, nothingElse},
-		{2, flipInLastUpdate, 0, true, witnessDies},
+		{2, flipInStep, 0, true, witnessDies},
 		{3, flipInLastUpdate, 0, true, memberReplaced},
 	} {
 		t.Run(x.String(), func(t *testing.T) { x.search(t, want, 0, 1, false) })
@@ -152,6 +152,8 @@ func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *a
 	} else {
 		c.devices[1].flipState(false)
 	}
+	// A slow receiver keeps the sender from joining two frames in one write.
+	c.devices[(x.from+1)%x.workers].pause.Store(int64(time.Millisecond))
 	k.breakAfter(writes)
 	c.resumeFrom(x.flip.after, ws...)
 	select {
