@@ -12,7 +12,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/slowtest"
 )
 
-// TestTextStaysText: names in a program reach no terminal as orders, through output, JSON or errors.
+// TestTextStaysText: names in a program reach no terminal as orders, through output, JSON or
+// errors.
 func TestTextStaysText(t *testing.T) {
 	slowtest.Mark(t)
 	dir := t.TempDir()

@@ -68,7 +68,8 @@ func TestTables(t *testing.T) {
 		}
 	})
 	t.Run("flips", func(t *testing.T) {
-		// The row 31 has a gradient in each step. The last row has none, and is in the fourth slice.
+		// The row 31 has a gradient in each step. The last row has none, and is in the fourth
+		// slice.
 		for row, step := range map[int64]int{31: 1, 1<<20 - 1: 3} {
 			p, err := s.open(t, s.sparseOptions(t, oneTable))
 			noError(t, err)

@@ -10,8 +10,8 @@ import (
 )
 
 // isFork tells whether the checkpoint that the generation loads is the source of a fork. Commands
-// and coordinators of earlier versions do not say so, but only --fork lets a job load the checkpoint
-// of another digest.
+// and coordinators of earlier versions do not say so, but only --fork lets a job load the
+// checkpoint of another digest.
 func (g *generation) isFork(st *checkpoints.State) bool {
 	return g.assign.Fork || st.Job != g.spec.What.Digest()
 }

@@ -63,7 +63,8 @@ type StepReport struct {
 	Membership
 	Step ringleader.Step // completed steps, including this one
 	Loss float64         // mean over the step's users
-	// Uncounted: nothing counts in the step, so it has no loss. Loss is that of an earlier step, or 0.
+	// Uncounted: nothing counts in the step, so it has no loss. Loss is that of an earlier step, or
+	// 0.
 	Uncounted bool
 	Users     int64 // of all shards of this step
 	Tokens    int64

@@ -14,8 +14,8 @@ import (
 )
 
 // ForkState is LoadState for the source of a fork: it takes what was learned, and leaves all
-// settings to this job. It returns notes about what differs from the source. A source that cannot be
-// continued is a *training.JobError; other errors may come from the source's store.
+// settings to this job. It returns notes about what differs from the source. A source that cannot
+// be continued is a *training.JobError; other errors may come from the source's store.
 func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
 	st := f.State
 	if e.kept == nil && st.Own == nil {
@@ -30,8 +30,8 @@ func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string
 	return notes, e.LoadState(st)
 }
 
-// matchSource returns the state of a fork with a built-in optimizer, whose tensors it finds by name.
-// A tensor that the source kept frozen gets moments of 0.
+// matchSource returns the state of a fork with a built-in optimizer, whose tensors it finds by
+// name. A tensor that the source kept frozen gets moments of 0.
 func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoints.State, notes []string, err error) {
 	old, st := f.State, *f.State
 	var constants []checkpoints.Constant
@@ -98,8 +98,8 @@ func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, boo
 	return checkpoints.Constant{}, false
 }
 
-// readThawed returns the value that a source has for a tensor which it did not train. The count of a
-// batch normalization is an integer there.
+// readThawed returns the value that a source has for a tensor which it did not train. The count of
+// a batch normalization is an integer there.
 func readThawed(ctx context.Context, f *checkpoints.Frozen, t checkpoints.Tensor) (checkpoints.Tensor, error) {
 	c, found := findConstant(f, t.Name)
 	if !found || c.Type != safetensors.F32 && c.Type != safetensors.I64 {
