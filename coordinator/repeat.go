@@ -103,7 +103,7 @@ func repeatFiles(spec job.Spec, old *logpb.Job) string {
 	p := &spec.What.Program
 	first, err := job.FromCanonical(old.GetSpec())
 	switch was := first.What.Program.Files; {
-	case old != nil && err != nil && old.Demand.Admission == nil: // an earlier version has archived it
+	case old != nil && err != nil && old.Demand.Admission == nil: // archived without imports
 		return project.WithImports(p.Files, nil)
 	case err != nil:
 	case was == "" && !p.HasProject(),

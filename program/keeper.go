@@ -111,7 +111,7 @@ func (k *keeper) Restore(ctx context.Context, st *checkpoints.OwnState) (trainin
 func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if err := k.source.program.recallTables(ctx, nil); err != nil { // the new job begins as at step 0
+	if err := k.source.program.recallTables(ctx, nil); err != nil { // a fork begins as at step 0
 		return training.Kept{}, asTrainingError(err)
 	}
 	request := &forkRequest{Step: f.State.Step, Reseeded: f.Reseeded}

@@ -19,7 +19,7 @@ var runMutants = flag.Bool("mutants", false, "build the scheduler without each r
 func TestPropertiesNeedTheirRules(t *testing.T) {
 	for _, m := range []struct {
 		rule, property, file, with, without string
-		seed                                int // that has shown it; the search begins there, to save time
+		seed                                int // that has shown it; the search begins there
 	}{
 		{"a waiting job keeps workers", nobodyStarves, "line.go", "p.first = c", "_ = p", 10},
 		{"a waiting job keeps its part of the limit", nobodyStarves, "line.go", "x.limit - x.size - x.held", "x.limit - x.size", 65},

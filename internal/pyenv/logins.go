@@ -29,7 +29,7 @@ func (r recipe) restoreLogins() string {
 	var pairs []string
 	longestFirst := func(a, b string) int { return cmp.Compare(len(b), len(a)) }
 	for _, plain := range slices.SortedFunc(maps.Keys(logins), longestFirst) {
-		if strings.Contains(plain[len("://"):], "/") { // a host alone may be the beginning of another
+		if strings.Contains(plain[len("://"):], "/") { // a host alone may begin another
 			pairs = append(pairs, plain, logins[plain])
 		}
 	}
