@@ -100,6 +100,7 @@ func TestProgramJobRefuses(t *testing.T) {
 		{"what.program.include=/etc", `what.program.include has "/etc"; want names within`},
 		{"what.program.include=[[a]]", `what.program.include has a list; want a list of names`},
 		{"what.program.environment=environment.yml", `what.program.environment is "environment.yml"; want uv.lock`},
+		{"what.program.sparse=true", `what.program.sparse is true with what.optimizer.name "adamw"; want program`},
 		{"how.python=\x01", `how.python is "\x01"; want a Python interpreter`},
 	} {
 		_, err := job.Parse([]byte(withProgram), "/jobs", c.set)
@@ -110,6 +111,17 @@ func TestProgramJobRefuses(t *testing.T) {
 	_, err := job.Parse([]byte("what: {program: {file: a.py}, examples_per_shard: 3, users_per_shard: 3, steps: 1}"), "/jobs")
 	if err == nil || !strings.Contains(err.Error(), "is given twice") {
 		t.Errorf("two names of one field: %v", err)
+	}
+}
+
+func TestGatheredFieldsEnterTheDigest(t *testing.T) {
+	digest := func(set string) string {
+		return parse(t, withProgram, "what.optimizer.name=program", set).What.Digest().String()
+	}
+	for set, differs := range map[string]bool{"what.program.sparse=true": true, "what.program.joint=true": true, "how.recompute=true": false} {
+		if got := digest(set) != digest("what.program.sparse=false"); got != differs {
+			t.Errorf("%s changes the digest: %v; want %v", set, got, differs)
+		}
 	}
 }
 

@@ -72,6 +72,11 @@ func TestJointLoss(t *testing.T) {
 			t.Errorf("digest %s if encode runs again, and %s with kept graphs", got, want)
 		}
 	})
+	t.Run("a stream", func(t *testing.T) {
+		o := s.jointOptions(t, "def dataset(config): return list(range(6))\ndef read(part): yield from X.roll(part, 0)[:7]\n")
+		o.What.Program.Stream, o.What.Steps = true, 7
+		trainFourWays(t, s, o)
+	})
 	t.Run("a failure keeps the state on all members", func(t *testing.T) {
 		for text, want := range map[string]string{
 			afterEncode("assert not (batch == X[5]).all(1).any(), 'example 5'"):   "step 3, shard 1: train.py line",

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"time"
+	"weak"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -22,6 +23,9 @@ type keptState struct {
 	failure error              // of the last Digest or FullDigest, for CheckMemory
 	dump    *checkpoints.State // of the present step, with its digest; nil: none yet
 	digest  ringleader.Digest
+
+	dropped   weak.Pointer[checkpoints.State] // the last large dump
+	sinceDrop int                             // steps
 }
 
 // restoreKept gives the keeper a state, or the first one if st.Own is nil.
@@ -96,13 +100,24 @@ func (e *Engine) hashTables() (hash uint64) {
 // Without one, the heap would grow to twice the dump's size.
 const largeDump = 1 << 24
 
+// releaseDump drops the dump after the state has changed. A checkpoint may use a large one for some
+// more steps, so garbage is collected after 1, 2, 4 and so on steps, until the dump is gone.
+func (e *Engine) releaseDump() {
+	k := e.kept
+	if k.dump != nil && e.Size() >= largeDump {
+		k.dropped, k.sinceDrop = weak.Make(k.dump), 0
+	}
+	k.dump = nil
+	if k.sinceDrop++; k.sinceDrop&(k.sinceDrop-1) == 0 && k.dropped.Value() != nil {
+		debug.FreeOSMemory()
+	}
+}
+
 // followKeeper records what the keeper has written. If the gradient has other tensors from now on,
 // it reserves sums and lanes anew, and the exponents begin as in the first step.
 func (e *Engine) followKeeper(written training.Kept) (err error) {
-	hadDump := e.kept.dump != nil
-	if e.kept.written, e.kept.dump = written, nil; hadDump && e.Size() >= largeDump {
-		debug.FreeOSMemory()
-	}
+	e.kept.written = written
+	e.releaseDump()
 	if e.sum != nil && slices.EqualFunc(written.Tensors, e.model.Tensors, func(a, b training.Tensor) bool {
 		return a.Name == b.Name && a.Len() == b.Len()
 	}) {

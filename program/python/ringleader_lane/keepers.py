@@ -20,5 +20,7 @@ def open_keeper(
     if isinstance(recipe, ArrayRecipe):
         return ArrayKeeper(recipe, options, memory, state)
     from .torchkeeper import TorchKeeper
+    from .torchrowkeeper import RowKeeper
 
-    return TorchKeeper(recipe, options, memory, state)
+    gathers = recipe.rows or recipe.functions.has_joint_loss()
+    return (RowKeeper if gathers else TorchKeeper)(recipe, options, memory, state)

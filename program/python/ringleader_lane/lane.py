@@ -47,9 +47,9 @@ from .words import WordSum
 if TYPE_CHECKING:
     from .arrayrecipe import ArrayRecipe
     from .arrays import ArrayProgram
-    from .torchkeeper import TorchKeeper
     from .torchprogram import TorchProgram
     from .torchrecipe import TorchRecipe
+    from .torchrowkeeper import RowKeeper
 
 SET_NAME = 15  # of prctl
 
@@ -148,7 +148,7 @@ class Lane:
         return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
 
     def rows(self, request: RowsRequest) -> Published:
-        return {"hash": cast("TorchKeeper", self.keeper).take_rows(request)}
+        return {"hash": cast("RowKeeper", self.keeper).take_rows(request)}
 
     def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)

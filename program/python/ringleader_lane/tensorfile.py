@@ -70,6 +70,7 @@ def make_header(tensors: dict[str, Stored], tree: str) -> bytes:
         header[name] = {"dtype": TYPES[t.dtype][0], "shape": t.shape, "data_offsets": offsets}
         at += t.size
     text = json.dumps(header).encode()
+    text += b" " * (-len(text) % 8)  # aligns the first tensor
     return struct.pack("<Q", len(text)) + text
 
 

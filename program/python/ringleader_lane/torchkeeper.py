@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import base64
-import math
 import mmap
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Any
 
 import numpy
@@ -22,13 +19,10 @@ from .keeper import Keeper, State
 from .messages import (
     Beginning,
     KeeperOptions,
-    Published,
-    RowsRequest,
     Settings,
     ShardExtra,
-    UpdateRequest,
 )
-from .tensorfile import Stored, unpack_tensors
+from .tensorfile import Stored
 from .torchcarry import Carrier, Source
 from .torchfork import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from .torchgradient import lay_out_dense
@@ -37,7 +31,7 @@ from .torchparts import Parts, TensorTable
 from .torchrecipe import TorchRecipe, is_like
 from .torchrows import list_declared, refuse_dense
 from .torchsettings import apply_settings, has_extra_state, read_settings
-from .torchtables import SparseTable, add_rows, check_values, explain_dense, hash_rows
+from .torchtables import explain_dense
 from .torchtensors import (
     CPU,
     Tensors,
@@ -116,7 +110,7 @@ class TorchKeeper(Keeper):
         Carrier(self.parts, source, fork, has_update).load_parts()
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
-        return (SparseTable if self.recipe.rows else TensorTable)(self.device, stored)
+        return TensorTable(self.device, stored)
 
     def describe_optimizer(self) -> Any:
         return self.parts.describe()
@@ -147,47 +141,8 @@ class TorchKeeper(Keeper):
             tensors.update((name, slots[name]) for name in self.stored)
         return tensors
 
-    def list_tables(self) -> Tensors:
-        return {name: t for name, t in self.list_published().items() if name in self.tables}
-
     def read_hashes(self) -> dict[str, int]:
         return self.hash_tensors(self.list_published())
-
-    def hash_tables(self) -> list[int]:
-        return hash_tensors(self.list_tables().values(), self.device)
-
-    def take_rows(self, request: RowsRequest) -> int:
-        """Adds the rows of the shards. Returns the hash that members compare, or 0."""
-        self.rows = add_rows(request["attached"], self.tensors, self.device)
-        if not request["compare"]:
-            return 0
-        return hash_rows(self.list_tables(), self.rows, request["step"], self.device)
-
-    def update(self, request: UpdateRequest) -> Published:
-        norms = [
-            torch.linalg.vector_norm(g.values().div_(request["count"])) for g in self.rows.values()
-        ]
-        for packed in request["attached"]:
-            self.take_joint_buffers(unpack_tensors(packed)[0], request["shards"])
-        answer = super().update(request)
-        if norms and math.isfinite(norm := math.hypot(*map(float, norms))):
-            answer["norm"] = norm
-        self.rows = {}
-        return answer
-
-    def take_joint_buffers(self, written: dict[str, Stored], shards: list[ShardExtra]) -> None:
-        for name in sorted(written.keys() & {name for s in shards for name in s["buffers"]}):
-            raise Refused(
-                f"encode and joint_loss both change {name}; want that in one of them, so give each "
-                "its own buffer, or its own batch normalization",
-                "joint_loss",
-            )
-        load_tensors(self.network, written)
-
-    def dump(self, file: int, whole: bool) -> None:
-        for name, table in self.list_tables().items():  # update may write rows without a gradient
-            check_values(name, table.detach(), self.function)
-        super().dump(file, whole)
 
     def move_home(self) -> None:
         """Moves stored tensors to their slots, unless the program has given them other memory."""
@@ -298,7 +253,7 @@ class TorchKeeper(Keeper):
     def apply_gradient(self) -> float | None:
         rate = self.parts.read_rate()
         made_dense = set() if self.recipe.rows else self.sparse_layers
-        with explain_dense(self.function, made_dense), self.check_rows():
+        with explain_dense(self.function, made_dense):
             if self.functions.has("update"):
                 with self.accumulation.watch_update():
                     self.functions.call("update", self.network, self.parts.returned)
@@ -310,25 +265,6 @@ class TorchKeeper(Keeper):
         self.parts.copy_views(lambda address: begin <= address < end)
         # A scheduler has set the rate of the next step by now.
         return rate if self.parts.has_scheduler else self.parts.read_rate()
-
-    @contextmanager
-    def check_rows(self) -> Iterator[None]:
-        """Surrounds an update, and is check_update for the rows that have a gradient."""
-        touched = {name: g.indices()[0].clone() for name, g in self.rows.items()}
-
-        def read(name: str) -> torch.Tensor:
-            return self.tensors[name].detach().index_select(0, touched[name])
-
-        known = self.parts.list_known() if touched else None
-        unknown = (n for n in touched if known is not None and id(self.tensors[n]) not in known)
-        before = {name: read(name) for name in unknown if self.rows[name].values().any()}
-        yield
-        for name in touched:
-            check_values(name, read(name), self.function)
-        for name, values in before.items():
-            is_known = id(self.tensors[name]) in (self.parts.list_known() or ())
-            if not is_known and torch.equal(values, read(name)):
-                raise refuse_unknown(name)
 
     def check_update(self, function: str) -> None:
         unknown = (name for name in self.changed if id(self.tensors[name]) not in self.finite)

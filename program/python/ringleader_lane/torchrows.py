@@ -9,7 +9,7 @@ import torch
 
 from .errors import Refused
 from .tensorfile import pack_tensors, unpack_tensors
-from .torchtensors import Tensors, load_tensor, store_tensor
+from .torchtensors import Tensors, store_tensor
 
 INDICES, VALUES = "indices/", "values/"  # come before the name of a table in packed rows
 
@@ -71,14 +71,18 @@ class Rows:
             indices, values = split_rows(gradient.detach().coalesce(), name, function)
             stored[INDICES + name] = store_tensor(indices)
             stored[VALUES + name] = store_tensor(values)
-        return pack_tensors(stored) if stored else b""
+        # Indices come first, so that all tensors are aligned.
+        return pack_tensors(dict(sorted(stored.items()))) if stored else b""
 
 
 def unpack_rows(packed: bytearray) -> dict[str, tuple[torch.Tensor, torch.Tensor]]:
-    """Returns indices and values by table, for what Rows.pack has returned."""
+    """Returns indices and values by table, in the memory of what Rows.pack has returned."""
     stored = unpack_tensors(packed)[0] if packed else {}
+    views = {
+        k: torch.from_numpy(t.read().view(t.dtype).reshape(t.shape)) for k, t in stored.items()
+    }
     names = (key.removeprefix(INDICES) for key in stored if key.startswith(INDICES))
-    return {n: (load_tensor(stored[INDICES + n]), load_tensor(stored[VALUES + n])) for n in names}
+    return {n: (views[INDICES + n], views[VALUES + n]) for n in names}
 
 
 def split_rows(rows: torch.Tensor, name: str, function: str) -> tuple[torch.Tensor, torch.Tensor]:
