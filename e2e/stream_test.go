@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,13 +44,13 @@ func TestStreamThroughFaults(t *testing.T) {
 			if a, b := digestOf(t, faulted), digestOf(t, rest); a != b || len(r.Generations) < 5 {
 				t.Errorf("state digest %s after %d generations, %s after a resume", a, len(r.Generations), b)
 			}
-			for passes, step := range map[float32]string{1: "15", 2: "30", 3: "45"} {
-				counts := loadParameter(t, faulted, step, "counts")
+			fork, _ := runLocal(t, job, "--resume", half, "--fork", "--set", "what.steps=60")
+			for step, run := range map[int]string{15: faulted, 30: faulted, 45: faulted, 60: fork} {
+				counts, passes := loadParameter(t, run, step, "counts"), float32(step/15)
 				if lo, hi := -16*slices.Max(counts), -16*slices.Min(counts); len(counts) != 240 || lo != passes || hi != passes {
-					t.Errorf("step %s: %d examples were trained %g to %g times, want %g", step, len(counts), lo, hi, passes)
+					t.Errorf("step %d: %d examples were trained %g to %g times, want %g", step, len(counts), lo, hi, passes)
 				}
 			}
-			runLocal(t, job, "--resume", half, "--fork", "--set", "what.examples_per_shard=3")
 			_, out, err := runProgram(t, "local", "--job", job, "--dir", t.TempDir(), "--resume", half, "--fork", "--set", "what.shards=2")
 			if err == nil || !strings.Contains(out, "(changed: what.shards)") {
 				t.Errorf("a fork with other shards: %v\n%s", err, out)
@@ -58,12 +59,12 @@ func TestStreamThroughFaults(t *testing.T) {
 	}
 }
 
-// loadParameter returns a parameter of a local run's checkpoint at a step of two digits.
-func loadParameter(t *testing.T, run, step, name string) []float32 {
+// loadParameter returns a parameter of a local run's checkpoint at a step.
+func loadParameter(t *testing.T, run string, step int, name string) []float32 {
 	t.Helper()
-	found, _ := filepath.Glob(run + "/store/step-000000" + step + "-*")
+	found, _ := filepath.Glob(fmt.Sprintf("%s/store/step-%08d-*", run, step))
 	if len(found) != 1 {
-		t.Fatalf("checkpoints at step %s: %q", step, found)
+		t.Fatalf("checkpoints at step %d: %q", step, found)
 	}
 	store, err := file.Open(run + "/store")
 	if err != nil {
