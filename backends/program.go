@@ -64,7 +64,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if !elsewhere && w.Program.Environment == "" { // all workers build the same environment
 		w.Program.Files = project.WithImports(w.Program.Files, p.Imports)
 	}
-	w.Program.Packages, w.Program.Joint = p.Packages(), p.Joint
+	w.Program.Packages, w.Program.Joint, w.Program.UsesEpochs = p.Packages(), p.Joint, p.UsesEpochs
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		w.Program.DataSample = p.DataSample

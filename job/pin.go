@@ -24,6 +24,7 @@ type Pin struct {
 	Files      string // for What.Program
 	Packages   string // for What.Program
 	Joint      bool   // for What.Program
+	UsesEpochs bool   // for What.Program
 	Start      Start  // for What
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step

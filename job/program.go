@@ -39,6 +39,9 @@ type Program struct {
 	Examples int    `yaml:"examples" json:"examples"` // of the data set, or parts of a stream
 	// the file has encode and joint_loss; the field keeps the job from workers that lack them
 	Joint bool `yaml:"joint" json:"joint,omitzero"`
+	// A function of the file has the parameter epoch or steps_per_epoch. The field keeps the job
+	// from workers that lack them, and is not part of the digest.
+	UsesEpochs bool `yaml:"uses_epochs" json:"uses_epochs,omitzero"`
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`

@@ -56,6 +56,11 @@ func TestJointLoss(t *testing.T) {
 			t.Errorf("%v; want the result of an ordinary loop", got)
 		}
 	})
+	t.Run("of a stream", func(t *testing.T) {
+		o := s.jointOptions(t, "\ndef dataset(config): return range(4)\ndef read(part): return X[: 3 * part + 1]\n")
+		o.What.Program.Stream, o.What.Steps = true, 7
+		trainFourWays(t, s, o)
+	})
 	t.Run("unruly", func(t *testing.T) {
 		o := s.jointOptions(t, unruly)
 		// The second step of each epoch has 2 examples, and so three empty shards.

@@ -101,7 +101,7 @@ def optimizer(model, config, steps_per_epoch):
 		_, err = tr.trainTo(t, 8)
 		noError(t, err)
 		isNoted := strings.Contains(strings.Join(p.Notes, "\n"), "StepLR without an interval")
-		if rate, _ := tr.LearningRate(); rate != math.Exp2(-6-halvings) || isNoted != (settings == "") {
+		if rate, _ := tr.LearningRate(); rate != math.Exp2(-6-halvings) || isNoted != (settings == "") || !p.UsesEpochs {
 			t.Errorf("{%s}: rate %g in step 8, want %g; notes %q", settings, rate, math.Exp2(-6-halvings), p.Notes)
 		}
 	}
@@ -144,7 +144,7 @@ cache, number, loaded = collections.OrderedDict(), -1, None
 		}
 	}
 	p, err := s.open(t, s.recipeOptions(numpyRecipe+"import statistics as evaluate, json as users, json as items"))
-	if err != nil || p.Evaluates || p.Embeds {
+	if err != nil || p.Evaluates || p.Embeds || p.UsesEpochs {
 		t.Errorf("modules count as functions, or %v", err)
 	}
 }

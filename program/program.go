@@ -87,6 +87,7 @@ type Description struct {
 	Evaluates  bool   `json:"evaluates"`  // the program has a function evaluate
 	Embeds     bool   `json:"embeds"`     // it has the functions users and items
 	Exports    bool   `json:"exports"`    // it has a function export
+	UsesEpochs bool   `json:"epochs"`     // a function has the parameter epoch or steps_per_epoch
 	Joint      bool   `json:"-"`          // it has encode and joint_loss in the place of loss
 	Statistics bool   `json:"statistics"` // its model has running statistics
 	Extras     bool   `json:"extras"`     // its shards have a Gradient.Extra

@@ -4,6 +4,7 @@ what:
     file: clicks.py
     config: {folder: clicks, rows: 1000000, width: 16}
     stream: true
+    sparse: true
   optimizer: {name: program}
   shards: 8
   examples_per_shard: 512

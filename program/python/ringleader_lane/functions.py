@@ -11,7 +11,14 @@ from typing import Any, NamedTuple
 
 from .errors import Refused
 
-OPTIONAL = ("step", "steps", "epoch", "steps_per_epoch", "key")
+# The functions that may have optional parameters.
+CALLED = (
+    *("model", "loss", "encode", "joint_loss", "init", "gradient", "optimizer", "update"),
+    *("collate", "evaluate", "export", "users", "items"),
+)
+
+OF_EPOCHS = ("epoch", "steps_per_epoch")
+OPTIONAL = ("step", "steps", *OF_EPOCHS, "key")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -47,6 +54,10 @@ class Functions:
         """Tells whether encode and joint_loss take the place of loss."""
         return self.has("joint_loss") and not self.has("loss") and not self.has_arrays()
 
+    def uses_epochs(self) -> bool:
+        wanted = (list_optional(n, getattr(self.module, n), 1) for n in CALLED if self.has(n))
+        return any(name in OF_EPOCHS for names in wanted for name in names)
+
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.module, name), os.getpid()
         if name not in self.wanted:
@@ -57,7 +68,7 @@ class Functions:
         return answer
 
     def offer(self, name: str, function: str) -> Any:
-        if name in ("epoch", "steps_per_epoch") and not self.steps_per_epoch:
+        if name in OF_EPOCHS and not self.steps_per_epoch:
             raise Refused(
                 f"{function} has the parameter {name}, and a stream has no epochs; "
                 "want step and steps, or no what.program.stream",

@@ -56,6 +56,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "gradient": first_hash[:16],
         "extras": any("extra" in result for result in results),
         "evaluates": program.functions.has("evaluate"),
+        "epochs": program.functions.uses_epochs(),
         "exports": program.functions.has("export"),
         "embeds": program.functions.has("users") and program.functions.has("items"),
         "files": list_read(),

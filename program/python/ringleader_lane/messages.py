@@ -264,6 +264,7 @@ class Description(TypedDict, total=False):
     evaluates: bool
     embeds: bool
     exports: bool
+    epochs: bool
     statistics: bool
     extras: bool
     constants: list[Constant]
