@@ -117,6 +117,7 @@ const (
 	replacesVersion = 2 // JobSubmitted.replaces, Demand.fork
 	upkeepVersion   = 3 // UpkeepBegan and what follows it
 	ownersVersion   = 3 // JobSubmitted.own_key
+	lockOutVersion  = 3 // TokenRevoked.whole_name
 	logVersion      = upkeepVersion
 )
 

@@ -14,7 +14,10 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-func (c *Coordinator) isRevoked(serial string) bool { return c.fsm.View().IsRevoked(serial) }
+func (c *Coordinator) isRevoked(t identity.Token) bool {
+	v := c.fsm.View()
+	return v.IsRevoked(t.Serial) || v.LockOut(t.Name) != nil
+}
 
 // findOwnJob returns the job with this id or key if the caller may control the job.
 func (s *service) findOwnJob(ctx context.Context, name string) (*logpb.Job, error) {
@@ -49,21 +52,22 @@ func (s *service) ListTokens(ctx context.Context, _ *rpcpb.ListTokensRequest) (*
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
 	}
-	bySerial := map[string]*rpcpb.TokenInfo{}
+	v, bySerial, out := s.c.fsm.View(), map[string]*rpcpb.TokenInfo{}, &rpcpb.ListTokensResponse{}
 	for _, u := range s.c.guard.Uses() {
+		locked := v.LockOut(u.Name)
 		bySerial[u.Serial] = &rpcpb.TokenInfo{
 			Serial: u.Serial, Name: u.Name, Role: string(u.Role), UntilMs: u.Until * 1000,
-			UsedMs: u.Time.UnixMilli(), Address: u.From,
+			UsedMs: u.Time.UnixMilli(), Address: u.From, RevokedMs: locked.GetTimeMs(), RevokedBy: locked.GetPerson(),
 		}
+		out.Tokens = append(out.Tokens, bySerial[u.Serial])
 	}
-	for t := range s.c.fsm.View().Revoked() {
-		info := cmp.Or(bySerial[t.Serial], &rpcpb.TokenInfo{Serial: t.Serial, Name: t.Name})
+	for t := range v.Revoked() {
+		info := bySerial[t.Serial]
+		if info == nil {
+			info = &rpcpb.TokenInfo{Serial: t.Serial, Name: t.Name}
+			out.Tokens = append(out.Tokens, info)
+		}
 		info.RevokedMs, info.RevokedBy = t.TimeMs, t.Person
-		bySerial[t.Serial] = info
-	}
-	out := &rpcpb.ListTokensResponse{}
-	for _, info := range bySerial {
-		out.Tokens = append(out.Tokens, info)
 	}
 	slices.SortFunc(out.Tokens, func(a, b *rpcpb.TokenInfo) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Serial, b.Serial))
@@ -71,13 +75,34 @@ func (s *service) ListTokens(ctx context.Context, _ *rpcpb.ListTokensRequest) (*
 	return out, nil
 }
 
+// checkLockOut checks the fields of a request that concern a whole name.
+func (s *service) checkLockOut(ctx context.Context, req *rpcpb.RevokeTokenRequest) error {
+	switch {
+	case !req.WholeName && req.Undo:
+		return status.Error(codes.InvalidArgument, "undo: a revoked token stays revoked; want whole_name")
+	case !req.WholeName:
+		return nil
+	case req.Serial != "":
+		return status.Errorf(codes.InvalidArgument, "serial %.100q: want none with whole_name", req.Serial)
+	}
+	if err := identity.CheckName(req.Name); err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return s.c.requireLogVersion(ctx, lockOutVersion)
+}
+
 // RevokeToken implements the service.
 func (s *service) RevokeToken(ctx context.Context, req *rpcpb.RevokeTokenRequest) (*rpcpb.RevokeTokenResponse, error) {
 	if _, err := s.confirmLeader(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.checkLockOut(ctx, req); err != nil {
+		return nil, err
+	}
 	_, err := s.c.proposeOne(&logpb.Command{Command: &logpb.Command_TokenRevoked{TokenRevoked: &logpb.TokenRevoked{
-		Serial: req.Serial, Name: state.BoundText(req.Name), Person: identity.CallerOf(ctx).Name}}})
+		Serial: req.Serial, Name: state.BoundText(req.Name), Person: identity.CallerOf(ctx).Name,
+		WholeName: req.WholeName, Undo: req.Undo,
+	}}})
 	if err != nil {
 		return nil, grpcError(err)
 	}

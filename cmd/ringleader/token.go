@@ -29,7 +29,7 @@ tokens, which allow less, expire, and can be revoked:
   submitter  also submits jobs, and controls and reads the jobs submitted with its name
   admin      may do everything, except make keys and tokens`,
 		"  ringleader token new > token\n  ringleader token issue --role submitter --name ci --token-file token > ci.token\n  ringleader job list --token-file ci.token",
-		tokenNew(), tokenIssue(), tokenShow(), tokenList(), tokenRevoke())
+		tokenNew(), tokenIssue(), tokenShow(), tokenList(), tokenRevoke(), tokenAdmit())
 }
 
 func tokenNew() *cobra.Command {
@@ -161,7 +161,7 @@ func tokenList() *cobra.Command {
 		Use: "list", Short: "List the tokens that are in use, and the revoked ones",
 		Long: `
 The cluster does not store tokens. The leader lists the tokens that were used since
-it became the leader.`,
+it became the leader. The token (all) stands for a name that is locked out.`,
 		Example: "  ringleader token list",
 	}, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		tokens, err := cl.ListTokens(ctx)
@@ -173,7 +173,7 @@ it became the leader.`,
 			if i.RevokedBy != "" {
 				revoked += " by " + i.RevokedBy
 			}
-			return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", i.Serial, i.Name, i.Role, formatMillis(i.UntilMs), formatMillis(i.UsedMs), i.Address, revoked)
+			return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", cmp.Or(i.Serial, "(all)"), i.Name, i.Role, formatMillis(i.UntilMs), formatMillis(i.UsedMs), i.Address, revoked)
 		})
 	})
 }
@@ -184,45 +184,4 @@ func formatMillis(ms int64) string {
 		return ""
 	}
 	return time.UnixMilli(ms).UTC().Format(time.DateTime)
-}
-
-func tokenRevoke() *cobra.Command {
-	var serial, name string
-	return clusterCommand(&cobra.Command{
-		Use: "revoke TOKEN", Short: "Revoke a token",
-		Long: `
-TOKEN is the first column of ringleader token list, or a token file. The token is
-refused from then on, also on open connections.`,
-		Example: "  ringleader token revoke K3QW7ZPA2M4B\n  ringleader token revoke ci.token",
-		PreRunE: func(_ *cobra.Command, args []string) (err error) {
-			serial, name, err = findToken(args[0])
-			return err
-		},
-	}, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
-		err := cl.RevokeToken(ctx, serial, name)
-		if err == nil {
-			fmt.Fprintf(out, "%s is revoked\n", cmp.Or(name, serial))
-		}
-		return err
-	})
-}
-
-// findToken returns the serial and the name of the token in a file. An argument that names no file
-// is a serial.
-func findToken(arg string) (serial, name string, err error) {
-	if _, err := os.Stat(arg); err != nil {
-		if !identity.IsSerial(arg) {
-			return "", "", exitcode.With(exitcode.Input, fmt.Errorf("%s: want a token file, or the number of a token as in K3QW7ZPA2M4B", arg))
-		}
-		return arg, "", nil
-	}
-	keys, err := identity.Open(arg, nil)
-	if err != nil {
-		return "", "", exitcode.With(exitcode.Input, err)
-	}
-	t := keys.Token()
-	if t == nil {
-		return "", "", exitcode.With(exitcode.Input, fmt.Errorf("%s: keys cannot be revoked; change the cluster key instead", arg))
-	}
-	return t.Serial, t.Name, nil
 }

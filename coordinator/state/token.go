@@ -12,22 +12,38 @@ import (
 
 // IsRevoked reports whether the token with a serial was revoked.
 func (v View) IsRevoked(serial string) bool {
-	return slices.ContainsFunc(v.revoked, func(t *logpb.TokenRevoked) bool { return t.Serial == serial })
+	return slices.ContainsFunc(v.revoked, func(t *logpb.TokenRevoked) bool { return !t.WholeName && t.Serial == serial })
 }
 
-// Revoked returns the revoked tokens, oldest first.
+// LockOut returns the entry that refuses all tokens of a name, or nil.
+func (v View) LockOut(name string) *logpb.TokenRevoked {
+	for _, t := range v.revoked {
+		if t.WholeName && t.Name == name {
+			return t
+		}
+	}
+	return nil
+}
+
+// Revoked returns the revoked tokens and the names that are locked out, oldest first.
 func (v View) Revoked() iter.Seq[*logpb.TokenRevoked] { return slices.Values(v.revoked) }
 
-// revokeToken remembers a token. Tokens that have expired since they were revoked are forgotten.
+// revokeToken remembers a token or a name. Tokens that have expired since they were revoked are
+// forgotten. A name stays until it is admitted again.
 func (s *State) revokeToken(ms int64, c *logpb.TokenRevoked) (Result, error) {
-	if s.view.IsRevoked(c.Serial) {
+	locked := s.view.LockOut(c.Name)
+	switch {
+	case c.WholeName && c.Undo:
+		s.view.revoked = slices.DeleteFunc(slices.Clone(s.view.revoked), func(t *logpb.TokenRevoked) bool { return t == locked })
+		return Result{Duplicate: locked == nil}, nil
+	case c.WholeName && locked != nil, !c.WholeName && s.view.IsRevoked(c.Serial):
 		return Result{Duplicate: true}, nil
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.view.revoked), func(t *logpb.TokenRevoked) bool {
-		return ms-t.TimeMs > MaxTokenMs
+		return !t.WholeName && ms-t.TimeMs > MaxTokenMs
 	})
 	switch {
-	case c.Serial == "" || len(c.Serial) > maxSerial:
+	case !c.WholeName && (c.Serial == "" || len(c.Serial) > maxSerial):
 		return Result{}, fmt.Errorf("revoke token: %w: serial %q, want 1 to %d characters", ErrInvalid, c.Serial, maxSerial)
 	case len(kept) >= MaxRevoked:
 		return Result{}, fmt.Errorf("revoke token: %w: %d tokens are revoked; change the cluster key instead",

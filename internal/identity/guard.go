@@ -21,7 +21,7 @@ import (
 // Guard decides about calls, and logs who does what, from where, and what was refused.
 type Guard struct {
 	log       *slog.Logger
-	isRevoked func(serial string) bool
+	isRevoked func(Token) bool
 
 	mu      sync.Mutex
 	quiet   time.Time // until then, refusals are only counted
@@ -37,12 +37,12 @@ type TokenUse struct {
 }
 
 // NewGuard makes a guard. Without a log, nothing is logged; without isRevoked, no token is revoked.
-func NewGuard(log *slog.Logger, isRevoked func(serial string) bool) *Guard {
+func NewGuard(log *slog.Logger, isRevoked func(Token) bool) *Guard {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	if isRevoked == nil {
-		isRevoked = func(string) bool { return false }
+		isRevoked = func(Token) bool { return false }
 	}
 	return &Guard{log: log, isRevoked: isRevoked, uses: map[string]TokenUse{}}
 }
@@ -58,7 +58,7 @@ func (g *Guard) checkCall(ctx context.Context, method string) error {
 	case t != nil && t.expired(time.Now()):
 		refused = fmt.Sprintf("the token of %s expired on %s",
 			caller, time.Unix(t.Until, 0).UTC().Format(time.DateOnly))
-	case t != nil && g.isRevoked(t.Serial):
+	case t != nil && g.isRevoked(*t):
 		refused = fmt.Sprintf("the token of %s was revoked", caller)
 	}
 	if refused != "" {

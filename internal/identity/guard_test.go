@@ -23,7 +23,7 @@ func callBy(t *testing.T, c Caller) context.Context {
 }
 
 func TestExpiredAndRevokedTokensAreRefused(t *testing.T) {
-	guard := NewGuard(nil, func(serial string) bool { return serial == "LOST" })
+	guard := NewGuard(nil, func(t Token) bool { return t.Serial == "LOST" })
 	now := time.Now().Unix()
 	for _, tc := range []struct {
 		serial string

@@ -41,8 +41,6 @@ func (t Token) validate() error {
 	switch {
 	case !t.Role.isPersons():
 		return fmt.Errorf("role %q: want viewer, submitter or admin", t.Role)
-	case t.Name == "" || len(t.Name) > maxName || printable.Escape(t.Name) != t.Name:
-		return fmt.Errorf("name %q: want 1 to %d printable characters", t.Name, maxName)
 	case t.Serial == "" || len(t.Serial) > maxName:
 		return fmt.Errorf("serial %q: want 1 to %d characters", t.Serial, maxName)
 	case t.Queue != "" && t.Role != Submitter:
@@ -51,6 +49,14 @@ func (t Token) validate() error {
 		return fmt.Errorf("queue %.100q: want at most %d printable characters", t.Queue, maxName)
 	case len(t.Pin) != len(pin{}):
 		return errors.New("the token does not name the cluster's authority")
+	}
+	return CheckName(t.Name)
+}
+
+// CheckName returns an error unless a token can have this name.
+func CheckName(name string) error {
+	if name == "" || len(name) > maxName || printable.Escape(name) != name {
+		return fmt.Errorf("name %.100q: want 1 to %d printable characters", name, maxName)
 	}
 	return nil
 }

@@ -2601,11 +2601,14 @@ func (x *StatesDiffered) GetDoubted() []int32 {
 
 // TokenRevoked makes a person's token worthless.
 type TokenRevoked struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                    // of the token, if known
-	Person        string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`                // who revoked the token
-	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // filled in when the command is applied
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                    // of the token, if known
+	Person string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`                // who revoked the token
+	TimeMs int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // filled in when the command is applied
+	// Locks the name out: all its tokens are refused, also later ones. The serial is empty.
+	WholeName     bool `protobuf:"varint,5,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
+	Undo          bool `protobuf:"varint,6,opt,name=undo,proto3" json:"undo,omitempty"` // with whole_name: the name is admitted again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2668,13 +2671,27 @@ func (x *TokenRevoked) GetTimeMs() int64 {
 	return 0
 }
 
+func (x *TokenRevoked) GetWholeName() bool {
+	if x != nil {
+		return x.WholeName
+	}
+	return false
+}
+
+func (x *TokenRevoked) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
 // Snapshot is the whole state. On disk it is followed by its CRC32C.
 type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`                           // of the last applied entry
 	Jobs          []*Job                 `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`                              // in order of submission
 	Workers       []*Worker              `protobuf:"bytes,3,rep,name=workers,proto3" json:"workers,omitempty"`                        // in order of id
-	Revoked       []*TokenRevoked        `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`                        // oldest first, bounded. Invariant: no serial twice
+	Revoked       []*TokenRevoked        `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`                        // oldest first, bounded. Invariant: no serial or whole name twice
 	Queues        []*Queue               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`                          // by ascending name
 	Usage         []*Usage               `protobuf:"bytes,20,rep,name=usage,proto3" json:"usage,omitempty"`                           // by day, person, queue and device; bounded
 	CountedMs     int64                  `protobuf:"varint,21,opt,name=counted_ms,json=countedMs,proto3" json:"counted_ms,omitempty"` // time of UpkeepBegan or the newest UsageCounted; 0: none yet
@@ -4296,12 +4313,15 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
-	"\adoubted\x18\x04 \x03(\x05R\adoubted\"k\n" +
+	"\adoubted\x18\x04 \x03(\x05R\adoubted\"\x9e\x01\n" +
 	"\fTokenRevoked\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06person\x18\x03 \x01(\tR\x06person\x12\x17\n" +
-	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"\xbd\x02\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1d\n" +
+	"\n" +
+	"whole_name\x18\x05 \x01(\bR\twholeName\x12\x12\n" +
+	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xbd\x02\n" +
 	"\bSnapshot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\x04jobs\x123\n" +

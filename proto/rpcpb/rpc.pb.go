@@ -658,7 +658,7 @@ func (x *BackUpResponse) GetData() []byte {
 // TokenInfo is a person's token. The time of an event that did not happen is 0.
 type TokenInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
+	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"` // empty: the name is locked out
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	UntilMs       int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the token expires
@@ -837,9 +837,12 @@ func (x *ListTokensResponse) GetTokens() []*TokenInfo {
 }
 
 type RevokeTokenRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the token, if known; for lists
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the token, if known; for lists
+	// Locks the name out: all its tokens are refused, also later ones. The serial must be empty.
+	WholeName     bool `protobuf:"varint,3,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
+	Undo          bool `protobuf:"varint,4,opt,name=undo,proto3" json:"undo,omitempty"` // with whole_name: the name is admitted again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +889,20 @@ func (x *RevokeTokenRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *RevokeTokenRequest) GetWholeName() bool {
+	if x != nil {
+		return x.WholeName
+	}
+	return false
+}
+
+func (x *RevokeTokenRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
 }
 
 type RevokeTokenResponse struct {
@@ -3785,10 +3802,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"revoked_by\x18\b \x01(\tR\trevokedBy\"\x13\n" +
 	"\x11ListTokensRequest\"J\n" +
 	"\x12ListTokensResponse\x124\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x1c.ringleader.rpc.v1.TokenInfoR\x06tokens\"@\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x1c.ringleader.rpc.v1.TokenInfoR\x06tokens\"s\n" +
 	"\x12RevokeTokenRequest\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x15\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"whole_name\x18\x03 \x01(\bR\twholeName\x12\x12\n" +
+	"\x04undo\x18\x04 \x01(\bR\x04undo\"\x15\n" +
 	"\x13RevokeTokenResponse\"A\n" +
 	"\x15AddCoordinatorRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

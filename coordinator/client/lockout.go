@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// lockOutVersion is the first version of the log in which names can be locked out.
+const lockOutVersion = 3
+
+// LockOut refuses all tokens of a name, also those that are issued later, until Admit.
+func (c *Client) LockOut(ctx context.Context, name string) error {
+	return c.changeLockOut(ctx, "lock out "+name, &rpcpb.RevokeTokenRequest{Name: name, WholeName: true})
+}
+
+// Admit undoes LockOut. Tokens that were revoked by their numbers stay revoked.
+func (c *Client) Admit(ctx context.Context, name string) error {
+	return c.changeLockOut(ctx, "admit "+name, &rpcpb.RevokeTokenRequest{Name: name, WholeName: true, Undo: true})
+}
+
+func (c *Client) changeLockOut(ctx context.Context, what string, req *rpcpb.RevokeTokenRequest) error {
+	cluster, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	if cluster.LogVersion < lockOutVersion {
+		text := "coordinator " + cluster.LeaderAddress + " is of an earlier version, which revokes only single tokens"
+		return &answerError{status.New(codes.FailedPrecondition, text), text}
+	}
+	_, err = callLeader(ctx, c, what, rpcpb.CoordinatorServiceClient.RevokeToken, req)
+	return err
+}
