@@ -1252,8 +1252,7 @@ func (x *JobChanged) GetChanges() int32 {
 	return 0
 }
 
-// QueueChanged creates, replaces or deletes a queue. Coordinators propose it only when all of them
-// know it.
+// QueueChanged creates, replaces or deletes a queue. All coordinators must know it first.
 type QueueChanged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -2601,14 +2600,13 @@ func (x *StatesDiffered) GetDoubted() []int32 {
 
 // TokenRevoked makes a person's token worthless.
 type TokenRevoked struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                    // of the token, if known
-	Person string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`                // who revoked the token
-	TimeMs int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // filled in when the command is applied
-	// Locks the name out: all its tokens are refused, also later ones. The serial is empty.
-	WholeName     bool `protobuf:"varint,5,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
-	Undo          bool `protobuf:"varint,6,opt,name=undo,proto3" json:"undo,omitempty"` // with whole_name: the name is admitted again
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                             // of the token, if known
+	Person        string                 `protobuf:"bytes,3,opt,name=person,proto3" json:"person,omitempty"`                         // who revoked the token
+	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`          // filled in when the command is applied
+	WholeName     bool                   `protobuf:"varint,5,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"` // in place of a serial: all tokens of the name, also later ones
+	Undo          bool                   `protobuf:"varint,6,opt,name=undo,proto3" json:"undo,omitempty"`                            // with whole_name: the name is admitted again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3774,8 +3772,7 @@ func (x *Score) GetScore() float64 {
 	return 0
 }
 
-// Retired is the directory of a checkpoint that retention deletes. A worker may be told twice to
-// delete it.
+// Retired is a checkpoint's directory that retention deletes. A worker may be told so twice.
 type Retired struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
