@@ -18,7 +18,7 @@ func TestTowersOnGroceries(t *testing.T) {
 	dir, _ := runLocal(t, "../examples/programs/towers.yaml", "--set", "what.data="+data, "--set", "what.epochs=0",
 		"--set", "what.steps=20", "--set", "how.python="+python, "--set", "how.deadlines.hang=20s")
 	report := mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs")
-	if !strings.Contains(report, "Recall@10") || !strings.Contains(report, "popularity") {
+	if !strings.Contains(report, "towers_alone") || !strings.Contains(report, "tifu_knn") {
 		t.Errorf("evaluate printed\n%s", report)
 	}
 }
