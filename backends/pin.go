@@ -37,5 +37,7 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 			r.Log.Info(strings.TrimSpace(note))
 		}
 	}
-	return pins.Of(spec.What, from.URL, from.Step), err
+	pin := pins.Of(spec.What, from.URL, from.Step)
+	pin.Notes = strings.Join(m.Notes(), "\n")
+	return pin, err
 }

@@ -28,4 +28,5 @@ type Pin struct {
 	Start      Start  // for What
 	ResumeURL  string // checkpoint to continue from, or empty
 	ResumeStep ringleader.Step
+	Notes      string // what the user should know about the job, a line each
 }

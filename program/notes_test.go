@@ -35,13 +35,17 @@ func TestNotesOfPyTorch(t *testing.T) {
 		{fill(withModel, "m.tied = m[0].weight; m.first = m[0].weight.detach().clone()"), ""},
 		{"outside = nn.Linear(1, 1)\n" + fill(withLoss, "outside(inner(model, batch)[None])[0]"), "gives a gradient to outside.bias and 1 more"},
 		{"outside = nn.Linear(1, 1).requires_grad_(False)\n" + fill(withLoss, "inner(model, batch.requires_grad_()) * outside.weight.sum()"), ""},
+		{"late = [nn.Linear(1, 1, bias=False)]\ninner = loss\nloss = lambda m, x, step: (late[0] if step > 5 else abs)(inner(m, x)[None])[0]",
+			"gives a gradient to late[0].weight"},
 		{fill(withLoss, softmax+")"), "seems to return the mean"},
 		{fill(withLoss, softmax+", reduction='sum')"), ""},
+		{fill(withLoss, softmax+") # large"), "seems to return the mean"},
+		{fill(withLoss, softmax+", reduction='sum') # large"), ""},
 	} {
 		o := s.recipeOptions(readProgram(t, "base") + c.code)
 		var notes []string
 		o.Advise, o.Note = true, func(text string) { notes = append(notes, text) }
-		if strings.Contains(c.code, softmax) {
+		if strings.Contains(c.code, "# large") {
 			o.What.Shards, o.What.UsersPerShard = 1, 12
 		}
 		p, err := s.open(t, o)
@@ -66,6 +70,17 @@ gradient = lambda p, batch: (batch.sum(), {"a": p["stats"]["b"], "stats": {"b": 
 		if notes := open(t, o).Notes; len(notes) != min(len(want), 1) || !strings.Contains(strings.Join(notes, ""), want) {
 			t.Errorf("notes %q; want %q", notes, want)
 		}
+	}
+}
+
+func TestArraysInOneMemory(t *testing.T) {
+	o := optionsFor(pythontest.NumPy(t), regression+`
+W = np.ones((2, 3), np.float32)
+init = lambda config: {"embed": W, "apart": W.copy(), "unembed": W.T}
+gradient = lambda p, batch: (batch.sum(), p)`)
+	o.Advise = true
+	if notes := open(t, o).Notes; len(notes) != 1 || !strings.Contains(notes[0], "embed and unembed, which share their memory") {
+		t.Errorf("notes %q", notes)
 	}
 }
 
@@ -116,7 +131,7 @@ func TestWorkersCompareImports(t *testing.T) {
 	files := map[string]string{
 		"team/teamlib/__init__.py": "def late():\n    import helper\n", "team/teamlib/deep/ramp.py": "", "team/helper.py": "",
 		"site-packages/wheel_a.py": "import wheel_b\n", "site-packages/wheel_b.py": "", "site-packages/optional.py": "",
-		"site-packages/unused.py": "",
+		"site-packages/unused.py": "", "configs/base.py": "",
 	}
 	optionsWith := func(files map[string]string) Options {
 		root := t.TempDir()
@@ -124,7 +139,8 @@ func TestWorkersCompareImports(t *testing.T) {
 			noError(t, os.MkdirAll(filepath.Dir(root+"/"+name), 0o755))
 			noError(t, os.WriteFile(root+"/"+name, []byte(text), 0o644))
 		}
-		o := optionsFor(pythontest.NumPy(t), regression+"import teamlib, wheel_a\ndef export(params, folder):\n    import optional\n")
+		o := optionsFor(pythontest.NumPy(t), regression+"import teamlib, wheel_a\ndef export(params, folder):\n    import optional\n"+
+			"import importlib.util as u\nspec = u.spec_from_file_location('cfg', '"+root+"/configs/base.py')\nspec.loader.exec_module(u.module_from_spec(spec))\n")
 		o.Environment = append(o.Environment, "PYTHONPATH="+root+"/team:"+root+"/site-packages")
 		return o
 	}
@@ -134,6 +150,7 @@ func TestWorkersCompareImports(t *testing.T) {
 	for _, c := range []struct{ edited, removed, want string }{
 		{edited: "site-packages/unused.py"},
 		{edited: "team/teamlib/deep/ramp.py", want: "error: train.py: the package teamlib has other code on this worker"},
+		{edited: "configs/base.py", want: "error: train.py: the package cfg (base.py) has other code"},
 		{edited: "team/helper.py", want: "error: train.py: the package helper has other code"},
 		{edited: "site-packages/wheel_a.py", want: "error: train.py: the package wheel_a has other code"},
 		{edited: "site-packages/wheel_b.py", want: "note: train.py: the package wheel_b has other code"},

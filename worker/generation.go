@@ -223,6 +223,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	if tr.ValidUsers() > 0 {
 		g.replica.loss = tr.Loss() / float64(tr.ValidUsers())
 	} else if g.rank == 0 {
+		g.replica.note("a step has the count 0, and no loss; the loss that is shown is that of the last step with a count")
 		if g.uncounted++; g.uncounted&(g.uncounted-1) == 0 { // ever more rarely
 			g.agent.cfg.Log.Warn("nothing counts in this step: the count of each shard is 0, so it has no loss",
 				"job", g.assign.JobId, "step", g.replica.StateStep(), "such steps", g.uncounted)

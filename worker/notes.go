@@ -22,6 +22,10 @@ func (a *agent) newNoter(id ringleader.JobID) func(text string) {
 		}
 		sent[text] = true
 		a.cfg.Log.Info("note: "+text, "job", id)
-		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text}}})
+		a.sendNote(id, text)
 	}
+}
+
+func (a *agent) sendNote(id ringleader.JobID, text string) {
+	a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Noted{Noted: &rpcpb.Noted{JobId: string(id), Text: text}}})
 }

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
@@ -89,6 +90,9 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)
 	default:
 		return errors.New("this worker cannot check a job whose data digest was not submitted")
+	}
+	for note := range strings.Lines(pin.Notes) {
+		a.sendNote(ringleader.JobID(m.JobId), strings.TrimSpace(note))
 	}
 	pins.Report(pin, answer)
 	return err

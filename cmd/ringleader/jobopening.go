@@ -66,6 +66,11 @@ func (s *submitter) awaitOpening(ctx context.Context, submitted *submittedJob) e
 	})
 	switch {
 	case errors.Is(err, errOpened):
+		for _, e := range j.Events {
+			if e.GetDetail().GetKind() == history.KindNote {
+				fmt.Fprintln(s.warn, printable.Escape(e.Text))
+			}
+		}
 		return nil
 	case ctx.Err() != nil:
 		return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; job %s continues", j.Id))

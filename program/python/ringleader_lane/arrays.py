@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import math
 import mmap
 import sys
@@ -80,6 +81,9 @@ class ArrayProgram:
                     raise Refused(f"init returned {name} as {leaf.dtype}; want float32", "init")
         if not first:
             raise Refused("init returned no parameters; want a dict of float32 arrays", "init")
+        self.notes += (
+            note for note in note_shared(name_leaves(tree, "init"), first) if note not in self.notes
+        )
         self.form = map_leaves(tree, lambda name, leaf: TRAINED if name in first else leaf)
         self.shapes = {name: list(value.shape) for name, value in first.items()}
         return first
@@ -220,6 +224,18 @@ class ArrayProgram:
 
     def embed(self, function: str, argument: Any) -> Any:
         return numpy.asarray(self.functions.call(function, self.parameters, argument))
+
+
+def note_shared(leaves: Arrays, trained: Arrays) -> list[tuple[str, str]]:
+    """Names two parameters in one memory, which a loop of NumPy would update together."""
+    arrays = [(n, x) for n, x in leaves.items() if n in trained and isinstance(x, numpy.ndarray)]
+    arrays.sort(key=lambda named: named[1].ctypes.data)
+    text = "which share their memory, and the job trains them apart; want one array, used twice"
+    return [
+        ("init", f"init returned {a} and {b}, {text}")
+        for (a, x), (b, y) in itertools.pairwise(arrays)
+        if numpy.shares_memory(x, y)
+    ][:1]
 
 
 def stack_lists(tree: Any, any_type: bool = False) -> Any:

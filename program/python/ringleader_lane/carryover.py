@@ -30,6 +30,7 @@ class Fork:
         self.beginning = request["beginning"]  # None: the checkpoint does not record it
         self.notes: list[str] = []
         self.changed: list[str] = []  # settings, with their values
+        self.factors: list[str] = []  # by which training has moved rates
         self.kept: list[str] = []  # values that both training and the new job have changed
 
     def note(self, text: str, names: Iterable[str]) -> None:
@@ -42,6 +43,10 @@ class Fork:
         self.note("the fork changes {}", dict.fromkeys(self.changed))
         text = "the fork keeps {}: training has moved it, so its new first value has no effect"
         self.note(text, dict.fromkeys(self.kept))
+        text = (
+            "the fork multiplies the new rate by {}, as update or a metric had done in the source"
+        )
+        self.note(f"{text}, until update sets another", dict.fromkeys(self.factors))
         return self.notes
 
     def merge(self, now: Any, old: Any, new: Any, name: str = "") -> Any:
@@ -50,7 +55,7 @@ class Fork:
             return self.merge_mappings(now, old, new)
         if all(isinstance(x, (list, tuple)) and len(x) == len(now) for x in (now, old, new)):
             return type(now)(self.merge(*x, name) for x in zip(now, old, new, strict=True))
-        if is_same(old, new) or has_arrays(now):
+        if has_arrays(now) or (is_same(old, new) and (name != "lr" or is_same(now, old))):
             return now
         return self.merge_changed(now, old, new, name)
 
@@ -62,12 +67,20 @@ class Fork:
                 self.changed.append(f"{name} from {show(now)} to {show(new)}")
             return new
         if name == "lr":
-            return scale_rate(now, old, new)
+            return self.scale_rate(now, old, new)
         if not is_finite(old) or not is_finite(new):  # the best of no values, in another direction
             return new
         if shown:
             self.kept.append(f"{name} = {show(now)}")
         return now
+
+    def scale_rate(self, now: Any, old: Any, new: Any) -> Any:
+        """Keeps the factor by which a metric or the program's update has moved a rate."""
+        factor = float(now) / float(old) if old and now and new is not None else math.nan
+        if not math.isfinite(factor):
+            return now if is_same(old, new) else new
+        self.factors.append(f"{factor:.3g}")
+        return now if is_same(old, new) else new * factor
 
     def merge_mappings(self, now: dict[Any, Any], old: dict[Any, Any], new: dict[Any, Any]) -> Any:
         merged = now.copy()
@@ -85,12 +98,6 @@ class Fork:
 def refuse_fork(function: str, cause: str, want: str) -> Refused:
     text = f"{function} {cause}; want {want}, or --start-from for the weights alone"
     return Refused(text, function)
-
-
-def scale_rate(now: Any, old: Any, new: Any) -> Any:
-    """Keeps the factor by which a metric or the program's update has moved a rate."""
-    factor = float(now) / float(old) if old and now and new is not None else math.nan
-    return new * factor if math.isfinite(factor) else new
 
 
 def simplify(value: Any) -> Any:

@@ -11,12 +11,13 @@ import os
 import sys
 from collections.abc import Iterable, Iterator
 
-from .errors import MODULE, is_own
+from .errors import MODULE, Code, is_own
 from .messages import Import
 
 # Workers compare the versions and the first gradient of these libraries.
 COMPUTING = ("numpy", "torch", "torchgen", "functorch", "jax", "jaxlib")
 OF_PYTHON = ("__main__", "__mp_main__", MODULE, __package__, *sys.stdlib_module_names)
+STANDARD = os.path.join(os.path.dirname(os.__file__), "")
 WITHOUT_CODE = ("__pycache__", "tests")  # folders of a package
 
 
@@ -51,10 +52,25 @@ def read_code(place: str) -> Iterator[tuple[str, bytes]]:
 
 def hash_package(name: str) -> str:
     """Returns a hash of a package's code, or "" if this machine has no such package."""
-    digest, places = hashlib.sha256(), locate_package(name)
+    return hash_places(locate_package(name) if name.isidentifier() else [])
+
+
+def hash_places(places: list[str]) -> str:
+    digest = hashlib.sha256()
     for path, text in (found for place in places for found in read_code(place)):
         digest.update(f"{path}\0{len(text)}\0".encode(errors="replace") + text)
     return digest.hexdigest() if places else ""
+
+
+def describe_loose(name: str, path: str) -> dict[str, Import]:
+    """Describes a module that is being loaded, if no import statement would find it."""
+    if is_own(path) or is_installed(path) or path == Code.file or path.startswith(STANDARD):
+        return {}
+    package = name.partition(".")[0]
+    roots = (os.path.join(os.path.abspath(root), package) for root in sys.path)
+    if package in sys.modules and any(path.startswith(root) for root in roots):
+        return {}
+    return {f"{name} ({os.path.basename(path)})": {"hash": hash_places([path]), "direct": True}}
 
 
 def name_imports(text: bytes) -> Iterator[str]:

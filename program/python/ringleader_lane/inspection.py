@@ -65,6 +65,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         answer["imports"] = program.modules.list_imports(program.source)
         answer["notes"] = list_notes(program, shards, results)
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
+    answer["imports"].update(program.modules.loose)
     if request["advise"] or request["sample"]:
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)

@@ -11,7 +11,7 @@ from importlib.machinery import SourceFileLoader
 from types import CodeType
 
 from .errors import Code, Refused, is_own
-from .imports import list_imports
+from .imports import describe_loose, list_imports
 from .messages import Import
 
 
@@ -23,10 +23,12 @@ class Modules:
         self.file, self.submitted = file, submitted
         self.imported: dict[str, bytes] = {}  # by path
         self.before = set(sys.modules)
+        self.loose: dict[str, Import] = {}  # the modules that were loaded by their paths
         get_code = SourceFileLoader.get_code
 
         def check_and_get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
             self.check_module(os.path.abspath(loader.path))
+            self.loose.update(describe_loose(loader.name, os.path.abspath(loader.path)))
             return get_code(loader, name)
 
         SourceFileLoader.get_code = check_and_get_code  # type: ignore[assignment,method-assign]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import sys
@@ -24,15 +25,21 @@ def list_notes(
         "because the name may be that of a credential; pass the value in what.program.config"
         for name in sorted(program.withheld)
     ]
+    racing: set[str] = set()
+    for step in list_probed_steps(program):
+        probed: list[ShardRequest] = [{**shard, "step": step} for shard in shards]
+        with probe_program():
+            racing.update(list_racing_buffers(program, probed))
+            program.network.note_dropped(functools.partial(program.call_network, probed[0]))
     notes += [
         f"{find_function(file, function)}: {function} gives the buffer {name} another value in each "
         "shard, and a step keeps only that of the first shard; to learn from all examples, want a "
         "parameter, or a write in update"
-        for name in list_racing_buffers(program, shards)[:4]
+        for name in sorted(racing)[:4]
     ]
-    with probe_program():
-        program.network.note_dropped(lambda: program.call_network(shards[0]))
-    notes += [f"{find_function(file, at)}: {text}" for at, text in program.network.notes]
+    notes += [
+        f"{find_function(file, at)}: {text}" for at, text in dict.fromkeys(program.network.notes)
+    ]
     notes += filter(None, map(describe_hidden, list(sys.modules)))
     for name in ("optimizer", "update"):
         if program.functions.has(name) and not program.has_recipe:
@@ -51,6 +58,15 @@ def list_notes(
             "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"
         )
     return notes
+
+
+def list_probed_steps(program: Program) -> list[int]:
+    """A function that gets the step may do more after a warm-up."""
+    functions = program.functions
+    follows_step = {"step", "epoch"}.intersection(
+        functions.wanted.get(program.network.function, ())
+    )
+    return [0, functions.steps - 1] if follows_step and functions.steps > 1 else [0]
 
 
 @contextlib.contextmanager
@@ -99,5 +115,10 @@ def is_mean(program: Program, shard: ShardRequest) -> bool:
             ratio = (first + compute(indices[half:])) / whole.total
             if 1.15 < ratio <= 1.6:
                 return bool(compute(2 * indices[:half]) / first < 1.7)
+            if ratio <= 1.15 and len(indices) < 8:  # two halves of 2 have log 4, as the whole has
+                reseeded = program.compute_loss({**shard, "seed": shard["seed"] ^ 4}).total
+                return bool(
+                    reseeded == whole.total and 1 < compute(2 * indices) / whole.total < 1.7
+                )
             return bool(1.6 < ratio < 2.4)
     return False

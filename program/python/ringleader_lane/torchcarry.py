@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 from torch.optim.lr_scheduler import LRScheduler, ReduceLROnPlateau
 
 from .carryover import Fork, has_arrays, is_same, refuse_fork, show
+from .ratewriters import may_write_rates
 from .torchparts import Parts
 from .torchschedules import Replay, Scheduler, count_steps, takes_no_argument
 from .torchstates import (
@@ -47,8 +48,10 @@ class Learned(NamedTuple):
 class Carrier:
     """Makes the states that the parts of a forked job load."""
 
-    def __init__(self, parts: Parts, source: Source, fork: Fork, has_update: bool) -> None:
-        self.parts, self.source, self.fork, self.has_update = parts, source, fork, has_update
+    def __init__(self, parts: Parts, source: Source, fork: Fork, update: Any) -> None:
+        """update is the new program's function, or None."""
+        self.parts, self.source, self.fork, self.update = parts, source, fork, update
+        self.has_update = update is not None
         self.described = parts.describe()
         self.parameters = dict(parts.network.named_parameters())
         self.partners = self.pair_parts()  # for the name of a part, that of the source's part
@@ -185,12 +188,17 @@ class Carrier:
         is_unchanged = old is not None and is_same(old.states, new.states)
         for (path, s), state in zip(stepped.items(), new.states, strict=True):
             self.carried[path] = s.now if is_unchanged else extend_rates(state, s)
-        may_move = self.has_update or len(stepped) < len(schedulers) or not stepped
-        if old is not None and may_move and not self.dropped:
+        # The source's rate counts as learned only if the new job too can move it beside a schedule.
+        others = (type(x) for path, x in self.objects.items() if path not in stepped)
+        may_move = not self.dropped and (
+            len(stepped) < len(schedulers)
+            or may_write_rates([self.update, type(self.parts.network), *others])
+        )
+        if old is not None and may_move:
             return old.groups
         pairs = zip(fresh.groups, new.groups, strict=True)
         moved = {key for a, b in pairs for key in b if not is_same(a.get(key), b[key])}
-        return replay.explain_groups(began, present, moved)
+        return replay.explain_groups(began, present, moved, may_move)
 
     def count_new_steps(self, path: Path, scheduler: Scheduler) -> int:
         """Without update, the job steps each part, so the source need not tell how often."""

@@ -107,7 +107,8 @@ class TorchKeeper(Keeper):
         settings = carry_settings(now, new, old, self.network, fork)
         settings["stored"] = [*self.stored, *tensors]
         self.restore_model(State(tensors, {"settings": settings}))
-        Carrier(self.parts, source, fork, has_update).load_parts()
+        update = self.functions.module.update if has_update else None
+        Carrier(self.parts, source, fork, update).load_parts()
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
         return TensorTable(self.device, stored)

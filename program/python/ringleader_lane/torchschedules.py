@@ -155,16 +155,18 @@ class Replay:
                     raise refuse_fork("optimizer", cause, "the phases in a SequentialLR")
         return self.step_schedulers(counts)
 
-    def explain_groups(self, first: list[Group], now: list[Group], moved: set[str]) -> list[Group]:
+    def explain_groups(
+        self, first: list[Group], now: list[Group], moved: set[str], may_move: bool
+    ) -> list[Group]:
         """Returns old groups for a schedule that cannot be replayed: it has set what is there now.
 
-        A rate that has changed since the scheduler's last step is the exception.
+        With may_move, a rate that has changed since the scheduler's last step is the exception.
         """
         groups = [
             {**a, **{key: b[key] for key in (*SCHEDULED, *moved) if key in a and key in b}}
             for a, b in zip(first, now, strict=False)
         ]
-        states = (s.now for s in self.schedulers[-1:] if isinstance(s.now, dict))
+        states = (s.now for s in self.schedulers[-1:] if may_move and isinstance(s.now, dict))
         for group, rate in zip(groups, next(states, {}).get("_last_lr", ()), strict=False):
             group["lr"] = float(rate)
         return groups

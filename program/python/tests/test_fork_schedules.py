@@ -189,6 +189,34 @@ def test_fork_keeps_the_reductions_of_a_plateau(name: str) -> None:
     assert fork.rates == [pytest.approx(rates) for rates in run_loop(make(0.4), 30)[8:]]
 
 
+def set_rate(optimizer: Any, rate: float) -> None:
+    for group in optimizer.param_groups:
+        group["lr"] = rate
+
+
+def decay_by_hand(model: Any, parts: list[Any], step: int) -> None:
+    parts[0].step()
+    if step % 4 == 3:
+        set_rate(parts[0], rate_of(parts[0]) / 2)
+
+
+@pytest.mark.parametrize("name", ["none", "ExponentialLR", "LambdaLR"])
+def test_fork_drops_a_decay_that_the_new_update_lacks(name: str) -> None:
+    source = Job({**make_program(SCHEDULES["none"]), "update": decay_by_hand}, 12).train(12)
+    program = make_program(SCHEDULES[name], 0.05, every=1 if name == "none" else None)
+    assert Job(program, 20, source).train(20).rates == run_loop(program, 20)[12:]
+
+
+@pytest.mark.parametrize("rate", [0.1, 0.4])
+def test_fork_keeps_a_decay_by_hand(rate: float) -> None:
+    programs = [
+        {**make_program(SCHEDULES["none"], r), "update": decay_by_hand} for r in (0.1, rate)
+    ]
+    fork = Job(programs[1], 20, Job(programs[0], 12).train(10)).train(20)
+    assert fork.rates == run_loop(programs[1], 20)[10:]
+    assert "multiplies the new rate by 0.25" in fork.notes
+
+
 def test_fork_finds_a_scheduler_inside_of_a_part() -> None:
     class Trainer:
         def __init__(self, parts: list[Any]) -> None:
