@@ -32,6 +32,7 @@ func TestNotesOfPyTorch(t *testing.T) {
 		{fill(withModel, "m.register_buffer('calls', torch.zeros(1))") + fill(withLoss, "inner(model, batch) + 0 * model.calls.add_(1).sum()"), ""},
 		{fill(withModel, "m.rows = [m[0].weight.detach()[2:]]"), "model.rows[0] shares its memory with 0.weight"},
 		{fill(withModel, "m.table = m[2].bias.detach().numpy()"), "model.table shares its memory with 2.bias"},
+		{fill(withModel, "nn.utils.spectral_norm(m[0])"), ""},
 		{fill(withModel, "m.tied = m[0].weight; m.first = m[0].weight.detach().clone()"), ""},
 		{"outside = nn.Linear(1, 1)\n" + fill(withLoss, "outside(inner(model, batch)[None])[0]"), "gives a gradient to outside.bias and 1 more"},
 		{"outside = nn.Linear(1, 1).requires_grad_(False)\n" + fill(withLoss, "inner(model, batch.requires_grad_()) * outside.weight.sum()"), ""},

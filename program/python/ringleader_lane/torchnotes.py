@@ -23,7 +23,10 @@ class ArrayFinder(Survey):
         super().__init__(module.__file__ or "", layers.values())
         self.arrays: dict[str, Any] = {}
         for name, layer in layers.items():
-            own = {k: v for k, v in vars(layer).items() if k not in ("_parameters", "_buffers")}
+            # spectral_norm computes its weight anew before each call.
+            computed = (getattr(hook, "name", "") for hook in layer._forward_pre_hooks.values())
+            skipped = {"_parameters", "_buffers", *computed}
+            own = {k: v for k, v in vars(layer).items() if k not in skipped}
             self.add_all(f"{name}.", {**layer._parameters, **layer._buffers, **own})
         self.add_all("", vars(module))
 
@@ -75,8 +78,8 @@ def note_views(
             yield (
                 "model",
                 (
-                    f"{path} shares its memory with {name}, and will keep the first values while that "
-                    "changes; want the view made in loss, or one Parameter in both places"
+                    f"{path} shares its memory with {name}, and the job separates them, so one keeps its "
+                    "first values; want the view made in loss, or one Parameter in both places"
                 ),
             )
 
