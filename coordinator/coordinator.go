@@ -164,7 +164,9 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	rpcpb.RegisterAdmissionServiceServer(c.grpc, &admissionService{jobs: &service{c: c}})
 	rpcpb.RegisterStoreServiceServer(c.grpc, &storeService{jobs: &service{c: c}})
 	rpcpb.RegisterUpkeepServiceServer(c.grpc, &upkeepService{jobs: &service{c: c}})
-	rpcpb.RegisterProjectServiceServer(c.grpc, newProjectService(&c.cfg))
+	projects := newProjectService(&c.cfg)
+	rpcpb.RegisterProjectServiceServer(c.grpc, projects)
+	rpcpb.RegisterProjectDownloadServiceServer(c.grpc, projects)
 	c.running.Go(func() {
 		if err := c.grpc.Serve(c.gate.Listener(identity.GRPC)); err != nil && c.ctx.Err() == nil {
 			c.cancel(fmt.Errorf("serve gRPC: %w", err))

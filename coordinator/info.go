@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
@@ -16,7 +17,11 @@ func (l *leadership) describeJob(j *logpb.Job) *rpcpb.JobInfo {
 	for _, g := range j.Generations {
 		i.Generations = append(i.Generations, describeGeneration(g))
 	}
-	for _, c := range state.ListCheckpoints(j) {
+	own := state.ListCheckpoints(j)
+	if i.Best != nil && !slices.ContainsFunc(own, func(c *logpb.Checkpoint) bool { return c.Step == i.Best.Step }) {
+		i.Checkpoints = append(i.Checkpoints, i.Best) // inherited, and so older than the others
+	}
+	for _, c := range own {
 		if c.Refused == "" {
 			i.Checkpoints = append(i.Checkpoints, describeCheckpoint(c))
 		}
@@ -72,7 +77,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}
 	}
-	if c := state.BestCheckpoint(j); c != nil {
+	if c := l.findBest(j); c != nil {
 		i.Best = describeCheckpoint(c)
 	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())

@@ -30,9 +30,10 @@ const (
 	uploadLimit = 30 * time.Minute
 )
 
-// projectService implements rpcpb.ProjectServiceServer.
+// projectService implements rpcpb.ProjectServiceServer and rpcpb.ProjectDownloadServiceServer.
 type projectService struct {
 	rpcpb.UnimplementedProjectServiceServer
+	rpcpb.UnimplementedProjectDownloadServiceServer
 	cfg     *Config
 	uploads *uploads.Queue
 }

@@ -19,7 +19,7 @@ import (
 var archiveURL = regexp.MustCompile(`^(.*/)([0-9a-f]{32})/([0-9a-f]{64}\.zip)$`)
 
 // ReadProject implements the service.
-func (s *projectService) ReadProject(req *rpcpb.ReadProjectRequest, stream rpcpb.ProjectService_ReadProjectServer) error {
+func (s *projectService) ReadProject(req *rpcpb.ReadProjectRequest, stream rpcpb.ProjectDownloadService_ReadProjectServer) error {
 	ctx := stream.Context()
 	own, parts := projectFolder(ctx, s.cfg.Stores), archiveURL.FindStringSubmatch(req.Url)
 	if s.cfg.Stores == "" || s.cfg.OpenStore == nil || parts == nil || parts[1] != own[:strings.LastIndex(own, "/")+1] {

@@ -75,6 +75,30 @@ func (l *leadership) listDeletable(j *logpb.Job, retired []string) []string {
 	return append(retired, l.listOutdated(j, inUse)...)
 }
 
+// listInherited returns the checkpoints that earlier submissions of the same run have in the job's
+// store.
+func (l *leadership) listInherited(j *logpb.Job) (inherited []*logpb.Checkpoint) {
+	for _, other := range l.listStoreMates(j) {
+		// Scores of another metric do not say which checkpoints are best.
+		ranked := j.Demand.KeepBest == 0 ||
+			other.Metric.GetName() == j.Metric.GetName() && other.Metric.GetLowest() == j.Metric.GetLowest()
+		if ranked && state.Ended(other) && other.Owner == j.Owner && other.Demand.JobDigest == j.Demand.JobDigest {
+			inherited = append(inherited, other.Checkpoints...)
+		}
+	}
+	return inherited
+}
+
+// findBest returns the checkpoint that keep_best keeps first, or nil. A resumed job may have it
+// from an earlier submission.
+func (l *leadership) findBest(j *logpb.Job) *logpb.Checkpoint {
+	if j.Demand.KeepBest == 0 || j.ResumeUrl == "" || state.IsArchived(j) {
+		return state.BestCheckpoint(j)
+	}
+	before := slices.DeleteFunc(l.listInherited(j), func(c *logpb.Checkpoint) bool { return c.Step > j.ResumeStep })
+	return state.BestCheckpoint(j, before...)
+}
+
 // listOutdated returns the directories of checkpoints that earlier submissions of the same run have
 // left in the job's store and that the job's retention does not keep. It returns each of them once
 // in a generation. Jobs that this cluster has trained have scores. The list of the submission also
@@ -91,15 +115,8 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 			run = append(run, c)
 		}
 	}
-	for _, other := range l.listStoreMates(j) {
-		// Scores of another metric do not say which checkpoints are best.
-		ranked := j.Demand.KeepBest == 0 ||
-			other.Metric.GetName() == j.Metric.GetName() && other.Metric.GetLowest() == j.Metric.GetLowest()
-		if ranked && state.Ended(other) && other.Owner == j.Owner && other.Demand.JobDigest == j.Demand.JobDigest {
-			for _, c := range other.Checkpoints {
-				add(c)
-			}
-		}
+	for _, c := range l.listInherited(j) {
+		add(c)
 	}
 	if j.Demand.KeepBest == 0 { // the list has no scores, and one of them may be the best
 		for _, c := range j.Earlier {

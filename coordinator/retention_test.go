@@ -42,6 +42,34 @@ func TestRetentionContinuesAfterResume(t *testing.T) {
 	})
 }
 
+// TestBestOfAResumedRun: the job shows the checkpoint that its retention keeps.
+func TestBestOfAResumedRun(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		w, last := c.startWorker("w"), new(rpcpb.JobInfo)
+		request := &rpcpb.SubmitJobRequest{Spec: newSpec(t, func(s *job.Spec) {
+			inOneStore(s)
+			s.How.Checkpoint.Every, s.How.Checkpoint.Keep, s.How.Checkpoint.KeepBest, s.How.Evaluate.Every = 10, 1, 1, 10
+		})}
+		for _, step := range []int64{10, 20} {
+			j, err := c.tool.Submit(t.Context(), request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			a := w.waitForAssign()
+			w.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: &rpcpb.Evaluated{
+				JobId: j.Id, Generation: a.Generation, Step: step, Score: new(float64(-step)), Metric: &rpcpb.Metric{Name: "auc"}}}})
+			commitCheckpoint(a, step, "d", false, false, w)
+			c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+			w.reportLeft(a, step, rpcpb.LeftReason_LEFT_REASON_PLANNED, "", "")
+			last = c.waitForState(j.Id, rpcpb.JobState_JOB_STATE_CANCELLED)
+			request.ResumeUrl, request.ResumeStep = "/store/"+last.Checkpoints[0].Directory, step
+		}
+		if last.Best.GetStep() != 10 || len(last.Checkpoints) != 2 || last.Checkpoints[1].Step != 20 {
+			t.Errorf("best %v of %v; want that of step 10, and the job's own", last.Best, last.Checkpoints)
+		}
+	})
+}
+
 // TestRetentionComparesOneMetric: an earlier submission's checkpoint with a lower score is deleted
 // only if its score is of the same metric.
 func TestRetentionComparesOneMetric(t *testing.T) {

@@ -80,7 +80,7 @@ func (c *Client) ReadProject(ctx context.Context, url string, to io.Writer) erro
 	}
 	ctx, silence, stop := boundSilence(ctx, storeSilence)
 	defer stop()
-	stream, err := rpcpb.NewProjectServiceClient(conn).ReadProject(ctx, &rpcpb.ReadProjectRequest{Url: url})
+	stream, err := rpcpb.NewProjectDownloadServiceClient(conn).ReadProject(ctx, &rpcpb.ReadProjectRequest{Url: url})
 	for err == nil {
 		var part *rpcpb.ReadProjectResponse
 		silence.Reset(storeSilence)

@@ -18,8 +18,9 @@ func compareScores(a, b *logpb.Checkpoint) int {
 }
 
 // BestCheckpoint returns the checkpoint that keep_best keeps first, or nil if none has a score.
-func BestCheckpoint(j *logpb.Job) (best *logpb.Checkpoint) {
-	for _, c := range ListCheckpoints(j) {
+// It also considers the checkpoints that the job has inherited.
+func BestCheckpoint(j *logpb.Job, inherited ...*logpb.Checkpoint) (best *logpb.Checkpoint) {
+	for _, c := range slices.Concat(ListCheckpoints(j), inherited) {
 		if c.Refused == "" && c.Score != nil && (best == nil || compareScores(c, best) < 0) {
 			best = c
 		}

@@ -25,9 +25,9 @@ var permissions = map[string][]Role{
 	rpcpb.AdmissionService_ChooseCheckpoint_FullMethodName: {Submitter, Admin},
 	rpcpb.AdmissionService_CheckJob_FullMethodName:         {Submitter, Admin},
 
-	rpcpb.ProjectService_FindProject_FullMethodName:  {Submitter, Admin},
-	rpcpb.ProjectService_ReadProject_FullMethodName:  {Submitter, Admin},
-	rpcpb.ProjectService_StoreProject_FullMethodName: {Submitter, Admin},
+	rpcpb.ProjectService_FindProject_FullMethodName:         {Submitter, Admin},
+	rpcpb.ProjectDownloadService_ReadProject_FullMethodName: {Submitter, Admin},
+	rpcpb.ProjectService_StoreProject_FullMethodName:        {Submitter, Admin},
 
 	rpcpb.UpkeepService_PlanDeletion_FullMethodName: {Submitter, Admin},
 	rpcpb.UpkeepService_DeleteJobs_FullMethodName:   {Submitter, Admin},

@@ -314,10 +314,11 @@ const file_rpcpb_project_proto_rawDesc = "" +
 	"\x12ReadProjectRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\")\n" +
 	"\x13ReadProjectResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xb1\x02\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xd1\x01\n" +
 	"\x0eProjectService\x12\\\n" +
 	"\vFindProject\x12%.ringleader.rpc.v1.FindProjectRequest\x1a&.ringleader.rpc.v1.FindProjectResponse\x12a\n" +
-	"\fStoreProject\x12&.ringleader.rpc.v1.StoreProjectRequest\x1a'.ringleader.rpc.v1.StoreProjectResponse(\x01\x12^\n" +
+	"\fStoreProject\x12&.ringleader.rpc.v1.StoreProjectRequest\x1a'.ringleader.rpc.v1.StoreProjectResponse(\x012x\n" +
+	"\x16ProjectDownloadService\x12^\n" +
 	"\vReadProject\x12%.ringleader.rpc.v1.ReadProjectRequest\x1a&.ringleader.rpc.v1.ReadProjectResponse0\x01B2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
 
 var (
@@ -344,10 +345,10 @@ var file_rpcpb_project_proto_goTypes = []any{
 var file_rpcpb_project_proto_depIdxs = []int32{
 	0, // 0: ringleader.rpc.v1.ProjectService.FindProject:input_type -> ringleader.rpc.v1.FindProjectRequest
 	2, // 1: ringleader.rpc.v1.ProjectService.StoreProject:input_type -> ringleader.rpc.v1.StoreProjectRequest
-	4, // 2: ringleader.rpc.v1.ProjectService.ReadProject:input_type -> ringleader.rpc.v1.ReadProjectRequest
+	4, // 2: ringleader.rpc.v1.ProjectDownloadService.ReadProject:input_type -> ringleader.rpc.v1.ReadProjectRequest
 	1, // 3: ringleader.rpc.v1.ProjectService.FindProject:output_type -> ringleader.rpc.v1.FindProjectResponse
 	3, // 4: ringleader.rpc.v1.ProjectService.StoreProject:output_type -> ringleader.rpc.v1.StoreProjectResponse
-	5, // 5: ringleader.rpc.v1.ProjectService.ReadProject:output_type -> ringleader.rpc.v1.ReadProjectResponse
+	5, // 5: ringleader.rpc.v1.ProjectDownloadService.ReadProject:output_type -> ringleader.rpc.v1.ReadProjectResponse
 	3, // [3:6] is the sub-list for method output_type
 	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
@@ -368,7 +369,7 @@ func file_rpcpb_project_proto_init() {
 			NumEnums:      0,
 			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_rpcpb_project_proto_goTypes,
 		DependencyIndexes: file_rpcpb_project_proto_depIdxs,

@@ -24,7 +24,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ProjectService_FindProject_FullMethodName  = "/ringleader.rpc.v1.ProjectService/FindProject"
 	ProjectService_StoreProject_FullMethodName = "/ringleader.rpc.v1.ProjectService/StoreProject"
-	ProjectService_ReadProject_FullMethodName  = "/ringleader.rpc.v1.ProjectService/ReadProject"
 )
 
 // ProjectServiceClient is the client API for ProjectService service.
@@ -38,8 +37,6 @@ type ProjectServiceClient interface {
 	FindProject(ctx context.Context, in *FindProjectRequest, opts ...grpc.CallOption) (*FindProjectResponse, error)
 	// StoreProject checks a project and stores it, whole or not at all.
 	StoreProject(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[StoreProjectRequest, StoreProjectResponse], error)
-	// ReadProject streams a stored project to the person who has uploaded it, or to an administrator.
-	ReadProject(ctx context.Context, in *ReadProjectRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadProjectResponse], error)
 }
 
 type projectServiceClient struct {
@@ -73,25 +70,6 @@ func (c *projectServiceClient) StoreProject(ctx context.Context, opts ...grpc.Ca
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectService_StoreProjectClient = grpc.ClientStreamingClient[StoreProjectRequest, StoreProjectResponse]
 
-func (c *projectServiceClient) ReadProject(ctx context.Context, in *ReadProjectRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadProjectResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &ProjectService_ServiceDesc.Streams[1], ProjectService_ReadProject_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[ReadProjectRequest, ReadProjectResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type ProjectService_ReadProjectClient = grpc.ServerStreamingClient[ReadProjectResponse]
-
 // ProjectServiceServer is the server API for ProjectService service.
 // All implementations must embed UnimplementedProjectServiceServer
 // for forward compatibility.
@@ -103,8 +81,6 @@ type ProjectServiceServer interface {
 	FindProject(context.Context, *FindProjectRequest) (*FindProjectResponse, error)
 	// StoreProject checks a project and stores it, whole or not at all.
 	StoreProject(grpc.ClientStreamingServer[StoreProjectRequest, StoreProjectResponse]) error
-	// ReadProject streams a stored project to the person who has uploaded it, or to an administrator.
-	ReadProject(*ReadProjectRequest, grpc.ServerStreamingServer[ReadProjectResponse]) error
 	mustEmbedUnimplementedProjectServiceServer()
 }
 
@@ -120,9 +96,6 @@ func (UnimplementedProjectServiceServer) FindProject(context.Context, *FindProje
 }
 func (UnimplementedProjectServiceServer) StoreProject(grpc.ClientStreamingServer[StoreProjectRequest, StoreProjectResponse]) error {
 	return status.Error(codes.Unimplemented, "method StoreProject not implemented")
-}
-func (UnimplementedProjectServiceServer) ReadProject(*ReadProjectRequest, grpc.ServerStreamingServer[ReadProjectResponse]) error {
-	return status.Error(codes.Unimplemented, "method ReadProject not implemented")
 }
 func (UnimplementedProjectServiceServer) mustEmbedUnimplementedProjectServiceServer() {}
 func (UnimplementedProjectServiceServer) testEmbeddedByValue()                        {}
@@ -170,17 +143,6 @@ func _ProjectService_StoreProject_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectService_StoreProjectServer = grpc.ClientStreamingServer[StoreProjectRequest, StoreProjectResponse]
 
-func _ProjectService_ReadProject_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(ReadProjectRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(ProjectServiceServer).ReadProject(m, &grpc.GenericServerStream[ReadProjectRequest, ReadProjectResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type ProjectService_ReadProjectServer = grpc.ServerStreamingServer[ReadProjectResponse]
-
 // ProjectService_ServiceDesc is the grpc.ServiceDesc for ProjectService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -199,9 +161,116 @@ var ProjectService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _ProjectService_StoreProject_Handler,
 			ClientStreams: true,
 		},
+	},
+	Metadata: "rpcpb/project.proto",
+}
+
+const (
+	ProjectDownloadService_ReadProject_FullMethodName = "/ringleader.rpc.v1.ProjectDownloadService/ReadProject"
+)
+
+// ProjectDownloadServiceClient is the client API for ProjectDownloadService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ProjectDownloadService gives the projects of ProjectService back.
+type ProjectDownloadServiceClient interface {
+	// ReadProject streams a stored project to the person who has uploaded it, or to an administrator.
+	ReadProject(ctx context.Context, in *ReadProjectRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadProjectResponse], error)
+}
+
+type projectDownloadServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewProjectDownloadServiceClient(cc grpc.ClientConnInterface) ProjectDownloadServiceClient {
+	return &projectDownloadServiceClient{cc}
+}
+
+func (c *projectDownloadServiceClient) ReadProject(ctx context.Context, in *ReadProjectRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadProjectResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ProjectDownloadService_ServiceDesc.Streams[0], ProjectDownloadService_ReadProject_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReadProjectRequest, ReadProjectResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ProjectDownloadService_ReadProjectClient = grpc.ServerStreamingClient[ReadProjectResponse]
+
+// ProjectDownloadServiceServer is the server API for ProjectDownloadService service.
+// All implementations must embed UnimplementedProjectDownloadServiceServer
+// for forward compatibility.
+//
+// ProjectDownloadService gives the projects of ProjectService back.
+type ProjectDownloadServiceServer interface {
+	// ReadProject streams a stored project to the person who has uploaded it, or to an administrator.
+	ReadProject(*ReadProjectRequest, grpc.ServerStreamingServer[ReadProjectResponse]) error
+	mustEmbedUnimplementedProjectDownloadServiceServer()
+}
+
+// UnimplementedProjectDownloadServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedProjectDownloadServiceServer struct{}
+
+func (UnimplementedProjectDownloadServiceServer) ReadProject(*ReadProjectRequest, grpc.ServerStreamingServer[ReadProjectResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReadProject not implemented")
+}
+func (UnimplementedProjectDownloadServiceServer) mustEmbedUnimplementedProjectDownloadServiceServer() {
+}
+func (UnimplementedProjectDownloadServiceServer) testEmbeddedByValue() {}
+
+// UnsafeProjectDownloadServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ProjectDownloadServiceServer will
+// result in compilation errors.
+type UnsafeProjectDownloadServiceServer interface {
+	mustEmbedUnimplementedProjectDownloadServiceServer()
+}
+
+func RegisterProjectDownloadServiceServer(s grpc.ServiceRegistrar, srv ProjectDownloadServiceServer) {
+	// If the following call panics, it indicates UnimplementedProjectDownloadServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ProjectDownloadService_ServiceDesc, srv)
+}
+
+func _ProjectDownloadService_ReadProject_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReadProjectRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ProjectDownloadServiceServer).ReadProject(m, &grpc.GenericServerStream[ReadProjectRequest, ReadProjectResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ProjectDownloadService_ReadProjectServer = grpc.ServerStreamingServer[ReadProjectResponse]
+
+// ProjectDownloadService_ServiceDesc is the grpc.ServiceDesc for ProjectDownloadService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ProjectDownloadService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ringleader.rpc.v1.ProjectDownloadService",
+	HandlerType: (*ProjectDownloadServiceServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "ReadProject",
-			Handler:       _ProjectService_ReadProject_Handler,
+			Handler:       _ProjectDownloadService_ReadProject_Handler,
 			ServerStreams: true,
 		},
 	},
