@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"regexp"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -78,4 +81,24 @@ func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
 	if len(j.Spec) > 0 && (caller.Role == identity.Viewer || caller.Role == identity.Submitter && caller.Name != j.Owner) {
 		j.Spec = secretField.ReplaceAll([]byte(printable.HideCredentials(string(j.Spec))), []byte("${1}"+printable.Hidden))
 	}
+}
+
+// refuseCredentials keeps the credentials in the places of a submission out of the log.
+// job.Spec.Validate cannot do so, because it must accept the jobs that are stored.
+func refuseCredentials(spec *job.Spec, req *rpcpb.SubmitJobRequest) error {
+	for _, p := range []struct{ field, url string }{
+		{"how.store", spec.How.Store}, {"how.store", req.StorePlace}, {"resume", req.ResumeUrl},
+		{"what.data", spec.What.Data}, {"what.start.from", spec.What.Start.From},
+		{"what.program.archive", spec.What.Program.Archive},
+	} {
+		_, rest, _ := strings.Cut(p.url, "://")
+		// A slash in a password ends the host early. No bucket has a colon in its name.
+		host, _, _ := strings.Cut(rest, "/")
+		hasLogin := strings.ContainsAny(host, ":@") && strings.Contains(rest, "@")
+		if hasLogin || printable.HideCredentials(p.url) != p.url {
+			return fmt.Errorf("%s has a user, password or signature in its URL, which would be stored with the job; "+
+				"want s3://BUCKET/PREFIX, and the credentials in the environment of each worker", p.field)
+		}
+	}
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -65,4 +67,37 @@ func TestNoOneSeesCredentialsInEvents(t *testing.T) {
 	if got := j.String(); strings.Count(got, "****@index") != 3 {
 		t.Error(got)
 	}
+}
+
+func TestPlacesHaveNoCredentials(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		for url, want := range map[string]codes.Code{
+			"s3://key:hunter2/a+b@bucket/run":                  codes.InvalidArgument,
+			"s3://key:12/hunter2@bucket/run":                   codes.InvalidArgument,
+			"s3://key:/hunter2@bucket":                         codes.InvalidArgument,
+			"s3://bucket/run?X-Amz-Signature=hunter2":          codes.InvalidArgument,
+			"s3://bucket/run?a=1&X-Amz-Security-Token=hunter2": codes.InvalidArgument,
+			"s3://bucket/ada@example.org/12:00/why?lr=1":       codes.OK,
+			"file:///runs/ada@example.org/12:00":               codes.OK,
+		} {
+			for field, set := range map[string]func(*job.Spec){
+				"how.store":       func(s *job.Spec) { s.How.Store = url },
+				"what.data":       func(s *job.Spec) { s.What.Data = url },
+				"what.start.from": func(s *job.Spec) { s.What.Start.From = url },
+				"resume":          func(*job.Spec) {},
+			} {
+				req := &rpcpb.SubmitJobRequest{Spec: newSpec(t, set), Unpinned: true}
+				if field == "resume" {
+					req.ResumeUrl = url
+				}
+				j, err := c.tool.Submit(t.Context(), req)
+				c.wantCode(field+" "+url, want, err)
+				if err == nil {
+					c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+				} else if !strings.Contains(err.Error(), field+" has") || strings.Contains(err.Error(), "hunter2") {
+					t.Errorf("%s %s: %v; want the field without its value", field, url, err)
+				}
+			}
+		}
+	})
 }

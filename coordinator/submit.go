@@ -56,7 +56,7 @@ type submission struct {
 func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry bool) (*rpcpb.SubmitJobResponse, error) {
 	spec, err := readSpec(req.Spec, req.Unpinned)
 	if err = errors.Join(err, checkText("key", req.Key, maxName), checkText("resume URL", req.ResumeUrl, maxURL),
-		checkText("place of the store", req.StorePlace, maxURL)); err != nil {
+		checkText("place of the store", req.StorePlace, maxURL), refuseCredentials(&spec, req)); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if err := checkProject(ctx, &spec.What.Program, s.c.cfg.Stores, req.Unpinned); err != nil {
