@@ -49,7 +49,10 @@ func (c *Coordinator) newGuard(v state.View, caller identity.Caller) claim.Guard
 		return c.cfg.OpenStore(ctx, url)
 	}
 	known := knownStores{v, stores, stores.Resolve()}
-	return claim.Guard{Person: describePerson(v, caller), Stores: stores, Open: open, Recall: known.recallClaims}
+	return claim.Guard{
+		Person: describePerson(v, caller), Stores: stores, Private: []string{c.cfg.Dir, c.cfg.Keys.Path()},
+		Open: open, Recall: known.recallClaims,
+	}
 }
 
 // admitPlaces checks the places of a new job, chooses its sources, and completes its entry.

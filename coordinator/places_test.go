@@ -205,3 +205,15 @@ func TestRetentionSparesOtherPeople(t *testing.T) {
 		}
 	})
 }
+
+func TestDirectoryOfCoordinatorIsPrivate(t *testing.T) {
+	testStores(t, 1, func(_ *testing.T, c *cluster, _ string) {
+		bob, _ := c.person(identity.Submitter, "bob", "")
+		inside := c.waitForLeader().cfg.Dir + "/run"
+		for _, p := range []places{{store: inside}, {resume: inside}, {start: inside}} {
+			_, err := c.submitAt(bob, p, true)
+			c.wantCode(p, codes.PermissionDenied, err)
+		}
+		c.mustSubmitAt(c.tool, places{store: inside})
+	})
+}

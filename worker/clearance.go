@@ -44,7 +44,7 @@ func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb
 func (a *agent) claimStore(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
 	guard := claim.Guard{
 		Person: claim.Person{Name: c.Holder.GetOwner(), Limited: c.Limited, Team: c.Team},
-		Stores: place.Of(c.Stores), Open: a.cfg.OpenStore,
+		Stores: place.Of(c.Stores), Private: a.cfg.Private, Open: a.cfg.OpenStore,
 	}
 	named := claim.Places{Store: spec.How.Store}
 	if !c.Stored {

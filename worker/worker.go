@@ -62,6 +62,8 @@ type Config struct {
 	// CheckStore returns an error that wraps checkpoints.ErrOtherJob if the job's store has the
 	// checkpoints of another job. nil: the worker claims only stores without checkpoints.
 	CheckStore func(ctx context.Context, spec job.Spec) error
+	// Private are the worker's own folders and secret files, which submitters' jobs may not name.
+	Private []string
 	// NoPrograms tells the leader that OpenSource refuses jobs with a what.program; optional.
 	NoPrograms bool
 	// versions of the libraries that decide bits, for manifests; optional

@@ -143,6 +143,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	cfg.CheckStore, cfg.LearnStores = confined.CheckStore, hideStores(confined.Sandbox)
+	cfg.Private = w.listPrivate()
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}

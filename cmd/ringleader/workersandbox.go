@@ -51,12 +51,23 @@ func (w *workerFlags) openSandbox(log *slog.Logger) (*sandbox.Sandbox, error) {
 	}
 	box := sandbox.New(sandbox.Config{
 		User: w.programUser(), Allow: s.allow, Spare: cmp.Or(w.cache, w.dir), Environment: os.Environ(),
-		Hide: append([]string{w.cluster.tokenFile, w.metrics.passwordFile, w.dir, w.cache}, s.hide...),
+		Hide: append(w.listOwn(), s.hide...),
 	})
 	if box.Closes(sandbox.SharedMemory) {
 		log.Warn("programs cannot use " + sandbox.SharedMemory + ", which multiprocessing needs, because a hidden path lies in it; move --dir, --cache and --token-file elsewhere")
 	}
 	return box, nil
+}
+
+// listOwn returns the files and folders that flags give to the worker. Some may be empty.
+func (w *workerFlags) listOwn() []string {
+	return []string{w.cluster.tokenFile, w.metrics.passwordFile, w.dir, w.cache}
+}
+
+// listPrivate returns the places that submitters may not name. Those of --sandbox-hide are not
+// among them, because that flag also hides stores and data sets.
+func (w *workerFlags) listPrivate() []string {
+	return append(w.listOwn(), sandbox.FindCredentials(os.Environ())...)
 }
 
 // hideStores returns a function that hides a folder of stores. Programs have no keys for S3.

@@ -17,7 +17,10 @@ import (
 type Guard struct {
 	Person
 	Stores place.Place // the coordinators' --stores, or zero
-	Open   func(ctx context.Context, url string) (checkpoints.Store, error)
+	// Private are the files and folders of this process: its directory and its secrets. They may be
+	// relative, or empty.
+	Private []string
+	Open    func(ctx context.Context, url string) (checkpoints.Store, error)
 	// Recall returns what the coordinators remember of the store at a place, or with below of those
 	// below it. A claim file takes precedence. nil: the guard lists the files below a place
 	// instead.
@@ -82,6 +85,9 @@ func (g Guard) checkUse(ctx context.Context, url string, u use, v *Verdict) erro
 		if err := g.checkReserved(p, u, roots); err != nil {
 			return err
 		}
+	}
+	if err := g.checkPrivate(named, u); err != nil {
+		return err
 	}
 	if u != writing && !slices.ContainsFunc(spellings, func(p place.Place) bool { return p.Within(g.Stores) }) {
 		return nil // files elsewhere are shared by all who can name them

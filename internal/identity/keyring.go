@@ -74,6 +74,9 @@ func Open(path string, log *slog.Logger) (*Keyring, error) {
 // Warning describes unsafe permissions of the token file. It is empty if they are safe.
 func (k *Keyring) Warning() string { return k.warning }
 
+// Path returns the token file, or "" if the secrets were given.
+func (k *Keyring) Path() string { return k.path }
+
 // String says where the secrets are from, and none of them.
 func (k *Keyring) String() string { return "keyring " + k.path }
 

@@ -18,7 +18,7 @@ import (
 type Config struct {
 	User string // runs the commands, which only root can choose; empty: the user of this process
 	// Commands can neither read nor change these files and folders, which need not exist yet. The
-	// usual places of credentials are hidden too: see findCredentials.
+	// usual places of credentials are hidden too: see FindCredentials.
 	Hide []string
 	// All commands may read and change these paths, also if they lie below hidden ones.
 	Allow       []string
@@ -165,7 +165,7 @@ func (s *Sandbox) Closes(dir string) bool {
 func (s *Sandbox) findHidden() *hiddenSet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	present := slices.DeleteFunc(append(s.listRoots(), findCredentials(s.config.Environment)...), func(path string) bool {
+	present := slices.DeleteFunc(append(s.listRoots(), FindCredentials(s.config.Environment)...), func(path string) bool {
 		_, err := os.Lstat(path)
 		return err != nil // to hide it would needlessly close its parent to new files
 	})

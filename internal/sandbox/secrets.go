@@ -24,9 +24,9 @@ func IsSecret(entry string) bool {
 	return slices.ContainsFunc(secrets, func(part string) bool { return strings.Contains(name, part) })
 }
 
-// findCredentials returns the usual places of credentials for a process with this environment. They
+// FindCredentials returns the usual places of credentials for a process with this environment. They
 // need not exist.
-func findCredentials(environment []string) []string {
+func FindCredentials(environment []string) []string {
 	places := []string{
 		"/etc/ringleader", "/run/credentials", // systemd
 		"/run/secrets", "/var/run/secrets", // Docker and Kubernetes
