@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import copy
 import functools
+import operator
 from collections.abc import Callable, Sequence
 from numbers import Number
 from types import ModuleType
+from typing import Any
 
 from .batches import Batch
 from .errors import refuse_global
@@ -65,7 +67,7 @@ def read_past_caches(
     a batch does not depend on what was read before, unlike with a vocabulary that grows.
     """
     first = checksum_globals(module)
-    saved = {name: copy_container(getattr(module, name)) for name in first}
+    restore_globals = save_globals(module)
     batches = [read(shard) for shard in shards]
     filled = checksum_globals(module)
     changed = [name for name in filled if filled[name] != first.get(name)]
@@ -77,11 +79,33 @@ def read_past_caches(
         if value != filled.get(name):
             raise refuse_global(function, name)
     for shard, want in zip(shards[1:], found[1:], strict=True):
-        vars(module).update({n: copy_container(saved[n]) for n in changed if n in saved})
+        restore_globals()
         if checksum(read(shard)) != want:
             raise refuse_global(function, changed[0])
     return batches
 
 
-def copy_container(value: object) -> object:
-    return copy.copy(value) if isinstance(value, (dict, list, set)) else value
+def save_globals(module: ModuleType) -> Callable[[], None]:
+    """Returns a function that gives all globals their present values, and containers their parts.
+
+    A cache may span several variables, and a checksum does not see a change of each: it knows only
+    the classes of the program's objects.
+    """
+    bound = {name: value for name, value in vars(module).items() if not name.startswith("__")}
+    containers = [(v, copy.copy(v)) for v in bound.values() if isinstance(v, (dict, list, set))]
+
+    def restore() -> None:
+        vars(module).update(bound)
+        for container, saved in containers:
+            if has_same_parts(container, saved):
+                continue
+            container.clear()
+            (container.extend if isinstance(container, list) else container.update)(saved)
+
+    return restore
+
+
+def has_same_parts(a: Any, b: Any) -> bool:
+    if len(a) != len(b) or not all(map(operator.is_, a, b)):
+        return False
+    return not isinstance(a, dict) or all(map(operator.is_, a.values(), b.values()))
