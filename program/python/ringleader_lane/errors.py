@@ -38,11 +38,11 @@ class Refused(Exception):
 
 
 class ExampleError(Exception):
-    """The data set has raised an error. which names the examples that were asked for."""
+    """The data set or collate has raised an error. which names the examples."""
 
-    def __init__(self, which: str, cause: Exception) -> None:
+    def __init__(self, which: str, cause: Exception, activity: str = "reading") -> None:
         super().__init__(which)
-        self.which, self.cause = which, cause
+        self.which, self.cause, self.activity = which, cause, activity
 
 
 def list_some(values: Sequence[Any]) -> str:
@@ -150,7 +150,7 @@ def describe_error(error: BaseException, file: str) -> str:
     """Returns "digits.py line 12 in loss: ValueError: text". file is the program's path."""
     place = os.path.basename(file)
     if isinstance(error, ExampleError):
-        return f"{describe_error(error.cause, file)} (while reading {error.which})"
+        return f"{describe_error(error.cause, file)} (while {error.activity} {error.which})"
     if isinstance(error, Refused):
         found = find_place(getattr(error.__cause__, "__traceback__", None), file)
         line = error.line or (found and found.lineno)

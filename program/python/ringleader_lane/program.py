@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .batches import Batch, pack_batch, unpack_batch
 from .channel import map_memory
+from .collation import collate_examples
 from .data import IndexedData
 from .errors import MODULE, Refused, refuse_state
 from .fingerprint import checksum
@@ -173,7 +174,7 @@ class Program:
             # Data and model have numbers of their own, so that data may be read ahead.
             self.begin_call(request["step"], request["seed"] ^ 1)
             examples = self.data.read_shard(request)
-            return Batch(self.collate(examples.values), examples.position)
+            return Batch(collate_examples(self.collate, examples), examples.position)
 
         return self.numbers.find_cache_keys(read)
 
