@@ -30,7 +30,7 @@ func (p *Program) compare(w *job.What) error {
 	case p.Examples != want.Examples:
 		return differ("dataset has %d %s on this worker, and had %d", p.Examples, unit, want.Examples)
 	case want.Stream && !SameData(p.DataSample, want.DataSample):
-		return differ("the names, order or file sizes of the parts differ on this worker: their hash is %s, and %s", p.DataSample, want.DataSample)
+		return differ("the parts on this worker differ (%s) from those", nameChangedPart(want.DataSample, p.DataSample))
 	case p.Fingerprint != w.DataDigest:
 		return differ("examples, first parameters or constants differ on this worker: digest %s, and %s", p.Fingerprint, w.DataDigest)
 	case !SameData(p.DataSample, want.DataSample) && !isMixed: // collate may compute

@@ -1,18 +1,63 @@
 package program
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // A data sample has hashes of ever more examples: "64:1a2b 256:3c4d". See job.Program.DataSample.
+// That of a stream has one hash, and then the sizes of its files: "2:1a2b a.csv=81 b.csv=93". With
+// many files, each size is that of a run of them: "a.csv,m.csv=1200".
 
 // sampledExamples returns the number of examples that a data sample covers.
-func sampledExamples(sample string) int {
-	examples, _, _ := strings.Cut(sample[strings.LastIndexByte(sample, ' ')+1:], ":")
-	n, _ := strconv.Atoi(examples) // 0 for an empty sample
+func sampledExamples(sample string) (n int) {
+	for field := range strings.FieldsSeq(sample) {
+		if examples, _, isHash := strings.Cut(field, ":"); isHash {
+			n, _ = strconv.Atoi(examples)
+		}
+	}
 	return n
 }
 
 // SameData tells whether two data samples agree, as far as both go. An empty one agrees with all.
 func SameData(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
+
+// listSizes returns the names in the data sample of a stream, in order, and their sizes.
+func listSizes(sample string) (names []string, sizes map[string]string) {
+	sizes = map[string]string{}
+	for field := range strings.FieldsSeq(sample) {
+		if at := strings.LastIndexByte(field, '='); at >= 0 {
+			names, sizes[field[:at]] = append(names, field[:at]), field[at+1:]
+		}
+	}
+	return names, sizes
+}
+
+// nameChangedPart names the first difference between the data samples of two streams.
+func nameChangedPart(was, now string) string {
+	oldNames, oldSizes := listSizes(was)
+	names, sizes := listSizes(now)
+	isRun := func(name string) bool { return strings.Contains(name, ",") }
+	hasRuns := slices.ContainsFunc(oldNames, isRun) || slices.ContainsFunc(names, isRun)
+	for _, name := range slices.Concat(oldNames, names) {
+		switch old, size := oldSizes[name], sizes[name]; {
+		case old == size:
+		case old != "" && size != "":
+			return fmt.Sprintf("the size of %s is %s bytes, and was %s", strings.Replace(name, ",", " to ", 1), size, old)
+		case hasRuns || len(oldNames) == 0: // one more file shifts all runs
+		case size == "":
+			return name + " is missing among the parts"
+		default:
+			return name + " is new among the parts"
+		}
+	}
+	if old, n := sampledExamples(was), sampledExamples(now); old != n {
+		return fmt.Sprintf("the number of parts is %d, and was %d", n, old)
+	}
+	if len(oldNames) > 0 && !hasRuns && !slices.Equal(oldNames, names) {
+		return "the order of the parts"
+	}
+	return "the names, order or file sizes of the parts"
+}

@@ -57,7 +57,7 @@ func NameStreamChange(was, now *job.What) string {
 	case a.Compared != b.Compared:
 		return "what.mixed"
 	case !SameData(was.Program.DataSample, now.Program.DataSample):
-		return "the number, names, order or file sizes of the parts"
+		return nameChangedPart(was.Program.DataSample, now.Program.DataSample)
 	}
 	return ""
 }

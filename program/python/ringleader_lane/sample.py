@@ -33,10 +33,12 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     """Returns hashes of ever more examples, spread over the data set, with their numbers.
 
     It reads wanted examples, or, if that is 0, as many as the limits allow. A faster machine may so
-    return more hashes, but no other ones. A stream has one hash, of its parts.
+    return more hashes, but no other ones. A stream has one hash, of its parts, and the sizes of
+    their files follow it.
     """
     if isinstance(program.data, Stream):
-        return [(len(program.data), program.data.parts.digest[:12])]
+        parts = program.data.parts
+        return [(len(program.data), parts.digest[:12] + parts.list_sizes())]
     size, digest, began = len(program.data), CountingDigest(), time.monotonic()
     stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
     hashes: list[tuple[int, str]] = []

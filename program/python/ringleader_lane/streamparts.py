@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import reprlib
+import urllib.parse
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -12,6 +13,7 @@ from .fingerprint import fingerprint
 from .paths import advise_relative
 
 MAX_MEASURED = 4096  # files whose sizes are compared
+MAX_LISTING, MAX_NAME = 3000, 100  # characters in what.program.data_sample, and of a name there
 
 
 class StreamParts:
@@ -35,6 +37,26 @@ class StreamParts:
         folder = os.path.commonprefix(paths).rfind("/") + 1  # noqa: RUF071  URLs too
         names = map_paths(self.values, lambda path: path[folder:])
         self.digest = fingerprint([names, list(self.sizes.values())])
+        self.files = [(path[folder:], self.sizes.get(path, 0)) for path in paths]
+
+    def list_sizes(self) -> str:
+        """Returns " NAME=BYTES" for each file, from which the worker names one that has changed.
+
+        If that is too long, it has " FIRST,LAST=BYTES" for each run of files.
+        """
+
+        def describe(run: list[tuple[str, int]]) -> str:
+            ends = run[:1] + run[1:][-1:]
+            names = (urllib.parse.quote(os.fsencode(name), "/=")[-MAX_NAME:] for name, _ in ends)
+            return f" {','.join(names)}={sum(size for _, size in run)}"
+
+        length = 1 + len(self.files) // MAX_LISTING
+        while True:
+            starts = range(0, len(self.files), length)
+            text = "".join(describe(self.files[at : at + length]) for at in starts)
+            if len(text) <= MAX_LISTING:
+                return text
+            length *= 2
 
     def name_part(self, index: int) -> str:
         short = reprlib.Repr()

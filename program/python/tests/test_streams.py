@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import itertools
+import pathlib
 import random
 from collections.abc import Iterator
 from typing import Any, cast
@@ -95,3 +96,13 @@ def test_checksum_follows_values(dtype: str) -> None:
         return checksum_examples([{"x": row, "y": "text"} for row in table], 0)
 
     assert checksum(4) == checksum(4) != checksum(5)
+
+
+def test_sizes_of_files_are_listed(tmp_path: pathlib.Path) -> None:
+    paths = [tmp_path / f"day={i}, a.txt" for i in range(2000)]
+    paths[1].write_text("abc")
+    assert StreamParts(paths[:2]).list_sizes() == " day=0%2C%20a.txt=0 day=1%2C%20a.txt=3"
+    assert not StreamParts(range(3)).list_sizes()
+    many = StreamParts(paths).list_sizes()
+    assert many.startswith(" day=0%2C%20a.txt,day=31%2C%20a.txt=3 ")
+    assert len(many) <= 3000
