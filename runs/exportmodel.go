@@ -29,7 +29,7 @@ func ExportStateDict(ctx context.Context, opener backends.Opener, c *backends.Ch
 		return 0, err
 	}
 	if len(lacking) > 0 {
-		fmt.Fprintf(warn, "note: the file lacks %d entries of state_dict(), first %q: they are no tensors, or a hook computes them; "+
+		fmt.Fprintf(warn, "note: the file lacks %d entries of state_dict(), first %q: they are sparse, jagged or no tensors, or a hook computes them; "+
 			"a function export and --dir can write them\n", len(lacking), lacking[0])
 	}
 	err = atomicfile.Write(file, 0o666, true, func(w io.Writer) error { return checkpoints.WriteTensors(w, tensors) })

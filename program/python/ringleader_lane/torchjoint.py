@@ -106,7 +106,7 @@ class TorchJoint(TorchRecipe):
             batch = move_batch(batch, self.device)
         copies = {name: t.clone() for name, t in self.buffers.items() if t.nbytes < LARGE_BUFFER}
         with self.lend_buffers(copies):
-            value = self.functions.call("encode", self.network, batch)
+            value = self.call_function("encode", batch)
         return Graph(*pack_encoded(value, len(self.request["indices"]), self.shards), copies)
 
     def call_joint(self, encoded: Gathered) -> tuple[Loss, JointGraph]:
@@ -114,7 +114,7 @@ class TorchJoint(TorchRecipe):
         joined = join_encoded(encoded.parts, self.device)
         copies = {name: t.clone() for name, t in self.buffers.items()}
         with self.lend_buffers(copies):
-            loss = self.check_loss(self.functions.call("joint_loss", self.network, joined.value))
+            loss = self.check_loss(self.call_function("joint_loss", joined.value))
         if not loss.total.isfinite():
             text = f"joint_loss returned {loss.total.item()}; {explain_unfit(joined)}"
             raise Refused(text, "joint_loss")

@@ -257,7 +257,7 @@ class TorchKeeper(Keeper):
         with explain_dense(self.function, made_dense):
             if self.functions.has("update"):
                 with self.accumulation.watch_update():
-                    self.functions.call("update", self.network, self.parts.returned)
+                    self.recipe.call_function("update", self.parts.returned)
             else:
                 self.parts.step(self.functions.step, self.functions.steps_per_epoch)
         # The next shard overwrites the gradient, of which the optimizer may have kept a view.

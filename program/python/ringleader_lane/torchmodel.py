@@ -29,7 +29,7 @@ from .torchtensors import (
     move_module,
     store_tensor,
 )
-from .torchwatch import find_line
+from .torchwatch import explain_resize, find_line
 
 torch.set_num_threads(1)
 torch.set_num_interop_threads(1)
@@ -158,7 +158,12 @@ class TorchModel:
         if self.device != CPU:
             batch = move_batch(batch, self.device)
         with self.make_tensors():
-            return self.check_loss(self.functions.call("loss", self.network, batch)), None
+            return self.check_loss(self.call_function("loss", batch)), None
+
+    def call_function(self, function: str, argument: Any) -> Any:
+        """Calls a function of the program that takes the module and may write its buffers."""
+        with explain_resize(self.network, function):
+            return self.functions.call(function, self.network, argument)
 
     def check_loss(self, answer: Any) -> Loss:
         loss = split_loss(answer, self.function)

@@ -102,9 +102,19 @@ def cut_vector(vector: torch.Tensor, shapes: dict[str, list[int]]) -> Tensors:
     return {name: part.view(shapes[name]).data for name, part in zip(shapes, parts, strict=True)}
 
 
+def make_dense(t: torch.Tensor) -> torch.Tensor:
+    """Returns t if its memory has just its values, and else a copy.
+
+    Memory may have gaps, and conj() only sets a flag on a view.
+    """
+    if t.is_conj() or t.is_neg():
+        t = t.detach().resolve_conj().resolve_neg()
+    return t if is_dense(t) else t.detach().contiguous()
+
+
 def flat_bytes(t: torch.Tensor) -> torch.Tensor:
-    """Returns the memory of a tensor as uint8, or that of a copy if it has gaps."""
-    dense = t.detach() if is_dense(t) else t.detach().contiguous()
+    """Returns the memory of make_dense(t) as uint8."""
+    dense = make_dense(t).detach()
     return dense.as_strided([dense.numel()], [1]).view(torch.uint8)
 
 
@@ -113,7 +123,7 @@ def hash_on_host(tensors: list[torch.Tensor], visit: Visit) -> list[int]:
 
     They must not compute with PyTorch: it sets up each new thread, and fails if two do so at once.
     """
-    dense = [t if is_dense(t) else t.detach().contiguous() for t in tensors]
+    dense = list(map(make_dense, tensors))
     memories = [view_memory(t.data_ptr(), t.nbytes) for t in dense]
 
     def hash_and_visit(t: torch.Tensor, memory: memoryview) -> int:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import linecache
+import re
 import sys
-from collections.abc import Callable, Collection
+import traceback
+from collections.abc import Callable, Collection, Iterator
 from types import FrameType
 from typing import Any
 
 import torch
 
+from .errors import Refused
 from .fingerprint import checksum, split_tensor
 from .memory import hash_memory, protect_memory
 from .torchtensors import CPU, hash_tensors, is_dense, is_strided, list_tensors, replace_tensor
@@ -130,3 +134,39 @@ def find_line(
     finally:
         sys.settrace(None)
     return found[0] if found else None
+
+
+@contextlib.contextmanager
+def explain_resize(network: torch.nn.Module, function: str) -> Iterator[None]:
+    """Names the buffer that a function resizes in place. The memory of a state has a fixed size."""
+    try:
+        yield
+    except RuntimeError as error:
+        if "storage that is not resizable" not in str(error):
+            raise
+        name = find_named_buffer(network, error)
+        if not name:
+            raise
+        raise Refused(
+            f"{function} resizes the buffer {name}, which must keep its shape; "
+            "call the module once in model, so that the buffer has its final shape",
+            function,
+        ) from error
+
+
+def find_named_buffer(network: torch.nn.Module, error: Exception) -> str:
+    """Returns the buffer whose name is in the innermost line of a trace that has one, or "".
+
+    find_line would repeat the call, and a failed resize_ may leave a shape beyond the memory.
+    """
+    for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
+        words = re.findall(r"\w+", linecache.getline(frame.f_code.co_filename, line))
+        found = [
+            (layer is not frame.f_locals.get("self"), words.index(key), f"{prefix}.{key}")
+            for prefix, layer in network.named_modules()
+            for key in layer._buffers
+            if key in words
+        ]
+        if found:
+            return min(found)[2].removeprefix(".")
+    return ""
