@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -52,6 +53,7 @@ func jobList() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		choice.noteArchived(ctx, cl, list.Jobs, cmd.ErrOrStderr())
 		// Scripts count columns from the left, and the reason has blanks. New columns go between.
 		const header = "JOB\tNAME\tOWNER\tSTATE\tSTEP\tAGE\tKEY\tQUEUE\tREASON"
 		return printList(out, asJSON, choice.chooseJobs(api.DescribeJobs(list.Jobs)), header, func(j api.Job) string {
@@ -86,6 +88,28 @@ func (c *listFlags) chooseJobs(jobs []api.Job) []api.Job {
 		return jobs[max(0, len(jobs)-c.limit):]
 	}
 	return jobs
+}
+
+// noteArchived says so if a search by words, name or sweep leaves out archived jobs.
+func (c *listFlags) noteArchived(ctx context.Context, cl *client.Client, listed []*rpcpb.JobInfo, warn io.Writer) {
+	if c.filter.Archived || c.filter.Search+c.filter.Sweep+c.name == "" {
+		return
+	}
+	filter := proto.CloneOf(&c.filter)
+	filter.Archived, filter.Name = true, c.name
+	archive, err := cl.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: filter})
+	if err != nil {
+		return // the list itself is complete
+	}
+	// A leader without an archive answers with the listed jobs again.
+	isListed := map[string]bool{}
+	for _, j := range listed {
+		isListed[j.Id] = true
+	}
+	others := slices.DeleteFunc(archive.Jobs, func(j *rpcpb.JobInfo) bool { return isListed[j.Id] })
+	if len(c.chooseJobs(api.DescribeJobs(others))) > 0 {
+		fmt.Fprintln(warn, "ringleader: note: archived jobs match too; --archived lists them")
+	}
 }
 
 // formatAge returns a time in its largest unit: 40s, 5m, 3h, 12d. The clocks of the coordinators
