@@ -56,6 +56,12 @@ The same files and options always give the same bytes.`,
 			if o.Requests == "" && (len(o.Labels) > 0 || o.RankCut != "" || o.RankUntil != "") {
 				return exitcode.With(exitcode.Usage, errors.New("--labels, --rank-cut and --rank-until: want --requests with them"))
 			}
+			if o.Items == "" && len(o.ItemText) == 0 && o.Interest == "" {
+				noteUnused(cmd, "without --items, --item-text or --interest", "item-id")
+			}
+			if o.Items == "" && o.Vectors == "" {
+				noteUnused(cmd, "without --items or --vectors", "items-csv")
+			}
 			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)

@@ -55,6 +55,9 @@ first have a label, such as a click, beside popularity.`,
 			if o.Protocol, err = evaluation.ParseProtocol(protocol); err != nil {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--%w", err))
 			}
+			if o.TowersOnly {
+				noteUnused(cmd, "with --towers-only", "terms-before-cut")
+			}
 			c, err := opener.LoadCheckpointWithJob(cmd.Context(), checkpoint, cmd.ErrOrStderr())
 			if err == nil {
 				err = opener.CheckModel(c)
@@ -93,6 +96,7 @@ func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, data, jsonFile, 
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
+	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "terms-before-cut")
 	report, err := runs.EvaluateRanker(cmd.Context(), opener, c, data, cmd.ErrOrStderr())
 	if err != nil {
 		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/backends"
@@ -39,4 +41,14 @@ func addProgramsFlag(cmd *cobra.Command) {
 
 func addTowersFlag(cmd *cobra.Command, towersOnly *bool) {
 	cmd.Flags().BoolVar(towersOnly, "towers-only", false, "score with the model's two towers alone, as in the paper: without the terms for repeats, related items and trends")
+}
+
+// noteUnused says of each given flag that it has no effect. A refusal would break scripts that
+// have it.
+func noteUnused(cmd *cobra.Command, when string, flags ...string) {
+	for _, name := range flags {
+		if cmd.Flags().Changed(name) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: --%s has no effect %s\n", name, when)
+		}
+	}
 }
