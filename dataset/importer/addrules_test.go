@@ -4,6 +4,7 @@ package importer_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -66,16 +67,24 @@ func TestDayWithoutActions(t *testing.T) {
 	o.Where, o.Duration = "secs < 100 AND time > 5", "secs / 2"
 	s := importShop(t, o).mustAdd(t, "", importer.AddOptions{})
 	for name, c := range map[string]struct{ text, refusal string }{
-		"names.csv":    {shopHeader, ""},
-		"blank.csv":    {shopHeader + "\n,,,,,,\n", ""},
-		"filtered.csv": {shopHeader + "x,1705900000,s1,buy,100,home,\n", ""},
-		"empty.csv":    {"", ""},
-		"empty.jsonl":  {"", ""},
-		"list.json":    {"[]\n", ""},
-		"nameless.csv": {"x,1705900000,s1,buy,1,home,tea\n", "no such column"},
-		"broken.csv":   {shopHeader + "x,1705900000\n", "1 broken lines"},
+		"names.csv":     {shopHeader, ""},
+		"blank.csv":     {shopHeader + "\n,,,,,,\n", ""},
+		"filtered.csv":  {shopHeader + "x,1705900000,s1,buy,100,home,\n", ""},
+		"empty.csv":     {"", ""},
+		"newline.csv":   {"\ufeff\r\n \n", ""},
+		"pandas.csv":    {"\"\"\n", ""},
+		"newline.jsonl": {"\n", ""},
+		"_SUCCESS":      {"", ""},
+		"_temporary":    {"", "the folder has no files"},
+		"empty.jsonl":   {"", ""},
+		"list.json":     {"[]\n", ""},
+		"nameless.csv":  {"x,1705900000,s1,buy,1,home,tea\n", "no such column"},
+		"broken.csv":    {shopHeader + "x,1705900000\n", "1 broken lines"},
 	} {
 		day := importer.Options{Sources: []string{put(t, name, c.text)}, SkipBad: true}
+		if name[0] == '_' {
+			day.Sources[0] = filepath.Dir(day.Sources[0])
+		}
 		next, err := s.add(t, "", importer.AddOptions{Options: day})
 		if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s: %v; want %q", name, err, c.refusal)
@@ -101,6 +110,9 @@ func TestAddNamesRewrittenIDs(t *testing.T) {
 		"1234500,0;%s;2500;buy;home":           "users",
 		"ann;%s;2'500;buy;home":                "items",
 		"ann;%s;2.500;buy;home":                "items",
+		"ann;%s;'2500;buy;home":                "items",
+		"'ann;%s;2500;buy;home":                "users",
+		`ann;%s;"=""2500""";buy;home`:          "items",
 		"ann;%s;2500;Buy;home":                 "types",
 		"ann;%s;2500;buy;HOME":                 "surfaces",
 		"12345,01;%s;25.00;buy;home":           "", // nor are Ann and ann named again

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -21,15 +22,19 @@ const (
 	formattedNumber = `-?(\d{1,3}(,\d\d)*([,.'’\pZ]\d{3})+(` + zeroDecimals + `)?|\d+,00?)`
 )
 
+// markedText matches an id that is marked as text for a spreadsheet: '007, or ="007".
+const markedText = `^(?:'(.+)|="(.+)")$`
+
 // alikeGroupsSQL returns a query for the first and the last id, a and b, of each group of ids that
 // are alike. A formatted number is in two groups, because 1.500 may be 1.5 or 1500.
 func alikeGroupsSQL(table, known string) string {
 	plain := fmt.Sprintf(`regexp_replace(regexp_replace(id, '%s$', ''), '[^-0-9]', '', 'g')`, zeroDecimals)
 	return fmt.Sprintf(`SELECT DISTINCT min(id) AS a, max(id) AS b FROM (
 			SELECT id, %[2]s AS known, id AS plain FROM %[1]s UNION ALL
-			SELECT id, %[2]s, %[3]s FROM %[1]s WHERE id < 'A' AND regexp_full_match(id, %[4]s))
+			SELECT id, %[2]s, %[3]s FROM %[1]s WHERE id < 'A' AND regexp_full_match(id, %[4]s) UNION ALL
+			SELECT id, %[2]s, regexp_replace(id, %[6]s, '\1\2') FROM %[1]s WHERE id < 'A' AND regexp_matches(id, %[6]s))
 		GROUP BY %[5]s HAVING min(id) <> max(id) AND NOT bool_and(known)`,
-		table, known, plain, quoteText(formattedNumber), alikeSQL("plain"))
+		table, known, plain, quoteText(formattedNumber), alikeSQL("plain"), quoteText(markedText))
 }
 
 // describeAlike reports different ids that are alike. These ids stay as they are. Ids of the kind
@@ -55,6 +60,9 @@ func (db *database) describeAlike(ctx context.Context, o *Options, kinds ...stri
 }
 
 func adviseAlike(a, b string) string {
+	if isMarked := regexp.MustCompile(markedText).MatchString; isMarked(a) != isMarked(b) {
+		return `trim(column, '''="')`
+	}
 	if strings.Contains(a, ",") != strings.Contains(b, ",") {
 		return "replace(column, ',', '')"
 	}

@@ -38,6 +38,14 @@ type sourceFile struct {
 	head        []byte // the beginning of the text, without a byte order mark
 }
 
+// isBlank reports whether a file has neither rows nor names of columns. Spark writes files of 0
+// bytes, and pandas an empty line, or one with an empty name.
+func (f *sourceFile) isBlank() bool {
+	text := string(bytes.TrimSpace(f.head))
+	isWhole := len(f.head) < headBytes-len(byteOrderMark)
+	return isWhole && (text == "" || text == `""`)
+}
+
 // headBytes is the part of a text that is read to find its format and its columns.
 const headBytes = 1 << 20
 
@@ -96,10 +104,15 @@ func findFilesOf(source string) (out []string, err error) {
 			return nil, err
 		}
 	}
-	if len(out) == 0 {
-		return nil, fmt.Errorf("%s: the folder has no files", source)
+	if len(out) > 0 {
+		return out, nil
 	}
-	return out, nil
+	// For a result without rows, Spark may write only this mark. It reads as an empty file.
+	mark := filepath.Join(source, "_SUCCESS")
+	if info, err := os.Stat(mark); err == nil && info.Size() == 0 {
+		return []string{mark}, nil
+	}
+	return nil, fmt.Errorf("%s: the folder has no files", source)
 }
 
 // tables are files of tables whose folders also have deleted or replaced rows.

@@ -78,8 +78,8 @@ func (db *database) planReads(ctx context.Context, sources []string, csv argumen
 		if err != nil {
 			return nil, err
 		}
-		if len(f.head) == 0 {
-			continue // Spark writes empty files
+		if f.isBlank() {
+			continue
 		}
 		call := readCall{function: "read_parquet", arguments: arguments{"union_by_name": "true", "binary_as_string": "true", "hive_types_autocast": "false"}}
 		switch f.format {
