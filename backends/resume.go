@@ -35,7 +35,8 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 	}
 	digest := spec.What.Digest()
-	if c.Manifest.Job != digest && !fork && o.isFormerJob(ctx, spec.What, c) {
+	isFormer := c.Manifest.Job != digest && !fork && o.isFormerJob(ctx, spec.What, c)
+	if isFormer {
 		fmt.Fprintf(warn, "ringleader: note: an earlier version of ringleader wrote %s. It chose the users of each step in another way, and the job continues in the present way\n", c.URL)
 		fork = true
 	}
@@ -56,7 +57,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	if differs != nil && !fork {
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, differs))
 	}
-	if c.Manifest.Job != digest {
+	if c.Manifest.Job != digest && !isFormer { // a former job has the same optimizer and data
 		if err := o.checkMoments(ctx, &spec.What.Optimizer, c); err != nil {
 			return Resume{}, fmt.Errorf("--resume %s: %w", runURL, err)
 		}

@@ -310,6 +310,7 @@ func TestEvaluate(t *testing.T) {
 	params := []checkpoints.Tensor{{Name: "line.weight", Shape: []int{1}, Data: []float32{.25}}}
 	got, err := s.Evaluate(t.Context(), params)
 	want := training.Evaluation{Text: "accuracy 0.25, loss 2", Score: .25, Figures: map[string]float64{"accuracy": .25, "evaluated loss": 2}}
+	want.Metric.Name = "accuracy"
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}
