@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -103,5 +105,32 @@ func TestForkFreezesAndThaws(t *testing.T) {
 				t.Errorf("the body keeps its values: %t", isKept)
 			}
 		})
+	}
+}
+
+// TestForkWithAnotherRate: load_state_dict does not bring back the learning rate of the old job.
+func TestForkWithAnotherRate(t *testing.T) {
+	slowtest.Mark(t)
+	s := newStudio(t, pythontest.Torch(t))
+	var st *checkpoints.State
+	for _, c := range []struct{ first, want float64 }{{0.1, 0.1 / 8}, {0.4, 0.4 / 16}} {
+		p, err := s.open(t, s.recipeOptions(readProgram(t, "base")+fmt.Sprintf(`
+def optimizer(model, config):
+    sgd = torch.optim.SGD(model.parameters(), lr=%g)
+    return sgd, torch.optim.lr_scheduler.ExponentialLR(sgd, 0.5)
+`, c.first)))
+		noError(t, err)
+		tr, end := newTrainer(t, p, 1), ringleader.Step(4)
+		if st != nil {
+			noError(t, tr.LoadState(st))
+			end++
+		}
+		_, err = tr.trainTo(t, end)
+		noError(t, err)
+		if got, _ := tr.LearningRate(); math.Abs(got-c.want) > 1e-12 {
+			t.Errorf("first rate %g: rate %g in step %d, want %g", c.first, got, end, c.want)
+		}
+		st, err = tr.Snapshot(nil)
+		noError(t, err)
 	}
 }

@@ -57,11 +57,15 @@ func TestConvertedFlips(t *testing.T) {
 				dev := c.openDevice()
 				// in the third step: there is one conversion for each shard
 				dev.flipConverted.Store(int64(2*6/workers + 1))
-				c.startWorkerOn(dev, "w0")
+				// All complete the second step before, or w0 might be alone with it.
+				gang := []*process{c.startWorkerOn(dev, "w0", 2)}
 				for i := 1; i < workers; i++ {
-					c.startWorker(fmt.Sprint("w", i))
+					gang = append(gang, c.startWorker(fmt.Sprint("w", i), 2))
 				}
-				j, got := c.waitForSuccess(c.submitJob(workers))
+				j := c.submitJob(workers)
+				c.waitAtStep(2, gang...)
+				c.resumeFrom(2, gang...)
+				j, got := c.waitForSuccess(j)
 				if g := j.Generations; got != want || len(g) != 2 || len(g[1].Members) != workers || g[1].FirstStep != 2 {
 					t.Errorf("state digest %s, undisturbed %s; generations %v: want a second one of all from step 2", got, want, g)
 				}

@@ -18,16 +18,23 @@ import (
 // be continued is a *training.JobError; other errors may come from the source's store.
 func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
 	st := f.State
-	if e.kept == nil && st.Own == nil {
+	switch {
+	case e.kept != nil && st.Own != nil:
+		return nil, e.forkKept(f)
+	case e.kept == nil && st.Own == nil:
 		if st, notes, err = e.matchSource(ctx, f); err != nil {
 			return nil, err
 		}
-	} else if e.kept != nil && st.Own != nil {
-		if forker, ok := e.kept.keeper.(training.Forker); ok {
-			return nil, e.installKept(st, func() (training.Kept, error) { return forker.Fork(context.Background(), f) })
-		}
 	}
 	return notes, e.LoadState(st)
+}
+
+func (e *Engine) forkKept(f training.Fork) error {
+	forker, ok := e.kept.keeper.(training.Forker)
+	if !ok {
+		return e.restoreKept(f.State)
+	}
+	return e.installKept(f.State, func() (training.Kept, error) { return forker.Fork(context.Background(), f) })
 }
 
 // matchSource returns the state of a fork with a built-in optimizer, whose tensors it finds by

@@ -63,6 +63,9 @@ func (e *Engine) LoadState(st *checkpoints.State) error {
 	if (st.Own != nil) != (e.kept != nil) {
 		return &training.JobError{Err: fmt.Errorf("the state at step %d is that of another optimizer than %s", st.Step, e.what.Optimizer.Name)}
 	}
+	if e.kept != nil && st.Job != e.digest {
+		return e.forkKept(training.Fork{State: st})
+	}
 	if e.kept != nil {
 		return e.restoreKept(st)
 	}
