@@ -99,7 +99,7 @@ func newFailure(op, path string, err error) *failure {
 
 func (f *failure) asError() error { return &fs.PathError{Op: f.Op, Path: f.Path, Err: f.Errno} }
 
-// reapChildren collects ended children until there is none.
+// reapChildren collects children as they end, and returns after the last.
 func reapChildren(ended func(pid int, status syscall.WaitStatus)) {
 	for {
 		var status syscall.WaitStatus
