@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/allreduce/memlink"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // bubble runs a test on fake time with a ring of n members, whose groups it closes afterwards.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // network is the speed of the links between the members of a simulated ring.

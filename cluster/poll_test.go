@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 func TestPollSaysWhyItEnded(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
-	"github.com/ringleader-dev/ringleader/internal/memnet"
-	"github.com/ringleader-dev/ringleader/internal/ramdisk"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/memnet"
+	"github.com/ringleader-dev/ringleader/internal/testkit/ramdisk"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ringleader-dev/ringleader/internal/contextio"
+	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
 )
 
 // Dir is a local folder as a Source.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/claim"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestInterruptLeavesNothing: Ctrl-C during a run ends all processes and removes their data, and

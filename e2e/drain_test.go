@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestUndrain drains a worker, starts it again as a supervisor would, and undoes the drain.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
 var wholeExamples = flag.Bool("whole-examples", false, "train each program in examples/ to its end")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestProgramOfAnotherModule compiles examples/submit in another module, which cannot import

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // browserVariable names a Chromium binary. Without it, the tests look for one on PATH.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/evaluation/ranking"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // writeRankingJob writes a data set with requests, and a ranking job.

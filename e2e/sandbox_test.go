@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // ordinaryUser is the number of a user without a name, as in a container.

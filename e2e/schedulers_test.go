@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestExamplesOfSchedulers runs the commands of examples/schedulers for two nights: one of cron and

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // recommendations is the answer of ringleader serve.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestStoreFull: a file system is full during a run, and has room again after the last step. The

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestTextStaysText: names in a program reach no terminal as orders, through output, JSON or

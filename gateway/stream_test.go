@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 func TestSilentStreamSendsSignsOfLife(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/project"
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
 // writeProgram writes train.py, which is regression with more text, and other files into a folder.

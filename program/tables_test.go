@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // sparseOptions returns the options of testdata/tables.py with further text.

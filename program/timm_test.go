@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
 var withTimm = flag.Bool("timm", false, "try each optimizer of timm")

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
 // classifier has an input that tells the class.

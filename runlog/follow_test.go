@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // TestFollow: each line is shown once, also if its worker stores it after a newer line of another

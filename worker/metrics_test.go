@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 func TestMetrics(t *testing.T) {

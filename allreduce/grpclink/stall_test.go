@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/ringleader-dev/ringleader/allreduce"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // channelStream is one end of a stream in memory.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/internal/powercut"
+	"github.com/ringleader-dev/ringleader/internal/testkit/powercut"
 )
 
 // TestPowerCut cuts the power right after a checkpoint was written, and after it was deleted.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/replay"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
-	"github.com/ringleader-dev/ringleader/internal/replay"
 	"github.com/ringleader-dev/ringleader/job"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // TestDrainedWorkerWaits checks that a drained worker waits until its file is removed, also without

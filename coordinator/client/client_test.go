@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
-	"github.com/ringleader-dev/ringleader/internal/memnet"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/memnet"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 func (s shop) catalogue() string {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/internal/powercut"
+	"github.com/ringleader-dev/ringleader/internal/testkit/powercut"
 )
 
 func wantDataset(t *testing.T, dir string) {

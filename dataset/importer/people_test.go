@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // halfDays returns the times of two actions an hour, with hours from 1 to 12 and no AM or PM.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // requestOptions returns options for a log of two users over ten days, and impressions in three

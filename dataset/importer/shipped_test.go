@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/importer"
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // TestShippedData makes the import of examples/data/complete-journey/README.md, with a sixtieth of

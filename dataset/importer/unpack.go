@@ -17,7 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringleader-dev/ringleader/internal/contextio"
+	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
 )
 
 // Values of sourceFile.compression. DuckDB has these names, except for otherPacker: it cannot read

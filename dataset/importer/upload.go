@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/internal/contextio"
+	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 

@@ -2,8 +2,8 @@ package cpu
 
 import (
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cpu/internal/fused"
 	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/internal/fused"
 	"github.com/ringleader-dev/ringleader/internal/vectoradd"
 )
 

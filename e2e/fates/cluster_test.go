@@ -19,11 +19,11 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/internal/faketime"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
-	"github.com/ringleader-dev/ringleader/internal/memnet"
-	"github.com/ringleader-dev/ringleader/internal/ramdisk"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/memnet"
+	"github.com/ringleader-dev/ringleader/internal/testkit/ramdisk"
 	"github.com/ringleader-dev/ringleader/worker"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
 var released = flag.String("record", "", "path of a released binary, whose archive TestRecord writes")

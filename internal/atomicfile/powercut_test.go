@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/powercut"
+	"github.com/ringleader-dev/ringleader/internal/testkit/powercut"
 )
 
 // TestPowerCut cuts the power right after files were written in new directories, and after a file

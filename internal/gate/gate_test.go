@@ -12,10 +12,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
-	"github.com/ringleader-dev/ringleader/internal/memnet"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"github.com/ringleader-dev/ringleader/internal/faketime"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/powercut"
+	"github.com/ringleader-dev/ringleader/internal/testkit/powercut"
 )
 
 func writeFile(t *testing.T, path string, mode os.FileMode, lines ...Secret) {

@@ -73,7 +73,7 @@ func checkInits(t *Tree) []string {
 func checkEnvironment(t *Tree) []string {
 	var found []string
 	for _, p := range t.Packages {
-		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "e2e") || p.Dir == "internal/pythontest" {
+		if isWithin(p.Dir, "cmd") || isWithin(p.Dir, "e2e") || p.Dir == "internal/testkit/pythontest" {
 			continue
 		}
 		for _, f := range p.Code {
@@ -118,7 +118,7 @@ func (f *File) fakesTime() bool {
 }
 
 // fakeTimePackage starts all tests on fake time.
-const fakeTimePackage = "internal/faketime"
+const fakeTimePackage = "internal/testkit/faketime"
 
 // checkFakeTime finds synctest.Test outside of fakeTimePackage, which limits tests to one
 // processor.

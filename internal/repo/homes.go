@@ -13,7 +13,7 @@ var anywhere = []string{"..."}
 // grpcHomes are services, their clients, and packages for connections.
 var grpcHomes = []string{
 	"proto/...", "internal/identity", "allreduce/grpclink", "coordinator", "coordinator/client", "worker", "serving/server", "cluster", "gateway", "gateway/api", "lab/...", "cmd/...", "e2e", "e2e/...",
-	"internal/exitcode", "internal/memnet",
+	"internal/exitcode", "internal/testkit/memnet",
 }
 
 // moduleHomes lists the packages that may import a third-party module, also in tests. "x/..."
@@ -110,7 +110,7 @@ func isHome(dir string, in []string) bool {
 }
 
 // cgoPackages are the packages that call C.
-var cgoPackages = []string{"device/cpu", "device/cuda", "device/cuda/blaslt", "internal/fused"}
+var cgoPackages = []string{"device/cpu", "device/cuda", "device/cuda/blaslt", "device/cpu/internal/fused"}
 
 // checkCgo finds import "C" outside of cgoPackages.
 func checkCgo(t *Tree) []string {

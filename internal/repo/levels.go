@@ -73,7 +73,7 @@ var packageLevels = map[string]int{
 	"lab/...":    7,
 	"lab/demo":   8, // uses lab/chaos
 
-	"internal/replay": 7, // a benchmark, like those of lab
+	"cmd/ringleader/internal/replay": 7, // a benchmark, like those of lab
 
 	"cmd/...":      9,
 	"e2e":          9,

@@ -134,7 +134,7 @@ func TestRules(t *testing.T) {
 
 		{"fake time", "begun", []string{"job/a_test.go", "package job\nimport \"testing/synctest\"\nvar x = synctest.Test"}, "job/a_test.go:3: starts fake time"},
 		{"fake time", "waited", []string{"job/a_test.go", "package job\nimport \"testing/synctest\"\nvar x = synctest.Wait"}, ""},
-		{"fake time", "at home", []string{"internal/faketime/a.go", "package faketime\nimport \"testing/synctest\"\nvar x = synctest.Test"}, ""},
+		{"fake time", "at home", []string{"internal/testkit/faketime/a.go", "package faketime\nimport \"testing/synctest\"\nvar x = synctest.Test"}, ""},
 
 		{"goleak", "no goroutine", []string{"job/a.go", imports()}, ""},
 		{"goleak", "without", []string{"job/a.go", "package job\nfunc f() { go f() }", "job/a_test.go", imports("testing")}, "job/a.go:2: starts"},

@@ -10,8 +10,8 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/internal/faulthttp"
 	"github.com/ringleader-dev/ringleader/internal/minio"
+	"github.com/ringleader-dev/ringleader/lab/chaos/internal/faulthttp"
 )
 
 // s3Server is an S3 server behind a proxy that can let requests fail. One goroutine calls its

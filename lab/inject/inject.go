@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/coordinator"
-	"github.com/ringleader-dev/ringleader/internal/faultnet"
+	"github.com/ringleader-dev/ringleader/lab/inject/internal/faultnet"
 	"github.com/ringleader-dev/ringleader/worker"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/ringleader-dev/ringleader/internal/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
 // NumPy returns a Python with NumPy, pyarrow and safetensors, and skips the test without one.
