@@ -142,7 +142,7 @@ cuda: deps ## compile the CUDA kernels and bin/ringleader-cuda; no GPU, driver o
 
 # Built without DuckDB and oneDNN, so that it runs on any Linux with a driver.
 .PHONY: gpu-check
-gpu-check: build ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/cuda.md)
+gpu-check: build ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
 	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-stub.sh $$toolkit $(CUDA)/stub && export $(call cuda-env,$$toolkit) && \
 		go build -tags cuda,lean -ldflags '$(LAZY) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
 		go test -c -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \

@@ -179,7 +179,7 @@ func (o Opener) CheckModel(c *Checkpoint) error {
 	switch w := c.Job.What; {
 	case w.HasProgram() && w.Data == "":
 		return exitcode.With(exitcode.Input, errors.New("its network is a program with data of its own; "+
-			"want a model of users and items. Python opens the checkpoint: docs/programs.md"))
+			"want a model of users and items. Python opens the checkpoint: docs/guides/trainer/programs.md"))
 	case w.HasProgram() && !o.Programs:
 		return exitcode.With(exitcode.Usage,
 			errors.New("its network is a program, which is code of those who trained it; run it with --allow-programs"))

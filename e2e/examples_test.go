@@ -34,7 +34,8 @@ func TestWholeExamples(t *testing.T) {
 	}
 }
 
-// loadResNet reads a checkpoint as docs/programs.md says, and prints what the network has learned.
+// loadResNet reads a checkpoint as docs/guides/trainer/programs.md says, and prints what the
+// network has learned.
 const loadResNet = `
 import glob, runpy, sys
 from safetensors.torch import load_file

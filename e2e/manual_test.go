@@ -27,10 +27,10 @@ func TestManual(t *testing.T) {
 		whole  bool // false: up to the first subheading
 	}{
 		{"README.md", pythontest.Torch, true},
-		{"docs/cluster.md", pythontest.NumPy, true},
-		{"docs/resuming.md", pythontest.NumPy, true},
-		{"docs/data.md", pythontest.NumPy, false},
-		{"docs/programs.md", pythontest.Torch, false},
+		{"docs/guides/cluster/cluster.md", pythontest.NumPy, true},
+		{"docs/guides/trainer/resuming.md", pythontest.NumPy, true},
+		{"docs/guides/recommender/data.md", pythontest.NumPy, false},
+		{"docs/guides/trainer/programs.md", pythontest.Torch, false},
 	} {
 		t.Run(filepath.Base(page.path), func(t *testing.T) {
 			python := page.python(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
-// TestTowersOnGroceries trains the example of docs/recommenders.md for some steps, and compares it
-// with the baselines.
+// TestTowersOnGroceries trains the example of docs/guides/trainer/recommenders.md for some steps,
+// and compares it with the baselines.
 func TestTowersOnGroceries(t *testing.T) {
 	python, data, shipped := pythontest.Torch(t), filepath.Join(t.TempDir(), "data"), "../examples/data/complete-journey/"
 	mustRun(t, "data", "import", shipped+"purchases.parquet", "--out", data, "--user", "household_id", "--item", "product_id",

@@ -1,4 +1,4 @@
-# The next film of each user: a row for the tables that papers give for MovieLens. Results are in docs/quality.md.
+# The next film of each user: a row for the tables that papers give for MovieLens. Results are in docs/internals/quality.md.
 #
 # All files of MovieLens work. Get ml-1m, ml-100k or ml-20m from https://grouplens.org/datasets/movielens/, then import one of them:
 #

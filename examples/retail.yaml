@@ -1,5 +1,5 @@
 # The demo's job: PinnerFormer on a year of groceries, small enough for two CPU cores.
-# "ringleader job init" prints a job file that explains every field. Results are in docs/quality.md.
+# "ringleader job init" prints a job file that explains every field. Results are in docs/internals/quality.md.
 name: retail
 
 what: # determines the bits of the result

@@ -6,8 +6,8 @@ import "path/filepath"
 // log.
 const maxSource = 1 << 18
 
-// Program is a user's network in Python, with its loss and its data set. docs/programs.md describes
-// the functions of the file.
+// Program is a user's network in Python, with its loss and its data set.
+// docs/guides/trainer/programs.md describes the functions of the file.
 type Program struct {
 	File string `yaml:"file" json:"file"` // a Python file; its place is not part of the digest
 	// values for the functions of the file, under names that the program chooses

@@ -10,7 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 )
 
-const referencePage = "docs/job-file.md"
+const referencePage = "docs/reference/job-file.md"
 
 // referenceRow matches the first two cells of a row of the reference: the field and its default.
 var referenceRow = regexp.MustCompile("(?m)^\\| `((?:name|what|how)[a-z0-9_.]*)` \\| ([^|]*) \\|")

@@ -1,13 +1,13 @@
 # A Ringleader job. Relative paths start at the folder of this file; s3:// and file:// URLs also work.
 # Required are what.data and either what.steps or what.epochs. All other fields have defaults, which
-# the lines with a # in front show. docs/job-file.md describes every field.
+# the lines with a # in front show. docs/reference/job-file.md describes every field.
 name: retail
 
 # What determines the bits of the result. With any other value here, this is another job with another digest.
 what:
   data: data/retail            # a folder that `ringleader data import` has written
-  # program: {file: train.py}  # trains your own network, in the place of data and model (docs/programs.md)
-  # With {file: train.py, project: ., environment: uv.lock}, its modules and packages travel too (docs/projects.md).
+  # program: {file: train.py}  # trains your own network, in the place of data and model (docs/guides/trainer/programs.md)
+  # With {file: train.py, project: ., environment: uv.lock}, its modules and packages travel too (docs/guides/trainer/projects.md).
   # data_digest: ...           # digest of the data set's content; filled in when the job is submitted
   seed: 1
   steps: 300                   # optimizer updates, or:

@@ -41,9 +41,10 @@ func calculate(t *testing.T, formula string) int {
 	return int(n)
 }
 
-// TestParameterTable compares the rows and formulas of the table in docs/model.md with the model.
+// TestParameterTable compares the rows and formulas of the table in docs/internals/model.md with
+// the model.
 func TestParameterTable(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "docs", "model.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "internals", "model.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -165,7 +165,7 @@ func dataComplete() *cobra.Command {
 		Long: `
 Use this command for logs that one machine cannot import. FOLDER has the files
 sequences/part-*.parquet, items.parquet, and a dataset.json with the fields that the
-command cannot compute. See docs/data.md and examples/spark/import.py.
+command cannot compute. See docs/guides/recommender/data.md and examples/spark/import.py.
 
 The command counts users and actions, computes the item vectors if FOLDER has none,
 and completes dataset.json. "data import" gives the same digest for the same log.`,

@@ -153,7 +153,7 @@ type Decision struct {
 	Dismissed map[string]bool
 }
 
-// Wait has the fields of a note. docs/jobs.md lists the causes.
+// Wait has the fields of a note. docs/guides/trainer/jobs.md lists the causes.
 type Wait struct{ Cause, Worker, Job string }
 
 // Plan is a move of workers to a job that has begun.

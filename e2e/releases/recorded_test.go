@@ -114,7 +114,8 @@ func (s *site) checkAnswers(r *record) {
 }
 
 // finishJobs trains the jobs that the release has left. A job that has begun takes only workers of
-// its numerics class; in another class, it continues from its store as docs/upgrading.md says.
+// its numerics class; in another class, it continues from its store as
+// docs/guides/cluster/upgrading.md says.
 func (s *site) finishJobs(r *record, sameClass bool) {
 	want := r.Digests["adamw"]
 	s.startWorker("--label rack=new --label mode=failing")

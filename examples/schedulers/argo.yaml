@@ -1,4 +1,4 @@
-# The daily loop of docs/daily.md with Argo Workflows: kubectl apply -f argo.yaml
+# The daily loop of docs/guides/recommender/daily.md with Argo Workflows: kubectl apply -f argo.yaml
 #
 # Each night adds /logs/DATE.csv to the data set of the night before, trains on from its model, chooses
 # the terms of the score, and embeds. Readers of s3://vectors/shop get the new vectors when they are

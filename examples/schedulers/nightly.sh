@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The daily loop of docs/daily.md: adds the day to the data set, trains on from the last model, chooses
+# The daily loop of docs/guides/recommender/daily.md: adds the day to the data set, trains on from the last model, chooses
 # the terms of the score, embeds, and publishes. A line for crontab:
 #
 #   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/daily.yaml

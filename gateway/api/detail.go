@@ -5,8 +5,8 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// Detail says in fields what an event or a reason says to people. docs/jobs.md lists the kinds and
-// causes. Later versions may add others.
+// Detail says in fields what an event or a reason says to people. docs/guides/trainer/jobs.md lists
+// the kinds and causes. Later versions may add others.
 type Detail struct {
 	Kind   string `json:"kind"`
 	Cause  string `json:"cause,omitempty"`

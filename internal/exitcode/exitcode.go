@@ -1,4 +1,5 @@
-// Package exitcode attaches exit codes to errors. docs/exit-codes.md says what each code means.
+// Package exitcode attaches exit codes to errors. docs/reference/exit-codes.md says what each code
+// means.
 package exitcode
 
 import (

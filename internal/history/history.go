@@ -11,7 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// Kinds of lines. docs/jobs.md describes them.
+// Kinds of lines. docs/guides/trainer/jobs.md describes them.
 const (
 	KindSubmitted         = "submitted"
 	KindDataRead          = "data_read"
@@ -39,7 +39,8 @@ const (
 	KindNote              = "note"    // of a worker; or of an earlier version, and of no other kind
 )
 
-// Causes of generations, of changes of state, and of waits. docs/jobs.md describes them.
+// Causes of generations, of changes of state, and of waits. docs/guides/trainer/jobs.md describes
+// them.
 const (
 	CauseStarted       = "started"
 	CauseJoined        = "joined"

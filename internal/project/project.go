@@ -1,5 +1,6 @@
 // Package project has the files that travel with a job's program: it selects them in a folder or in
-// an upload, packs and unpacks them, and names those that have changed. See docs/projects.md.
+// an upload, packs and unpacks them, and names those that have changed. See
+// docs/guides/trainer/projects.md.
 package project
 
 import (

@@ -2,7 +2,7 @@
 //
 // Most packages lie in a cache, which jobs and the workers of one machine share. The project itself
 // and its local packages are installed for each job. Begin with Cache.Open. ReadLayout tells which
-// files must travel with a job. See docs/projects.md.
+// files must travel with a job. See docs/guides/trainer/projects.md.
 package pyenv
 
 import (

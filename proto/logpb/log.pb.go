@@ -1166,8 +1166,8 @@ func (x *JobControlled) GetTrainedMs() int64 {
 	return 0
 }
 
-// JobChanged replaces "how" of a job that has not ended. It is refused if another change came first.
-// Coordinators propose it only when all of them know it.
+// JobChanged replaces "how" of a job that has not ended. It is refused if another change came
+// first. Coordinators propose it only when all of them know it.
 type JobChanged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -1640,7 +1640,8 @@ type CheckpointCommitted struct {
 	// Directories of the job from which other jobs will resume. Those that retention gives up are
 	// deleted after a later commit.
 	InUse []string `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
-	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is known.
+	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is
+	// known.
 	Evaluating    []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1886,8 +1887,8 @@ func (x *JobFinishing) GetGeneration() uint64 {
 	return 0
 }
 
-// JobFinished ends a gang because the job is paused, cancelled or queued again. A final CheckpointCommitted ends
-// a successful job.
+// JobFinished ends a gang because the job is paused, cancelled or queued again. A final
+// CheckpointCommitted ends a successful job.
 type JobFinished struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -3995,7 +3996,7 @@ func (x *Event) GetDetail() *Detail {
 	return nil
 }
 
-// Detail says in fields what a sentence says to people. docs/jobs.md lists the kinds and causes.
+// Detail says in fields what a sentence says to people. See docs/guides/trainer/jobs.md.
 type Detail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`

@@ -677,7 +677,8 @@ func (x *Event) GetDetail() *Detail {
 	return nil
 }
 
-// Detail says in fields what a sentence says to people. docs/jobs.md lists the kinds and causes.
+// Detail says in fields what a sentence says to people. docs/guides/trainer/jobs.md lists the kinds
+// and causes.
 type Detail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`

@@ -134,7 +134,7 @@ def advise(error: BaseException) -> str:
     if isinstance(error, FileNotFoundError) and error.filename:
         return advise_missing(str(error.filename))
     if "does not have a deterministic implementation" in str(error):
-        return "; a job needs deterministic operators: docs/programs.md lists replacements"
+        return "; a job needs deterministic operators: docs/guides/trainer/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
 
 
