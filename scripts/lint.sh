@@ -24,6 +24,13 @@ formatted() {
   [ -z "$files" ] || { echo "not formatted (make format):"$'\n'"$files" >&2; return 1; }
 }
 
+# A compiled program or a data set would stay in the history for ever.
+small_files() {
+  local files
+  files=$(git ls-tree -r --long HEAD | awk '$4 > 5 * 2^20')
+  [ -z "$files" ] || { echo "larger than 5 MiB:"$'\n'"$files" >&2; return 1; }
+}
+
 # The protocols and the Go packages of the last release (scripts/release-files.sh) must remain
 # compatible: messages are on disk and in use between versions, and programs of others use the packages.
 released=e2e/releases/testdata
@@ -71,6 +78,7 @@ vulnerable() {
 }
 
 check "gofmt" formatted
+check "sizes of files" small_files
 # The check cgocall opens the files that cached output of cgo names. With -trimpath, that output may
 # come from another clone, which may be gone.
 check "go vet" go vet -cgocall=false ./...

@@ -8,7 +8,7 @@ import (
 )
 
 // packageLevels has the level of each package. "x/..." stands for the packages below x that are not
-// listed themselves.
+// listed themselves. The longest such pattern counts.
 var packageLevels = map[string]int{
 	".":                       0,
 	"job":                     0,
@@ -17,6 +17,10 @@ var packageLevels = map[string]int{
 	"internal/...":            0,
 	"checkpoints/safetensors": 0, // a file format, which data sets use too
 	"dataset/pinnersage":      0,
+	"dataset/internal/...":    0,
+	"device/cpu/internal/...": 0,
+	"lab/chaos/internal/...":  0,
+	"lab/inject/internal/...": 0,
 
 	"device":             1,
 	"allreduce":          1,
@@ -73,7 +77,7 @@ var packageLevels = map[string]int{
 	"lab/...":    7,
 	"lab/demo":   8, // uses lab/chaos
 
-	"cmd/ringleader/internal/replay": 7, // a benchmark, like those of lab
+	"cmd/ringleader/internal/...": 8,
 
 	"cmd/...":      9,
 	"e2e":          9,
@@ -87,7 +91,7 @@ func levelOf(dir string) (int, bool) {
 	if n, ok := packageLevels[dir]; ok {
 		return n, true
 	}
-	for _, pattern := range slices.Sorted(maps.Keys(packageLevels)) {
+	for _, pattern := range slices.Backward(slices.Sorted(maps.Keys(packageLevels))) {
 		if prefix, ok := strings.CutSuffix(pattern, "..."); ok && strings.HasPrefix(dir, prefix) {
 			return packageLevels[pattern], true
 		}
