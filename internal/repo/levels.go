@@ -31,6 +31,7 @@ var packageLevels = map[string]int{
 
 	"curves":                   2,
 	"internal/claim":           2, // reads stores
+	"internal/outputs":         2, // reads and writes stores
 	"runlog":                   2,
 	"training":                 2, // the contract between the trainer and its sources
 	"scoring":                  2,
