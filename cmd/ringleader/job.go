@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -21,7 +20,7 @@ import (
 func newJob() *cobra.Command {
 	return newGroup("job", "Write, check, submit and control jobs", `
 Where a command takes the ID of a job, it also takes the job's key.`,
-		"  ringleader job init > job.yaml\n  ringleader job submit job.yaml --wait",
+		"  ringleader job init train.py > job.yaml\n  ringleader job submit job.yaml --wait",
 		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobExport(), jobDownload(), jobSet(),
 		jobControl("pause", "Store a checkpoint of a job, and free its workers", controlWith(rpcpb.JobAction_JOB_ACTION_PAUSE)),
 		jobControl("resume", "Continue a paused job", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
@@ -36,17 +35,6 @@ type controlFunc func(cl *client.Client, ctx context.Context, id string) (*rpcpb
 func controlWith(action rpcpb.JobAction) controlFunc {
 	return func(cl *client.Client, ctx context.Context, id string) (*rpcpb.JobInfo, error) {
 		return cl.Control(ctx, id, action)
-	}
-}
-
-func jobInit() *cobra.Command {
-	return &cobra.Command{
-		Use: "init", Short: "Print a commented job file for a recommender",
-		Example: "  ringleader job init > job.yaml",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := cmd.OutOrStdout().Write(job.Template())
-			return err
-		},
 	}
 }
 

@@ -171,6 +171,10 @@ func argumentsOf(usage string) cobra.PositionalArgs {
 	switch {
 	case n == 0:
 		return cobra.NoArgs
+	case strings.HasSuffix(usage, "...]"):
+		return cobra.MinimumNArgs(n - 1)
+	case strings.HasSuffix(usage, "]"):
+		return cobra.MaximumNArgs(n)
 	case strings.HasSuffix(usage, "..."):
 		return cobra.MinimumNArgs(n)
 	}

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bytes"
+	_ "embed"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+func jobInit() *cobra.Command {
+	var project string
+	cmd := &cobra.Command{
+		Use: "init [PROGRAM]", Short: "Print a job file for a program, a project or the recommender",
+		Long: `
+PROGRAM is a Python file with a data set, a model and a loss. The command reads
+it, and does not run it. Without PROGRAM, the job trains the recommender.
+
+With --project, the folder's Python files travel with the job. Workers install
+the packages of the first of these that exists: uv.lock, PROGRAM.lock,
+pyproject.toml, requirements.txt, the program's inline metadata.
+
+The paths in the job file start at the working directory, so save it there.`,
+		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --project . > job.yaml\n" +
+			"  ringleader job init > job.yaml",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text := job.Template()
+			if len(args) > 0 {
+				p, err := inspectProgram(args[0], project)
+				if err == nil {
+					text, err = p.formatJob()
+				}
+				if err != nil {
+					return exitcode.With(exitcode.Input, err)
+				}
+				printNotes(cmd.ErrOrStderr(), p.listNotes())
+			} else if project != "" {
+				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init train.py --project ."))
+			}
+			_, err := cmd.OutOrStdout().Write(text)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&project, "project", "", "DIR: folder that contains PROGRAM, its modules and its list of packages")
+	return cmd
+}
+
+// programOutline is what the text and the folder of a program say about its job.
+type programOutline struct {
+	Name, File           string
+	Project, Environment string          // may be empty
+	Functions            map[string]bool // at the top level of the file
+	ConfigKeys           []string        // read without a default
+}
+
+var (
+	topFunction    = regexp.MustCompile(`(?m)^def\s+(\w+)\s*\(`)
+	configKey      = regexp.MustCompile(`\bconfig\[["'](\w+)["']\]`)
+	inlineMetadata = regexp.MustCompile(`(?m)^\x{feff}?# /// script\r?$`)
+)
+
+// inspectProgram reads a program, and looks for its packages in the project, which may be empty.
+func inspectProgram(file, project string) (*programOutline, error) {
+	if filepath.Ext(file) != ".py" {
+		return nil, fmt.Errorf("PROGRAM %q: want a Python file, as in train.py", file)
+	}
+	source, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read program: %w", err)
+	}
+	p := &programOutline{Name: strings.TrimSuffix(filepath.Base(file), ".py"), File: filepath.Clean(file), Functions: map[string]bool{}}
+	for _, match := range topFunction.FindAllSubmatch(source, -1) {
+		p.Functions[string(match[1])] = true
+	}
+	for _, match := range configKey.FindAllSubmatch(source, -1) {
+		if key := string(match[1]); !slices.Contains(p.ConfigKeys, key) {
+			p.ConfigKeys = append(p.ConfigKeys, key)
+		}
+	}
+	if inlineMetadata.Match(source) {
+		p.Environment = job.Inline
+	}
+	if project == "" {
+		return p, nil
+	}
+	p.Project = filepath.Clean(project)
+	name, err := nameInFolder(project, file)
+	if err != nil {
+		return nil, fmt.Errorf("--project %s: %w", project, err)
+	}
+	for _, list := range []string{"uv.lock", name + ".lock", "pyproject.toml", "requirements.txt"} {
+		if _, err := os.Stat(filepath.Join(project, list)); err == nil {
+			p.Environment = list
+			break
+		}
+	}
+	return p, nil
+}
+
+// nameInFolder returns the path of a file from a folder that contains it.
+func nameInFolder(folder, file string) (string, error) {
+	top, err := filepath.Abs(folder)
+	if err != nil {
+		return "", err
+	}
+	whole, err := filepath.Abs(file)
+	if err != nil {
+		return "", err
+	}
+	name, err := filepath.Rel(top, whole)
+	if err != nil || !filepath.IsLocal(name) || name == "." {
+		return "", fmt.Errorf("want a folder that contains %s", file)
+	}
+	return name, nil
+}
+
+// listNotes returns what the user has to do before the job can train.
+func (p *programOutline) listNotes() (notes []string) {
+	if len(p.ConfigKeys) > 0 {
+		notes = append(notes, "give what.program.config the keys that the program reads: "+strings.Join(p.ConfigKeys, ", "))
+	}
+	if p.Project != "" && p.Environment == "" {
+		notes = append(notes, "the project lists no packages, so the job uses those of each worker's python3")
+	}
+	return notes
+}
+
+//go:embed jobinit.yaml
+var programJobText string
+
+// formatJob returns the job file, which it has parsed.
+func (p *programOutline) formatJob() ([]byte, error) {
+	var text bytes.Buffer
+	form := template.Must(template.New("job").Funcs(template.FuncMap{"scalar": formatScalar}).Parse(programJobText))
+	if err := form.Execute(&text, p); err != nil {
+		return nil, err
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := job.Parse(text.Bytes(), here); err != nil {
+		return nil, fmt.Errorf("make a job of %s: %w", p.File, err)
+	}
+	return text.Bytes(), nil
+}
+
+var plainScalar = regexp.MustCompile(`^[\w./][\w./-]*$`)
+
+// formatScalar returns a text as a value in YAML, whose quoted strings have the escapes of Go.
+func formatScalar(text string) string {
+	if plainScalar.MatchString(text) && !strings.EqualFold(text, "null") {
+		return text
+	}
+	return strconv.Quote(text)
+}

@@ -1,0 +1,63 @@
+# A Ringleader job that trains a program (docs/guides/trainer/programs.md).
+# Relative paths start at the folder of this file. Lines with a # in front show
+# further fields, and docs/reference/job-file.md describes all.
+name: {{scalar .Name}}
+
+# What determines the bits of the result. Another value here makes another job.
+what:
+  program:
+    file: {{scalar .File}}
+{{- if .Project}}
+    # All *.py files below this folder travel with the job.
+    project: {{scalar .Project}}
+    # include: [configs]   # further files and folders that travel
+{{- else}}
+    # project: .           # all *.py files below this folder travel with the job
+{{- end}}
+{{- if .Environment}}
+    # Workers install these packages with uv.
+    environment: {{scalar .Environment}}
+{{- else}}
+    # environment: uv.lock # workers install these packages with uv
+{{- end}}
+{{- if .ConfigKeys}}
+    # config:              # the program reads these keys; give them values
+{{- range .ConfigKeys}}
+    #   {{scalar .}}:
+{{- end}}
+{{- else}}
+    # config: {width: 64}  # the argument config of the program's functions
+{{- end}}
+{{- if index .Functions "read"}}
+    stream: true           # dataset returns parts, and read yields the examples
+{{- end}}
+  seed: 1
+  steps: 1000              # optimizer updates; or epochs: passes over the data
+  shards: 8                # micro-batches of a step, and the most workers
+  examples_per_shard: 8    # a step has shards x examples_per_shard examples
+  optimizer:
+{{- if index .Functions "optimizer"}}
+    name: program          # the program's function optimizer
+{{- else}}
+    name: adamw            # or adam, sgd, lion
+    lr: 0.001
+    # schedule: cosine     # or linear, constant
+    # warmup: 0.05         # fraction of the steps
+    # clip: 1              # global norm of the gradient; 0 = none
+{{- end}}
+
+# Where the job runs, and with which resources. No bit of the result changes.
+how:
+  checkpoint:
+    every: 100             # steps; 0 = only the final one
+    keep: 3                # number of the newest checkpoints that are kept
+{{- if index .Functions "evaluate"}}
+  evaluate:
+    every: 100             # steps between calls of the program's evaluate
+{{- end}}
+{{- if not .Environment}}
+  # python: python3        # interpreter with the program's packages
+{{- end}}
+  # device: cpu            # or cuda
+  # workers: {min: 1, max: 8}
+  # queue: ads             # a queue of the cluster
