@@ -15,6 +15,7 @@ import (
 	storedcurves "github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -74,7 +75,7 @@ func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb
 func isJobFile(name string) bool {
 	folder, file, found := strings.Cut(name, "/")
 	return found && !strings.Contains(file, "/") &&
-		(checkpoints.IsDir(folder) || folder == checkpoints.SharedFolder || folder == storedcurves.Dir || folder == runlog.Dir)
+		(checkpoints.IsDir(folder) || slices.Contains([]string{checkpoints.SharedFolder, storedcurves.Dir, runlog.Dir, outputs.Dir}, folder))
 }
 
 // ListFiles implements the service.
@@ -122,7 +123,7 @@ func (s *storeService) sendFile(storeURL string, req *rpcpb.ReadFileRequest, str
 		return err
 	}
 	if !isJobFile(req.Name) {
-		return fmt.Errorf("open %s: %w among the checkpoints, curves and logs", req.Name, checkpoints.ErrNotExist)
+		return fmt.Errorf("open %s: %w among the checkpoints, curves, logs and outputs", req.Name, checkpoints.ErrNotExist)
 	}
 	ctx := stream.Context()
 	store, err := s.jobs.c.cfg.OpenStore(ctx, storeURL)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
@@ -118,6 +119,7 @@ type filesView struct {
 	HasLogs, HasWeights bool          // the caller may get them
 	Lines               []runlog.Line // the newest
 	Problem             string        // why there are no lines
+	Outputs             []outputLink
 }
 
 // A page has at most shownLines lines of the logs, and waits filesLimit for them.
@@ -131,7 +133,7 @@ func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v files
 	defer cancel()
 	read, closeLogs, err := g.openLogs(ctx, s, j, "")
 	if status.Code(err) == codes.PermissionDenied && !isOwner(s, j.Owner) {
-		return filesView{Problem: "Logs and weights are for the job's owner, for administrators, and for a queue that shares its jobs."}
+		return filesView{Problem: "Logs, weights and outputs are for the job's owner, for administrators, and for a queue that shares its jobs."}
 	}
 	if err == nil {
 		defer closeLogs()
@@ -140,6 +142,11 @@ func (g *Gateway) viewFiles(ctx context.Context, s *session, j api.Job) (v files
 	}
 	if err != nil {
 		v.Problem = describeProblem(err).Detail
+	}
+	if store, err := g.openStore(ctx, s, j.ID); err == nil {
+		defer store.Close()
+		files, _ := outputs.List(ctx, store) // the logs have the problems of the store
+		v.Outputs = linkOutputs(j.ID, files)
 	}
 	v.Lines = v.Lines[max(0, len(v.Lines)-shownLines):]
 	for _, l := range v.Lines {

@@ -29,6 +29,9 @@ type Model struct {
 	Outliers bool
 	// EvaluatesLast says that the last step is evaluated also without how.evaluate.every.
 	EvaluatesLast bool
+	// Finish, if it is not nil, is called on one worker after the last step and its evaluation. The
+	// job ends only when it has returned.
+	Finish func()
 
 	// Keeper, if it is not nil, holds and updates the state. The source then needs no Init and no
 	// Evaluate, and its lanes get no Params. It needs SharedMemory and Figures.

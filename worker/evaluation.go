@@ -19,7 +19,16 @@ func (g *generation) startEvaluation() error {
 	if last {
 		due = (every > 0 || r.source.Model().EvaluatesLast) && r.evaluated.Load() != int64(step)
 	}
-	if g.rank != 0 || !due {
+	if g.rank != 0 {
+		return nil
+	}
+	finish := r.source.Model().Finish
+	if finish == nil || !last {
+		finish = func() {}
+	} else if !due {
+		g.runEvaluator(finish)
+	}
+	if !due {
 		return nil
 	}
 	if g.evaluating.Load() > 0 && !last {
@@ -30,11 +39,8 @@ func (g *generation) startEvaluation() error {
 	if err != nil {
 		return g.blameSelf(err)
 	}
-	g.evaluating.Add(1)
-	g.evaluations.Go(func() {
-		defer g.evaluating.Add(-1)
-		g.evaluator.Lock()
-		defer g.evaluator.Unlock()
+	g.runEvaluator(func() {
+		defer finish()
 		switch e, err := evaluate(g.ctx); {
 		case g.ctx.Err() != nil:
 		case err != nil:
@@ -46,6 +52,18 @@ func (g *generation) startEvaluation() error {
 		}
 	})
 	return nil
+}
+
+// runEvaluator calls do in the background, when no other evaluation runs. The last checkpoint waits
+// for it.
+func (g *generation) runEvaluator(do func()) {
+	g.evaluating.Add(1)
+	g.evaluations.Go(func() {
+		defer g.evaluating.Add(-1)
+		g.evaluator.Lock()
+		defer g.evaluator.Unlock()
+		do()
+	})
 }
 
 func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation) {

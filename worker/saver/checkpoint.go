@@ -245,7 +245,7 @@ func (s *Saver) retryOperation(cp *checkpoint, try func(ctx context.Context, sto
 			return err
 		}
 		select {
-		case <-time.After(min(time.Duration(n)*200*time.Millisecond, 5*time.Second)):
+		case <-time.After(pauseAfter(n)):
 		case <-cp.ctx.Done():
 			return context.Cause(cp.ctx)
 		}

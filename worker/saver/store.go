@@ -32,6 +32,32 @@ func (s *Store) withStore(ctx context.Context, do func(ctx context.Context, stor
 	return nil
 }
 
+// Use calls do with the opened store. While the store is unavailable or full, it calls do again,
+// until the store has failed for Limit.
+func (s *Store) Use(ctx context.Context, do func(ctx context.Context, store checkpoints.Store) error) error {
+	var first time.Time // of the failures
+	for n := 1; ; n++ {
+		err := s.withStore(ctx, do)
+		if n == 1 {
+			first = time.Now()
+		}
+		mayPass := errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrFull)
+		if !mayPass || time.Since(first) > s.Limit {
+			return err
+		}
+		select {
+		case <-time.After(pauseAfter(n)):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// pauseAfter returns the pause after a number of failed attempts.
+func pauseAfter(attempts int) time.Duration {
+	return min(time.Duration(attempts)*200*time.Millisecond, 5*time.Second)
+}
+
 // limitedStore ends every operation of a store that moves no byte for a limit. So a large file may
 // take any time.
 type limitedStore struct {

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+)
+
+func jobOutputs() *cobra.Command {
+	var cluster clusterFlags
+	var dir string
+	var only []string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "outputs RUN", Short: "List or download the files that a program's evaluate has written",
+		Long: aboutRuns + fmt.Sprintf(`
+
+A job keeps what evaluate writes to its folder of outputs: the newest version of
+each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.MaxBytes)),
+		Example: "  ringleader job outputs job-abcdefghij\n  ringleader job outputs job-abcdefghij --dir results\n" +
+			"  ringleader job outputs run --only plots --dir results",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, err := os.Lstat(dir); dir != "" && !errors.Is(err, fs.ErrNotExist) {
+				return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: it exists; want a new directory", dir))
+			}
+			coordinators := cluster.connect()
+			defer coordinators.close()
+			ctx, out := cmd.Context(), cmd.OutOrStdout()
+			run, err := coordinators.findRun(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			store, _, err := run.opener.OpenRun(ctx, run.url)
+			if err != nil {
+				return err
+			}
+			defer store.Close()
+			files, err := outputs.List(ctx, store)
+			if err != nil {
+				return backends.WithStoreCode(err)
+			}
+			if files, err = selectOutputs(files, only); err != nil {
+				return exitcode.With(exitcode.Input, err)
+			}
+			if dir != "" && len(files) == 0 {
+				return exitcode.With(exitcode.Input, fmt.Errorf("%s has no outputs", args[0]))
+			} else if dir != "" {
+				if err := downloadOutputs(ctx, store, files, dir); err != nil {
+					return err
+				}
+				fmt.Fprintf(cmd.ErrOrStderr(), "wrote these files into %s:\n", dir)
+			}
+			if len(files) == 0 && !asJSON {
+				_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%s has no outputs\n", args[0])
+				return err
+			}
+			return printList(out, asJSON, files, "NAME\tSIZE\tSTORED", func(f outputs.File) string {
+				return printable.Escape(f.Name) + "\t" + printable.Bytes(f.Size) + "\t" + f.Modified.Local().Format(time.DateTime)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", "", "DIR: download the files into this new directory")
+	cmd.Flags().StringArrayVar(&only, "only", nil, "NAME: only this file, or the files in this folder (repeatable)")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cluster.registerFlags(cmd)
+	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
+	return cmd
+}
+
+// selectOutputs returns the files that have one of these names, or lie in such a folder. Without
+// names it returns all.
+func selectOutputs(files []outputs.File, names []string) ([]outputs.File, error) {
+	isIn := func(f outputs.File, name string) bool {
+		return strings.HasPrefix(f.Name+"/", strings.TrimSuffix(name, "/")+"/")
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(files, func(f outputs.File) bool { return isIn(f, name) }) {
+			return nil, fmt.Errorf("--only %q: no output has this name or lies in this folder; without --only, all are listed", name)
+		}
+	}
+	return slices.DeleteFunc(files, func(f outputs.File) bool {
+		return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return isIn(f, name) })
+	}), nil
+}
+
+// downloadOutputs writes files into a new directory, which appears when it is complete.
+func downloadOutputs(ctx context.Context, store checkpoints.Store, files []outputs.File, dir string) error {
+	dir = filepath.Clean(dir)
+	unfinished := filepath.Join(filepath.Dir(dir), ".unfinished-"+rand.Text())
+	defer os.RemoveAll(unfinished)
+	for _, f := range files {
+		err := downloadOutput(ctx, store, f.Name, filepath.Join(unfinished, f.Name))
+		switch {
+		case ctx.Err() != nil:
+			return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s was not written", dir))
+		case checkpoints.HasKind(err):
+			return backends.WithStoreCode(err)
+		case err != nil:
+			return exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: write %s: %w", dir, f.Name, err))
+		}
+	}
+	return os.Rename(unfinished, dir)
+}
+
+func downloadOutput(ctx context.Context, store checkpoints.Store, name, path string) error {
+	body, err := outputs.Open(ctx, store, name)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, body)
+	return errors.Join(err, file.Close())
+}

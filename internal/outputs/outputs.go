@@ -1,0 +1,125 @@
+// Package outputs keeps the files that a program's evaluate writes, in the store of its job.
+//
+// Each output is one object in the folder Dir, which a later output of the same name replaces. A
+// store shows a whole object or none, so a writer that dies leaves no part of a file.
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+)
+
+// Dir is the folder of the outputs in a store, and in a project.
+const Dir = "outputs"
+
+// The limits of all outputs of a job.
+const (
+	MaxFiles = 1000
+	MaxBytes = 1 << 30
+)
+
+// NameRule says which names IsName accepts.
+const NameRule = "a relative path of at most 255 bytes in UTF-8, without control characters and backslashes"
+
+// File describes an output.
+type File struct {
+	Name     string    `json:"name"` // with slashes
+	Size     int64     `json:"size"`
+	Modified time.Time `json:"modified"` // when it was stored
+}
+
+// IsName reports whether an output may have this name.
+func IsName(name string) bool {
+	return checkpoints.CheckName(name) == nil && checkpoints.CheckName(nameObject(name)) == nil
+}
+
+var escaper = strings.NewReplacer("%", "%25", "/", "%2F")
+
+// nameObject returns the name of an output in the store. The files of a job lie exactly one folder
+// deep, and a folder with a claim.json is another store. So it escapes both, as a URL would.
+func nameObject(name string) string {
+	if name == "claim.json" {
+		return Dir + "/claim%2Ejson"
+	}
+	return Dir + "/" + escaper.Replace(name)
+}
+
+// List returns the outputs in a store, sorted by name. The list is not nil.
+func List(ctx context.Context, store checkpoints.Store) ([]File, error) {
+	objects, err := store.List(ctx, Dir+"/")
+	if err != nil {
+		return nil, err
+	}
+	files := []File{}
+	for _, o := range objects {
+		name, err := url.PathUnescape(strings.TrimPrefix(o.Name, Dir+"/"))
+		if err == nil && IsName(name) && nameObject(name) == o.Name { // others are not of this package
+			files = append(files, File{name, o.Size, o.Modified.UTC()})
+		}
+	}
+	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Name, b.Name) })
+	return files, nil
+}
+
+// Open reads an output. The error for a name that no output can have is checkpoints.ErrNotExist.
+func Open(ctx context.Context, store checkpoints.Store, name string) (io.ReadCloser, error) {
+	if !IsName(name) {
+		return nil, fmt.Errorf("open output %.100q: %w", name, checkpoints.ErrNotExist)
+	}
+	return store.Open(ctx, nameObject(name))
+}
+
+// Put stores an output, or replaces the one of this name. Trim then restores the limits.
+func Put(ctx context.Context, store checkpoints.Store, name string, body io.ReadSeeker, size int64) error {
+	if !IsName(name) {
+		return fmt.Errorf("put output %.100q: %w: want %s", name, checkpoints.ErrDenied, NameRule)
+	}
+	return store.Put(ctx, nameObject(name), body, size, nil, false)
+}
+
+// Sweep removes what dead writers have left. No other writer of outputs may be at work.
+func Sweep(ctx context.Context, store checkpoints.Store) {
+	if s, ok := store.(checkpoints.Sweeper); ok {
+		_, _ = s.Sweep(ctx, Dir+"/", time.Now()) // S3 needs a further permission, and readers see none of it
+	}
+}
+
+// Trim removes the oldest outputs until the others are within the limits, and returns their names.
+// It keeps those that isNew accepts, since the times of a store may be whole seconds.
+func Trim(ctx context.Context, store checkpoints.Store, isNew func(name string) bool) (removed []string, _ error) {
+	files, err := List(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	count, size := len(files), TotalSize(files)
+	slices.SortStableFunc(files, func(a, b File) int { return a.Modified.Compare(b.Modified) })
+	for _, f := range files {
+		if count <= MaxFiles && size <= MaxBytes {
+			break
+		}
+		if isNew(f.Name) {
+			continue
+		}
+		if err := store.Delete(ctx, nameObject(f.Name)); err != nil {
+			return removed, err
+		}
+		count, size, removed = count-1, size-f.Size, append(removed, f.Name)
+	}
+	return removed, nil
+}
+
+// TotalSize returns the bytes of all files.
+func TotalSize(files []File) (size int64) {
+	for _, f := range files {
+		size += f.Size
+	}
+	return size
+}
