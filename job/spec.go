@@ -76,6 +76,8 @@ type Model struct {
 	// identity (towers start as the identity on the item vectors) or normal
 	Init string `yaml:"init" json:"init"`
 	Drop Drop   `yaml:"drop_features" json:"drop_features"` // leave-one-out ablation
+	// each item has a learned vector beside its frozen one
+	ItemIDs bool `yaml:"item_ids" json:"item_ids,omitzero"`
 }
 
 // Drop switches single features off, as in the paper's Table 6.
