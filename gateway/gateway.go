@@ -128,6 +128,9 @@ func (g *Gateway) newRoutes() http.Handler {
 		"GET /v1/coordinators":          inJSON(listCoordinators),
 		"GET /v1/openapi.json":          getSpecification,
 		"GET /metrics":                  g.getMetrics,
+
+		"GET /v1/jobs/{id}/outputs":           inJSON(g.listOutputs),
+		"GET /v1/jobs/{id}/outputs/{name...}": g.getOutput,
 	} {
 		m.Handle(pattern, g.withSession(checkQuery(pattern, answer), writeProblem))
 	}

@@ -52,6 +52,8 @@ type Options struct {
 	Advise bool
 	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
 	Note func(text string)
+	// UseStore is that of training.Host. It gets the outputs of evaluate; nil: they are dropped.
+	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
 	Recompute bool
 	// Checkpoint says which number of evaluate is the score.
@@ -141,6 +143,7 @@ type Program struct {
 
 	releases    []func()           // of the project and the environment
 	environment *pyenv.Environment // nil: the program has none
+	folders     *folders           // to which the program writes
 
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
 }

@@ -34,7 +34,11 @@ func (p *Program) setUpProject(ctx context.Context) error {
 			return fmt.Errorf("what.program.environment %s: %w", w.Environment, err)
 		}
 	}
-	return nil
+	var err error
+	if p.folders, err = openFolders(o); err == nil {
+		p.releases = append(p.releases, p.folders.close)
+	}
+	return err
 }
 
 // unpackProject gives each opened program its own copy, which it may change.

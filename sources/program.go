@@ -22,7 +22,7 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
 		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
-		OpenStore: host.OpenStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
+		OpenStore: host.OpenStore, UseStore: host.UseStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
 	}
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)

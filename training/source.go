@@ -130,4 +130,7 @@ type Host struct {
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)
+	// UseStore calls do with the job's store, and again if the store was unavailable. Only an
+	// evaluation may call it, since the job has claimed its store by then. It may be nil.
+	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // replica is a job on this worker: its source, and the engine with the state. It outlives
@@ -37,7 +39,8 @@ func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.J
 		return nil, err
 	}
 	log := cfg.Log.With("job", string(id))
-	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note})
+	store := &saver.Store{URL: spec.How.Store, Open: cfg.OpenStore, Limit: time.Duration(spec.How.Deadlines.Store)}
+	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use})
 	if err != nil {
 		return nil, err
 	}
