@@ -129,6 +129,21 @@ def check_all_values() -> None:
     assert CLIENT in list_peers(release["NetworkPolicy/coordinators"], 7600)
 
 
+def check_scratch() -> None:
+    """Checks that a worker has /dev/shm and /var/tmp once, also if the values mount one of them."""
+    own = {
+        "volumes": [{"name": "own", "emptyDir": {"sizeLimit": "1Gi"}}],
+        "volumeMounts": [{"name": "own", "mountPath": "/dev/shm/"}],
+    }
+    for pool, shm in ({}, {"medium": "Memory"}), (own, {"sizeLimit": "1Gi"}):
+        pod = get_pod(render("scratch", chart, {"workers": {"cpu": pool}})["Deployment/worker-cpu"])
+        volumes = {v["name"]: v.get("emptyDir") for v in pod["volumes"]}
+        mounts = pod["containers"][0]["volumeMounts"]
+        for path, want in ("/dev/shm", shm), ("/var/tmp", {}):
+            got = [volumes[m["name"]] for m in mounts if m["mountPath"].rstrip("/") == path]
+            assert got == [want], (path, got)
+
+
 def check_upgrade() -> None:
     """Checks an upgrade with --reuse-values, which has the defaults of the earlier chart."""
     before = render("earlier", earlier, {})
@@ -144,4 +159,5 @@ def check_upgrade() -> None:
 
 check_defaults()
 check_all_values()
+check_scratch()
 check_upgrade()
