@@ -86,6 +86,7 @@ program=(--set how.python="$PYTHON" --set what.epochs=40 --set how.checkpoint.ev
 export RINGLEADER_WORKER_FLAGS='--program-user root --lanes 2' RINGLEADER_COORDINATORS=127.0.0.1:7600 RINGLEADER_TOKEN_FILE=run/token
 id=$(sbatch --parsable --ntasks=2 ringleader.sbatch regression.yaml "${program[@]}")
 until_is '"step_s"' ringleader job show ringleader --json
+[ -s "/var/tmp/ringleader-job-$id/0/id" ] || die "the first task has no --dir in /var/tmp/ringleader-job-$id"
 scancel --batch --signal=TERM "$id"
 until_is Restarts=1 scontrol show job "$id"
 ringleader checkpoint list run/store || die "the workers have not stored the program's state"
@@ -102,6 +103,7 @@ for _ in first second; do
   until_is COMPLETED scontrol show job "$id"
 done
 grep -q 'from checkpoint' "ringleader-$id.log" || die "the second batch job has not resumed the project"
+[ ! -e "/var/tmp/ringleader-job-$id" ] || die "the workers have left their files in /var/tmp/ringleader-job-$id"
 
 # Each task takes one GPU, whether it sees both or only its own. The job waits for a third worker.
 mv run run-project

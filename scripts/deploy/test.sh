@@ -160,41 +160,20 @@ test_image() {
   buildah bud --isolation=chroot --pull-never --layers --build-arg GO=localhost/ringleader-go --build-arg DEBIAN=localhost/ringleader-debian \
     --volume "$(go env GOMODCACHE):/go/pkg/mod" --volume "$(go env GOCACHE):/root/.cache/go-build" \
     --tag localhost/ringleader --file deploy/Dockerfile . >"$cache/build.log" 2>&1 || die "the image does not build: see $cache/build.log"
-  podman run --rm --read-only --entrypoint sh localhost/ringleader -c 'ringleader version && uv --version && python3 -c "import numpy"'
+  podman run --rm --network none --read-only --entrypoint sh localhost/ringleader \
+    -c 'ringleader version && uv --version && git --version && python3 -c "import numpy"'
   buildah push --quiet localhost/ringleader "docker-archive:$cache/image.tar:localhost/ringleader:test"
   podman image prune --force --filter until=24h >/dev/null
   echo "$sources" >"$cache/image.sources"
 }
 
-# small_job ringleader COMMAND...: imports the shipped log and trains a short job, as a user of a cluster would.
-small_job() {
-  "$@" data import log/purchases.parquet --out shop --user household_id --item product_id --time unix_s
-  "$@" job submit job.yaml --set what.data=shop --set what.steps=12 --set how.store=run --wait
-  "$@" evaluate --checkpoint run --data shop
-}
-
 test_compose() {
   engine
+  need ip iproute2
   test_image
-  local compose file container=ringleader-test_coordinator_1
-  compose="$(python)/podman-compose --file deploy/compose.yaml --project-name ringleader-test"
-  export RINGLEADER_IMAGE=localhost/ringleader RINGLEADER_WORKER_FLAGS=--allow-programs
-  trap "$compose logs >>$cache/compose.log 2>&1; $compose down --volumes >/dev/null 2>&1" EXIT
-  # An earlier version has left the cluster's key in the workspace.
-  podman volume create --label io.podman.compose.project=ringleader-test ringleader-test_workspace >/dev/null
-  local key
-  key=$(podman run --rm --volume ringleader-test_workspace:/workspace --entrypoint sh $RINGLEADER_IMAGE -c 'umask 077; ringleader token new | tee token')
-  $compose up --no-build --detach >"$cache/compose.log" 2>&1 || die "compose up failed: see $cache/compose.log"
-  [ "$(podman exec "$container" cat /data/token)" = "$key" ] || die "compose has lost the key of an earlier version"
-  podman cp examples/data/complete-journey "$container:/workspace/log"
-  podman cp examples/retail.yaml "$container:/workspace/job.yaml"
-  small_job podman exec "$container" ringleader
-  podman cp examples/programs "$container:/workspace/programs"
-  podman exec "$container" ringleader job submit programs/regression.yaml --wait --timeout 5m
-  podman exec ringleader-test_worker_1 sh -c '! grep -rls ^rlk1 /workspace /data' || die "a worker has the cluster's key"
-  [ "$(podman exec "$container" ringleader worker list | grep -c '^w-')" = 2 ] || die "compose did not start two workers"
-  $compose down --volumes >/dev/null 2>&1
-  trap - EXIT
+  local python index
+  python=$(python) index=$("$here/index.sh")
+  INDEX=$index unshare --net "$here/compose.sh" "$python/podman-compose" "$cache/compose.log"
 }
 
 test_slurm() {

@@ -22,6 +22,9 @@ spec:
 CONF
 done
 
+# GKE mounts the driver of a GPU like this. Any library can stand for it.
+install -D -m 644 "/usr/lib/$(uname -m)-linux-gnu/libdl.so.2" /var/lib/nvidia/lib64/libdriver.so
+
 helm install ringleader $chart --wait --timeout 4m --values - >"$logs/helm.log" <<CONF
 coordinator:
   stores: s3://runs/jobs
@@ -32,6 +35,8 @@ workers:
     allowPrograms: true
     env: [{name: UV_DEFAULT_INDEX, value: "http://$node:8000"}]
     extraArgs: [--lanes=1]
+    volumes: [{name: driver, hostPath: {path: /var/lib/nvidia}}]
+    volumeMounts: [{name: driver, mountPath: /usr/local/nvidia, readOnly: true}]
     resources: {requests: {cpu: 100m, memory: 256Mi}}
 CONF
 (umask 077 && kubectl get secret ringleader-token -o 'jsonpath={.data.token}' | base64 -d >"$RINGLEADER_TOKEN_FILE")

@@ -9,6 +9,7 @@ logs=$cache/logs
 node=192.0.2.1
 export PATH=$PWD/bin:$cache/bin:$PATH KUBECONFIG=/etc/kubernetes/super-admin.conf
 export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test-secret AWS_REGION=us-east-1 AWS_ENDPOINT_URL=http://$node:9000
+export AWS_EC2_METADATA_DISABLED=true
 export RINGLEADER_TOKEN_FILE=/run/token
 RINGLEADER_COORDINATORS=$(echo ringleader-coordinator-{0,1,2}.ringleader-coordinator.default.svc:7600 | tr ' ' ,)
 export RINGLEADER_COORDINATORS

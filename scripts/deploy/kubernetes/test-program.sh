@@ -23,4 +23,4 @@ start python3 -m http.server --bind "$node" --directory "$cache/index" 8000
 await curl --silent --fail "http://$node:8000/numpy/"
 ringleader token issue --role submitter --name researcher >/run/researcher
 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY ringleader job submit scripts/deploy/project/job.yaml --token-file /run/researcher \
-  --set what.program.config.key=/token/token --set how.workers.min=2 --wait --timeout 5m
+  --set what.program.config.key=/token/token --set what.program.config.in_image=true --set how.workers.min=2 --wait --timeout 5m

@@ -1,17 +1,19 @@
 """Fits the mean of some numbers."""
 
+from typing import Any
+
 import numpy as np
 from checks import check_deployment
 
 Params = dict[str, np.ndarray]
 
 
-def dataset(config: dict[str, str]) -> np.ndarray:
-    check_deployment(config["key"])
+def dataset(config: dict[str, Any]) -> np.ndarray:
+    check_deployment(config["key"], config["in_image"])
     return np.arange(64, dtype=np.float32)
 
 
-def init(config: dict[str, str]) -> Params:
+def init(config: dict[str, Any]) -> Params:
     return {"mean": np.zeros(1, np.float32)}
 
 
