@@ -107,7 +107,7 @@ func ReadJob(path string, set []string) (spec job.Spec, notes []string, err erro
 	if err != nil {
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", path, err))
 	}
-	return spec, notes, nil
+	return spec, append(notes, noteUnusedLock(&spec.What.Program)...), nil
 }
 
 // readSource gives a job the text of its program, unless the job has it.

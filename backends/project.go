@@ -3,6 +3,9 @@ package backends
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -60,4 +63,17 @@ func (o Opener) readEarlierProgram(ctx context.Context, run string) job.Program 
 func hasSameRequirements(a, b *job.Program) bool {
 	return a.Environment == b.Environment && a.Extras == b.Extras && a.Groups == b.Groups && pyenv.HasSameMetadata(a.Source, b.Source) &&
 		!slices.ContainsFunc(project.ListChanged(a.Files, b.Files), pyenv.MayDefine)
+}
+
+// noteUnusedLock returns a note if "uv run" would use a lock file that the job leaves behind. To use
+// it would change the packages, and so the bits, of job files that exist.
+func noteUnusedLock(p *job.Program) []string {
+	if p.Environment != job.Inline || p.HasProject() {
+		return nil
+	}
+	if _, err := os.Stat(p.File + ".lock"); err != nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s.lock is not used: without a project, the environment %s resolves the versions anew; "+
+		"what.program.environment: %[1]s.lock installs those of the lock file", filepath.Base(p.File), job.Inline)}
 }
