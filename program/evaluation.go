@@ -46,15 +46,17 @@ func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]
 		return nil, err
 	}
 	defer file.Close()
-	return p.evaluateFile(ctx, file)
+	call := p.folders.beginCall()
+	defer call.close()
+	return p.evaluateFile(ctx, file, call)
 }
 
 // evaluateFile calls evaluate with the model in a file, as shareModel writes it.
-func (p *Program) evaluateFile(ctx context.Context, model *os.File) ([]Number, error) {
+func (p *Program) evaluateFile(ctx context.Context, model *os.File, call *outputCall) ([]Number, error) {
 	l := Lane{program: p, params: model}
 	defer l.Close()
 	var answer evaluated
-	err := l.ask(ctx, map[string]any{"op": "evaluate", "step": training.StepOf(ctx)}, &answer)
+	err := l.ask(ctx, map[string]any{"op": "evaluate", "step": training.StepOf(ctx), "outputs": call.path()}, &answer)
 	return answer.list(), err
 }
 
@@ -72,18 +74,56 @@ func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Eva
 	p := s.program
 	switch {
 	case p.Evaluates:
-		return s.judgeNumbers(p.evaluateFile(ctx, model))
+		call := p.folders.beginCall()
+		numbers, err := p.evaluateFile(ctx, model, call)
+		call.findWritten()
+		return s.endEvaluation(ctx, call, numbers, err)
 	case p.options.MeasureTowers != nil:
 		return p.options.MeasureTowers(ctx, func(ctx context.Context) (*Embedder, error) { return p.openEmbedder(ctx, model) })
 	}
 	return training.Evaluation{}, errors.New("the program has no function evaluate")
 }
 
+// endEvaluation keeps the outputs of a call of evaluate, unless the call has failed, and closes it.
+func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []Number, err error) (training.Evaluation, error) {
+	defer call.close()
+	p := s.program
+	e, err := s.judgeNumbers(numbers, err)
+	if err != nil {
+		call.dropFiles(errFailed, call.order...)
+	} else if use := p.options.UseStore; use != nil {
+		if kept := call.keepFiles(ctx, use); kept != "" {
+			e.Text += "; " + kept
+		}
+	}
+	if ctx.Err() != nil { // the next generation evaluates again
+		return e, err
+	}
+	for _, text := range call.listNotes() {
+		if p.folders.admitNote(text) {
+			p.note(text)
+		} else if log := p.options.Log; log != nil {
+			log.Warn(text)
+		}
+	}
+	p.noteDropped(false)
+	return e, err
+}
+
+// noteDropped names the files that the program has written, and that the job does not keep.
+func (p *Program) noteDropped(isEnd bool) {
+	if text := p.folders.nameDropped(isEnd); text != "" {
+		p.note(text)
+	}
+}
+
 // judgeNumbers makes an evaluation of what evaluate has returned. A number that is not finite is
 // only in the text.
 func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluation, _ error) {
-	if err != nil || len(numbers) == 0 {
+	if err != nil {
 		return e, err
+	} else if len(numbers) == 0 {
+		return training.Evaluation{Text: "evaluate has returned no number", Score: math.NaN()}, nil
 	}
 	var texts []string
 	e.Figures = map[string]float64{}

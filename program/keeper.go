@@ -300,15 +300,21 @@ func (k *keeper) BeginEvaluation(ctx context.Context) (func(context.Context) (tr
 	s, step := k.source, training.StepOf(ctx)
 	if k.memory == nil && s.program.Evaluates {
 		var answer evaluated
-		err := k.call(ctx, map[string]any{"op": "evaluate_here", "step": step}, &answer)
+		call := s.program.folders.beginCall()
+		err := k.call(ctx, map[string]any{"op": "evaluate_here", "step": step, "outputs": call.path()}, &answer)
 		if k.process == nil {
+			call.close()
 			return nil, err
 		}
 		if err == nil && answer.Spoiled != "" {
+			call.close()
 			k.endProcess()
 			return nil, &training.JobError{Err: errors.New(answer.Spoiled)}
 		}
-		return func(context.Context) (training.Evaluation, error) { return s.judgeNumbers(answer.list(), err) }, nil
+		call.findWritten()
+		return func(ctx context.Context) (training.Evaluation, error) {
+			return s.endEvaluation(ctx, call, answer.list(), err)
+		}, nil
 	}
 	file, err := k.dumpState(ctx, false, nil)
 	if err != nil {

@@ -69,6 +69,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		SharedMemory:  true,
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
+		Finish:        func() { p.noteDropped(true) },
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}

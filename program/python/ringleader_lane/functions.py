@@ -6,6 +6,7 @@ import inspect
 import os
 import sys
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
@@ -18,7 +19,7 @@ CALLED = (
 )
 
 OF_EPOCHS = ("epoch", "steps_per_epoch")
-OPTIONAL = ("step", "steps", *OF_EPOCHS, "key")
+OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -41,6 +42,7 @@ class Functions:
         self.module = module
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
         self.steps_per_epoch = 0  # 0: a stream has no epochs
+        self.outputs = ""  # the folder for the files of the next call of evaluate
         self.wanted: dict[str, list[str]] = {}  # by function
 
     def has(self, name: str) -> bool:
@@ -76,6 +78,9 @@ class Functions:
             )
         if name == "epoch":
             return self.step // self.steps_per_epoch
+        if name == "outputs":
+            os.makedirs(self.outputs, exist_ok=True)
+            return Path(self.outputs)
         if name != "key":
             return getattr(self, name)
         import jax
@@ -96,6 +101,7 @@ def list_optional(name: str, function: Callable[..., Any], positional: int) -> l
         if p.name in OPTIONAL
         and (p.default is p.empty or p.name in DESPITE_DEFAULT.get(name, ()))
         and (p.name != "key" or "jax" in sys.modules)
+        and (p.name != "outputs" or name == "evaluate")
     ]
 
 

@@ -166,7 +166,7 @@ class Lane:
         return self.program.network.outline_export() if request["outline"] else {}
 
     def evaluate(self, request: EvaluateRequest) -> Evaluated:
-        return self.program.evaluate(request["step"])
+        return self.program.evaluate(request["step"], request["outputs"])
 
     def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
         """Evaluates in the process that holds the state. spoiled says how that has changed it."""

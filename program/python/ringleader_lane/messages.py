@@ -355,6 +355,7 @@ class DumpRequest(TypedDict):
 
 class EvaluateRequest(TypedDict):
     step: int
+    outputs: str  # a folder that does not exist yet
 
 
 class Metric(TypedDict):

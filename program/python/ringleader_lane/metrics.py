@@ -19,6 +19,8 @@ def read_metrics(answer: Any) -> dict[str, float]:
     So a report of a metrics library keeps its first plain number as the score. Other values, such
     as a text or a confusion matrix, are left out, and the log says so.
     """
+    if answer is None:  # evaluate may only write files
+        return {}
     if not isinstance(answer, Mapping):
         return {"score": read_number(answer, "score", "evaluate")}
     found = [entry for name, value in answer.items() for entry in flatten(str(name), value, 0)]

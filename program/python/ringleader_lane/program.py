@@ -288,9 +288,10 @@ class Program:
                 self.network.function,
             )
 
-    def evaluate(self, step: int) -> Evaluated:
+    def evaluate(self, step: int, outputs: str) -> Evaluated:
         """Returns the numbers of the program's evaluate."""
         self.begin_call(step, self.seed)
+        self.functions.outputs = outputs
         # With other numbers than dataset had, a random split would hold out trained examples.
         self.restore_generators()
         values = read_metrics(self.network.evaluate(self.config))
