@@ -1,5 +1,5 @@
 # The commands for developers. `make help` lists the targets. Continuous integration (.ci/run) runs
-# `make test test-all lint`.
+# `make test test-all lint docs`.
 
 # Results must not depend on the machine that compiled the program, so all amd64 builds use the same
 # instruction set.
@@ -188,6 +188,12 @@ test-deploy: build ## test deploy/ with Helm, systemd, Podman and Slurm, and the
 .PHONY: test-kubernetes
 test-kubernetes: build ## run the Helm chart and the Argo example on Kubernetes with one node; needs root on Debian 12; the first run compiles Argo
 	scripts/deploy/kubernetes/test.sh
+
+.PHONY: docs
+docs: ## build the manual as a site with search in bin/site, and fail on a dead link
+	rm -rf bin/site
+	python=$$(scripts/python-venv.sh scripts/site/requirements.txt) && $$python scripts/site/build.py bin/site
+	@echo "To read it: python3 -m http.server --bind 127.0.0.1 --directory bin/site"
 
 .PHONY: lint
 lint: build tools ## check formatting, go vet, staticcheck, ruff, mypy, vulnerabilities, compatibility, generated code and notices
