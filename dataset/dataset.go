@@ -13,6 +13,7 @@
 //	item_popularity.safetensors   tensor "vectors", items x 1; see Dataset.Popularity
 //	item_recent.safetensors       optional, tensor "vectors", items x 3; see Vectors.Recent
 //	growth/                       optional, what later days need; see Growth
+//	leave_one_out/sequences/      optional, the users with their targets; see OpenWithTargets
 //	requests/part-*.parquet       optional, one row per ranking request: user, time_ms, chunk, and
 //	                              the lists item, surface, labels, counters, user_vectors
 //	requests/NAME.safetensors     optional, item vectors that belong to the user vectors NAME
@@ -41,7 +42,7 @@ type Source interface {
 
 // Meta is dataset.json.
 type Meta struct {
-	Version int    `json:"version"` // 2
+	Version int    `json:"version"` // 2, or 3 with LeaveOneOut
 	Name    string `json:"name"`
 	Digest  string `json:"digest"` // content digest: see ComputeDigest
 	// digest of the data set of version 1 from which Upgrade made this one, or empty
@@ -69,6 +70,9 @@ type Meta struct {
 	Ranking *Ranking `json:"ranking,omitempty"` // nil: the data set has no ranking requests
 	Files   []File   `json:"files"`
 	Source  []string `json:"source"` // names of the imported files
+	// LeaveOneOut lists files of sequences that continue those of Files with each user's targets.
+	// It is empty in a data set that is split by time.
+	LeaveOneOut []File `json:"leave_one_out,omitempty"`
 	// what the import has found and chosen, for people
 	Import []string `json:"import,omitempty"`
 

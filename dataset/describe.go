@@ -61,7 +61,11 @@ func (d *Dataset) Describe() string {
 	line("name", "%s", m.Name)
 	line("digest", "%s", m.Digest)
 	line("source", "%s", strings.Join(m.Source, ", "))
-	line("users", "%d: %d for training, %d held out (%g), of which %d can be evaluated", m.Users, m.Users-s.Heldout, s.Heldout, m.Holdout, s.Evaluable)
+	if m.HasLeaveOneOut() {
+		line("users", "%d: all train, without their last two positives", m.Users)
+	} else {
+		line("users", "%d: %d for training, %d held out (%g), of which %d can be evaluated", m.Users, m.Users-s.Heldout, s.Heldout, m.Holdout, s.Evaluable)
+	}
 	line("items", "%d, vectors of %d: %s", m.Items, m.VectorDim, m.Vectors)
 	if m.Origin != "" {
 		line("origin", "%s: %d items were added since this import", m.Origin, m.Items-m.Fitted)
@@ -71,8 +75,10 @@ func (d *Dataset) Describe() string {
 	}
 	line("actions", "%d, %s", m.Actions, s.describeTypes(m))
 	line("time", "%s to %s", formatTime(m.FirstMS), formatTime(m.LastMS))
-	line("cut", "%s: %d actions up to it, %d positives after", formatTime(m.CutMS), s.BeforeCut, s.PosAfterCut)
-	line("evaluation", "%g days, to %s: %d targets of held-out users", m.EvalDays, formatTime(m.EvalEndMS()), s.Targets)
+	if !m.HasLeaveOneOut() {
+		line("cut", "%s: %d actions up to it, %d positives after", formatTime(m.CutMS), s.BeforeCut, s.PosAfterCut)
+		line("evaluation", "%g days, to %s: %d targets of held-out users", m.EvalDays, formatTime(m.EvalEndMS()), s.Targets)
+	}
 	line("length", "p10 %d, median %d, p90 %d, p99 %d, longest %d", s.lengthQuantile(.1), s.lengthQuantile(.5), s.lengthQuantile(.9), s.lengthQuantile(.99), s.lengthQuantile(1))
 	line("ties", "%.1f %% of the actions have the same time as another action of the user", 100*float64(s.Tied)/float64(m.Actions))
 	line("columns", "surface: %s; duration: %s", listNames(m.Surfaces), yesNo(m.Durations))

@@ -28,7 +28,7 @@ const (
 	RequestsDir  = "requests"
 )
 
-// Version is the version of the layout that this package reads and writes.
+// Version is the version of the layout that this package writes, except with Meta.LeaveOneOut.
 const Version = 2
 
 // maxCount limits the numbers of users and items, whose indices are int32.
@@ -64,6 +64,9 @@ func (m Meta) ComputeDigest() (string, error) {
 	}
 	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
 	m.Files = files
+	if m.HasLeaveOneOut() {
+		m.LeaveOneOut = []File{{Name: leaveOneOutDir, Content: addContents(m.LeaveOneOut)}}
+	}
 	text, err := json.Marshal(m)
 	if err != nil {
 		return "", fmt.Errorf("compute digest: %w", err)
@@ -87,9 +90,9 @@ func ReadMeta(ctx context.Context, src Source) (Meta, error) {
 	if version, err := versionOf(text); err == nil && version == 1 {
 		return m, fmt.Errorf("%s has version 1, which an earlier version of ringleader wrote: "+
 			"run ringleader data upgrade %s --out NEW", MetaName, src.URL())
-	} else if err == nil && version > Version {
+	} else if err == nil && version > leaveOneOutVersion {
 		return m, fmt.Errorf("%s has version %d, which a newer version of ringleader wrote: "+
-			"this program reads version %d", MetaName, version, Version)
+			"this program reads versions %d and %d", MetaName, version, Version, leaveOneOutVersion)
 	}
 	if err := strictjson.Decode(bytes.NewReader(text), &m); err != nil {
 		return m, fmt.Errorf("parse %s: %w", MetaName, err)
@@ -126,8 +129,8 @@ func versionOf(text []byte) (int, error) {
 // Validate checks the document alone, including its digest.
 func (m *Meta) Validate() error {
 	switch {
-	case m.Version != Version:
-		return fmt.Errorf("version %d: want %d", m.Version, Version)
+	case m.Version != m.layoutVersion():
+		return fmt.Errorf("version %d: want %d", m.Version, m.layoutVersion())
 	case m.Users < 1 || m.Users > maxCount:
 		return fmt.Errorf("users %d: want 1 to %d", m.Users, maxCount)
 	case m.Items < 1 || m.Items > maxCount:
@@ -171,6 +174,9 @@ func (m *Meta) Validate() error {
 	if err := m.validateFiles(); err != nil {
 		return err
 	}
+	if err := m.validateLeaveOneOut(); err != nil {
+		return fmt.Errorf("leave_one_out: %w", err)
+	}
 	if m.Ranking != nil {
 		if err := m.Ranking.validate(m); err != nil {
 			return fmt.Errorf("ranking: %w", err)
@@ -194,15 +200,8 @@ func (m *Meta) validateFiles() error {
 		if have[f.Name] {
 			return fmt.Errorf("files: %q is listed twice", f.Name)
 		}
-		if !isHex(f.SHA256, sha256.Size) {
-			return fmt.Errorf("files: %s: sha256 %q: want 64 hex digits", f.Name, f.SHA256)
-		}
-		if !isHex(f.Content, contentBytes) {
-			return fmt.Errorf("files: %s: content %q: want %d hex digits", f.Name, f.Content, 2*contentBytes)
-		}
-		if f.Users < 0 || f.Users > maxCount || f.Actions < 0 || f.Size < 0 {
-			return fmt.Errorf("files: %s: size %d, users %d, actions %d: want no negative numbers",
-				f.Name, f.Size, f.Users, f.Actions)
+		if err := f.validate(); err != nil {
+			return fmt.Errorf("files: %w", err)
 		}
 		users += f.Users
 		actions += f.Actions
@@ -219,6 +218,20 @@ func (m *Meta) validateFiles() error {
 	if users != m.Users || actions != m.Actions {
 		return fmt.Errorf("files: together %d users and %d actions: want users %d and actions %d",
 			users, actions, m.Users, m.Actions)
+	}
+	return nil
+}
+
+func (f File) validate() error {
+	if !isHex(f.SHA256, sha256.Size) {
+		return fmt.Errorf("%s: sha256 %q: want 64 hex digits", f.Name, f.SHA256)
+	}
+	if !isHex(f.Content, contentBytes) {
+		return fmt.Errorf("%s: content %q: want %d hex digits", f.Name, f.Content, 2*contentBytes)
+	}
+	if f.Users < 0 || f.Users > maxCount || f.Actions < 0 || f.Size < 0 {
+		return fmt.Errorf("%s: size %d, users %d, actions %d: want no negative numbers",
+			f.Name, f.Size, f.Users, f.Actions)
 	}
 	return nil
 }

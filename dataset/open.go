@@ -49,20 +49,25 @@ func Open(ctx context.Context, src Source, cacheDir string) (*Dataset, error) {
 
 // openMeta opens the data set that meta describes, without users.
 func openMeta(ctx context.Context, src Source, cacheDir string, meta Meta) (*Dataset, error) {
-	d := &Dataset{meta: meta, src: src, cacheDir: cacheDir, files: meta.sequenceFiles()}
-	d.sequence = make([]atomic.Pointer[sequences], len(d.files))
+	d := &Dataset{meta: meta, src: src, cacheDir: cacheDir}
+	d.setFiles(meta.sequenceFiles())
 	if meta.Ranking != nil {
 		d.requests = make([]atomic.Pointer[RequestPart], len(meta.Ranking.Files))
-	}
-	users := 0
-	for _, f := range d.files {
-		d.first = append(d.first, users)
-		users += f.Users
 	}
 	if err := d.openVectors(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("open data set %s: %w", src.URL(), err), d.Close())
 	}
 	return d, nil
+}
+
+// setFiles sets the files of sequences, before one is loaded.
+func (d *Dataset) setFiles(files []File) {
+	d.files, d.first, d.sequence = files, nil, make([]atomic.Pointer[sequences], len(files))
+	users := 0
+	for _, f := range files {
+		d.first = append(d.first, users)
+		users += f.Users
+	}
 }
 
 // OpenAll is like Open, and loads everything.

@@ -96,7 +96,10 @@ func describeFolder(ctx context.Context, dir string, m Meta, s *survey) (Meta, e
 	if err := m.summarizeSequences(ctx, dir, s); err != nil {
 		return m, err
 	}
-	m.Files = append(m.Files, items)
+	if err := m.describeLeaveOneOut(ctx, dir); err != nil {
+		return m, err
+	}
+	m.Version, m.Files = m.layoutVersion(), append(m.Files, items)
 	names := []string{VectorsName, PopularityName}
 	if _, err := os.Stat(filepath.Join(dir, RecentName)); err == nil {
 		names = append(names, RecentName)

@@ -151,6 +151,7 @@ func Check(ctx context.Context, src Source) []error {
 	}
 	for _, err := range []error{
 		badSums, badVectors, checkItems(ctx, src, &meta), checkRequests(ctx, src, &meta), checkGrowth(ctx, src, &meta),
+		checkLeaveOneOut(ctx, src, &meta),
 	} {
 		if err != nil {
 			s.problems = append(s.problems, err)

@@ -33,6 +33,7 @@ type Writer struct {
 	lastHash    uint64
 	tally       *tally // nil without Trust
 	vectorsOK   bool
+	withTargets *Writer // nil without UserWithTargets
 }
 
 // NewWriter starts a data set in an empty folder. m has the fields that Seal needs. The files have
@@ -186,6 +187,9 @@ func (w *Writer) Abort() error {
 	var err error
 	if w.part != nil {
 		err = w.closePart()
+	}
+	if w.withTargets != nil {
+		err = errors.Join(err, w.withTargets.Abort())
 	}
 	if w.item != nil {
 		err = errors.Join(err, w.item.close())

@@ -91,7 +91,7 @@ func (d *Days) scoreWithTowers(ctx context.Context, o Options, do func(w *worksp
 	if len(d.members) == 0 {
 		return nil
 	}
-	o.Data = d.data
+	o.Data, o.evaluated = d.data, d.data
 	e, err := openEmbedder(ctx, &o, d.endMS)
 	if err != nil {
 		return err

@@ -88,8 +88,8 @@ type Options struct {
 	// other jobs, and then Params and Device are needed.
 	OpenTowers func(ctx context.Context) (model.Towers, error)
 
-	Protocol   Protocol // empty means Window
-	MinHistory int      // fewest actions before the targets; 0 means 5
+	Protocol   Protocol // empty means Window, or LastItem with a leave-one-out split
+	MinHistory int      // fewest actions before the targets; 0 means 5, or 1 with a leave-one-out split
 	Threads    int      // threads that rank; 0 means one for each CPU
 	// SkipBaselines leaves the baselines out. They do not depend on the step of a job.
 	SkipBaselines bool
@@ -110,6 +110,10 @@ type Options struct {
 	TrainedUntilMS int64
 	// PerUser adds the recall of every user to the report, for each staleness.
 	PerUser bool
+
+	// evaluated has the actions of the evaluated users. It is Data, except with a leave-one-out
+	// split, where Data ends before the targets. All that is fitted reads Data.
+	evaluated *dataset.Dataset
 }
 
 const (
@@ -122,6 +126,10 @@ const (
 // Run evaluates a model and, on the same users, the baselines.
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	defer wrapError(&err, "evaluate")
+	if err := o.open(ctx); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, o.close()) }()
 	p, err := preparePopulation(&o)
 	if err != nil {
 		return nil, err
@@ -146,7 +154,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if o.Protocol == Window && o.TrainedUntilMS > p.meta.CutMS {
 		r.Notes = append(r.Notes, "the model was trained on actions after the cut, so its figures are too high")
 	}
+	if tied := p.countTiedTargets(); o.Protocol != Window && tied > 0 {
+		r.Notes = append(r.Notes, fmt.Sprintf(tiedTargets, tied, p.evaluated))
+	}
 	if e.terms != nil {
+		r.Terms = e.terms
 		r.Protocol += withTerms + e.chosenOn
 	}
 	if !o.SkipBaselines {
@@ -154,7 +166,6 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 			return nil, err
 		}
 		if e.terms != nil {
-			r.Terms = e.terms
 			r.Baselines[towersName] = p.compareRanking(towers, model)
 			r.Protocol += towersAlone
 		}
@@ -172,6 +183,10 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 // Baselines evaluates only the baselines. It needs no model in the options.
 func Baselines(ctx context.Context, o Options) (_ map[string]Result, err error) {
 	defer wrapError(&err, "evaluate baselines")
+	if err := o.open(ctx); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, o.close()) }()
 	p, err := preparePopulation(&o)
 	if err != nil {
 		return nil, err
@@ -190,7 +205,7 @@ func preparePopulation(o *Options) (*population, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
-	p := newPopulation(o.Data, o.MinHistory, o.Protocol)
+	p := newPopulation(o.evaluated, o.MinHistory, o.Protocol)
 	p.limitMembers(o.CoverageUsers)
 	if p.evaluated > 0 {
 		return p, nil
@@ -200,11 +215,29 @@ func preparePopulation(o *Options) (*population, error) {
 			"want one from `ringleader data add` or `import` with --eval-days", p.meta.Name)
 	}
 	when := fmt.Sprintf("up to the cut and a positive in the %g days after it", p.meta.EvalDays)
-	if o.Protocol == LastItem {
-		when = "before the last positive"
+	if o.Protocol != Window {
+		when = "before the " + o.Protocol.describeTarget()
 	}
 	return nil, fmt.Errorf("data set %s has no user to evaluate: of %d users, hold-out %g, "+
 		"no held-out user has %d actions %s", p.meta.Name, p.meta.Users, p.meta.Holdout, o.MinHistory, when)
+}
+
+// open is setDefaults, and opens the targets of a leave-one-out split. Call close after it.
+func (o *Options) open(ctx context.Context) (err error) {
+	if err := o.setDefaults(); err != nil {
+		return err
+	}
+	if m := o.Data.Meta(); m.HasLeaveOneOut() {
+		o.evaluated, err = o.Data.OpenWithTargets(ctx)
+	}
+	return err
+}
+
+func (o *Options) close() error {
+	if o.evaluated == o.Data {
+		return nil
+	}
+	return o.evaluated.Close()
 }
 
 // setDefaults checks the options and fills in the defaults.
@@ -217,19 +250,23 @@ func (o *Options) setDefaults() error {
 			o.MinHistory, o.Threads, o.CoverageUsers)
 	}
 	var err error
-	if o.Protocol, err = ParseProtocol(string(o.Protocol)); err != nil {
+	m := o.Data.Meta()
+	if o.Protocol, err = chooseProtocol(o.Protocol, &m); err != nil {
 		return err
 	}
-	if o.Protocol == LastItem && slices.ContainsFunc(o.Staleness, func(s Staleness) bool { return s != Once }) {
+	if o.Protocol != Window && slices.ContainsFunc(o.Staleness, func(s Staleness) bool { return s != Once }) {
 		return fmt.Errorf("staleness %q with protocol %s: want only once, because there is one target",
-			o.Staleness, LastItem)
+			o.Staleness, o.Protocol)
 	}
 	for _, s := range o.Staleness {
 		if err := s.check(); err != nil {
 			return err
 		}
 	}
-	o.MinHistory = cmp.Or(o.MinHistory, dataset.MinHistory)
+	if m.HasLeaveOneOut() {
+		o.MinHistory = cmp.Or(o.MinHistory, 1)
+	}
+	o.MinHistory, o.evaluated = cmp.Or(o.MinHistory, dataset.MinHistory), cmp.Or(o.evaluated, o.Data)
 	o.Threads = cmp.Or(o.Threads, runtime.GOMAXPROCS(0))
 	o.CoverageUsers = cmp.Or(o.CoverageUsers, mostPopulation)
 	return nil

@@ -19,13 +19,16 @@ func newRanking(rows int) *ranking {
 // summarizeRanking averages the outcomes of a ranking.
 func (p *population) summarizeRanking(r *ranking) Result {
 	newOnly := NewFigures{Figures: p.summarizeOutcomes(r.newOnly)}
+	var hits, gains []float64
 	for _, o := range r.newOnly {
 		if o.targets > 0 {
+			hits, gains = append(hits, o.hit), append(gains, o.ndcg)
 			newOnly.HitRateAt10 += o.hit / float64(newOnly.Users)
 			newOnly.NDCGAt10 += o.ndcg / float64(newOnly.Users)
 		}
 	}
 	newOnly.HitRateAt10, newOnly.NDCGAt10 = stats.Round(newOnly.HitRateAt10), stats.Round(newOnly.NDCGAt10)
+	newOnly.HitRateInterval, newOnly.NDCGInterval = bootstrapInterval(hits), bootstrapInterval(gains)
 	return Result{Figures: p.summarizeOutcomes(r.all), NewOnly: newOnly}
 }
 

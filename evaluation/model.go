@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -26,7 +27,7 @@ type embedder struct {
 // must be closed.
 func openEmbedder(ctx context.Context, o *Options, asOfMS int64) (*embedder, error) {
 	towers, err := model.OpenTowers(ctx, model.TowerOptions{
-		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: asOfMS,
+		Data: cmp.Or(o.evaluated, o.Data), Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: asOfMS,
 	})
 	if err != nil {
 		return nil, err

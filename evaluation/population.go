@@ -29,12 +29,12 @@ type member struct {
 	times   []int64 // times of the targets
 }
 
-// newPopulation returns the users with enough actions. Held-out users have targets.
+// newPopulation returns the users with enough actions. Some of them have targets.
 func newPopulation(d *dataset.Dataset, minHistory int, protocol Protocol) *population {
 	p := &population{data: d, meta: d.Meta(), items: d.Meta().Items}
 	for u := range d.Users() {
 		q, m := d.User(u), member{user: int32(u)}
-		if d.Heldout(u) {
+		if p.mayHaveTargets(u) {
 			m.takeTargets(&q, &p.meta, protocol, 0)
 		} else {
 			m.endMS = p.meta.CutMS
@@ -52,10 +52,32 @@ func newPopulation(d *dataset.Dataset, minHistory int, protocol Protocol) *popul
 	return p
 }
 
+// mayHaveTargets tells whether a user has actions that the training has not seen.
+func (p *population) mayHaveTargets(user int) bool {
+	if !p.meta.HasLeaveOneOut() {
+		return p.data.Heldout(user)
+	}
+	q := p.data.User(user)
+	return p.meta.CountBeforeTargets(&q) < len(q.Item)
+}
+
+// countTiedTargets counts the members who have another action at the time of their first target.
+func (p *population) countTiedTargets() (n int) {
+	for _, m := range p.members {
+		if q := p.data.User(int(m.user)); len(m.times) > 0 && q.Past(m.times[0]+1)-q.Past(m.times[0]) > 1 {
+			n++
+		}
+	}
+	return n
+}
+
 // takeTargets sets the user's history and targets. back is 0 for the evaluation's targets, and
 // larger for earlier ones.
 func (m *member) takeTargets(q *dataset.Sequence, meta *dataset.Meta, protocol Protocol, back int) {
-	if protocol == LastItem {
+	if protocol == SecondLastItem {
+		back++
+	}
+	if protocol != Window {
 		m.takeLastItem(q, meta.Positive, back)
 		return
 	}

@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/scoring"
@@ -26,9 +27,11 @@ type Figures struct {
 type NewFigures struct {
 	Figures
 	// fraction of the users with at least one target among the 10 best
-	HitRateAt10 float64 `json:"hit_rate_at_10"`
+	HitRateAt10     float64    `json:"hit_rate_at_10"`
+	HitRateInterval [2]float64 `json:"hit_rate_interval"` // 95 %, bootstrap over users
 	// for distinct targets, divided by the gain of the best ranking
-	NDCGAt10 float64 `json:"ndcg_at_10"`
+	NDCGAt10     float64    `json:"ndcg_at_10"`
+	NDCGInterval [2]float64 `json:"ndcg_interval"`
 }
 
 // Result holds the figures for all targets and for new targets.
@@ -100,7 +103,7 @@ type Report struct {
 
 const (
 	targetsInWindow = "The users were held out from the training and are embedded at the cut. Recall@10 is the fraction of a user's targets in the window after the cut that are "
-	targetsLast     = "The users were held out from the training and are embedded just before their last positive, which is the target. Recall@10 is the fraction of the targets that are "
+	targetsLast     = "The users %s and are embedded just before their %s, which is the target. Recall@10 is the fraction of the targets that are "
 	protocol        = "among the 10 best items of the whole catalogue, averaged over users; equal scores count by expected rank. Intervals are 95 % bootstrap intervals over users. " +
 		"\"New only\" leaves out all items that the user had before. HR@10 is the fraction of users with at least one new target among the 10 best items; NDCG@10 also counts " +
 		"the places of the targets. A lead is clear if its interval excludes 0."
@@ -108,14 +111,22 @@ const (
 	withTerms   = " The model's score adds terms for items that follow on those of the user, and for popular items; their weights "
 	onEarlier   = "were chosen on earlier targets."
 	onOthers    = "were chosen on the targets of the training users in the same window."
+	onSame      = "were chosen on a sample of the same targets."
 	withModel   = "are stored with the model."
 	towersAlone = " The row " + towersName + " is without these terms."
+
+	tiedTargets = "%d of %d users have other actions at the same time as their target. The order of the item ids decides which of them is " +
+		"the target, and the others are not in the history; `ringleader data import --split leave-one-out` keeps the order of the file"
 )
 
 func newReport(o *Options) *Report {
 	m, text := o.Data.Meta(), targetsInWindow+protocol
-	if o.Protocol == LastItem {
-		text = targetsLast + protocol
+	if o.Protocol != Window {
+		users := "were held out from the training"
+		if m.HasLeaveOneOut() {
+			users = "were trained without their last two positives"
+		}
+		text = fmt.Sprintf(targetsLast, users, o.Protocol.describeTarget()) + protocol
 	}
 	return &Report{
 		Protocol: text, Targets: o.Protocol, Data: m.Name, DataDigest: m.Digest, Job: o.Job.Digest().String(),

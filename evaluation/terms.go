@@ -21,9 +21,10 @@ var (
 // TrainedUntilMS, MinHistory and Threads from the options.
 func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
 	defer wrapError(&err, "choose terms")
-	if err := o.setDefaults(); err != nil {
+	if err := o.open(ctx); err != nil {
 		return nil, err
 	}
+	defer func() { err = errors.Join(err, o.close()) }()
 	if t, _, err = chooseUnseen(ctx, &o); t != nil || err != nil {
 		return t, err
 	}
@@ -39,6 +40,9 @@ func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
 func (e *embedder) setTerms(ctx context.Context, o *Options) (err error) {
 	if e.terms, e.chosenOn, err = chooseUnseen(ctx, o); e.terms == nil && err == nil {
 		e.chosenOn = onEarlier
+		if m := o.Data.Meta(); m.HasLeaveOneOut() && o.Protocol == SecondLastItem {
+			e.chosenOn = onSame
+		}
 		e.terms, err = e.chooseTerms(ctx, o)
 	}
 	if e.terms != nil && err == nil {

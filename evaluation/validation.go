@@ -23,13 +23,17 @@ type validation struct {
 
 // newValidation returns nil if there are too few users to choose a setting.
 func newValidation(o *Options) *validation {
-	p := &population{data: o.Data, meta: o.Data.Meta(), items: o.Data.Meta().Items}
-	for u := range o.Data.Users() {
-		if !o.Data.Heldout(u) {
+	p := &population{data: o.evaluated, meta: o.Data.Meta(), items: o.Data.Meta().Items}
+	protocol := o.Protocol
+	if p.meta.HasLeaveOneOut() {
+		protocol = LastItem // the training has seen all targets before the second last one
+	}
+	for u := range p.data.Users() {
+		if !p.mayHaveTargets(u) {
 			continue
 		}
-		q, m := o.Data.User(u), member{user: int32(u)}
-		if m.takeTargets(&q, &p.meta, o.Protocol, 1); m.history >= o.MinHistory && len(m.targets) > 0 {
+		q, m := p.data.User(u), member{user: int32(u)}
+		if m.takeTargets(&q, &p.meta, protocol, 1); m.history >= o.MinHistory && len(m.targets) > 0 {
 			p.members = append(p.members, m)
 		}
 	}
@@ -38,7 +42,7 @@ func newValidation(o *Options) *validation {
 	}
 	p.members = thinOut(p.members, mostValidationUsers)
 	v := &validation{population: p, endMS: p.members[0].endMS, threads: o.Threads}
-	if o.Protocol == LastItem {
+	if protocol != Window {
 		v.endMS = p.meta.CutMS // the users have no common window
 	}
 	return v

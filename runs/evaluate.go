@@ -13,10 +13,11 @@ import (
 
 // EvaluateOptions are the flags of ringleader evaluate.
 type EvaluateOptions struct {
-	Data       string
-	Staleness  []evaluation.Staleness
-	Protocol   evaluation.Protocol
-	TowersOnly bool // no terms for repeats, related items and trends
+	Data          string
+	Staleness     []evaluation.Staleness
+	Protocol      evaluation.Protocol
+	SkipBaselines bool
+	TowersOnly    bool // no terms for repeats, related items and trends
 	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
 	TermsBeforeCut bool
 }
@@ -37,7 +38,9 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, sample.Close()) }()
-	if all, used := data.Meta(), sample.Meta(); used.Users < all.Users {
+	if all, used := data.Meta(), sample.Meta(); used.Users < all.Users && all.HasLeaveOneOut() {
+		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d users\n", used.Users, all.Users)
+	} else if used.Users < all.Users {
 		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d held-out users, and %d of %d training users for the baselines\n",
 			used.HeldoutUsers, all.HeldoutUsers, used.Users-used.HeldoutUsers, all.Users-all.HeldoutUsers)
 	}
@@ -56,7 +59,7 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	}
 	defer closeProgram()
 	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
-		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly}
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines}
 	if !o.TermsBeforeCut {
 		if err := f.addStoredTerms(ctx, opener, &options); err != nil {
 			return nil, err

@@ -43,6 +43,10 @@ these lines again. The import fails if it cannot read a row, unless --skip-bad i
 Actions after the cut are kept for evaluation. So are all actions of the held-out
 users. Both are chosen here because the item vectors must not depend on them.
 
+--split leave-one-out is the protocol of most published tables of next-item models:
+all users train without their last two positives, which are kept for evaluation, and
+actions of one time keep the order of the files.
+
 The same files and options always give the same bytes.`,
 		Example: `  ringleader data import log.csv.gz --out shop --user customer --time ordered_at --item sku \
       --action kind --positive purchase,save --items products.csv --item-text title,category
@@ -52,6 +56,9 @@ The same files and options always give the same bytes.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := completeOptions(cmd, &o, args, sqlFile); err != nil {
 				return err
+			}
+			if o.Split == importer.SplitLeaveOneOut && !cmd.Flags().Changed("holdout") {
+				o.Holdout = 0
 			}
 			if o.Requests == "" && (len(o.Labels) > 0 || o.RankCut != "" || o.RankUntil != "") {
 				return exitcode.With(exitcode.Usage, errors.New("--labels, --rank-cut and --rank-until: want --requests with them"))
@@ -79,6 +86,7 @@ The same files and options always give the same bytes.`,
 	f.StringSliceVar(&o.Labels, "labels", nil, "COLUMN,...: columns of --requests that say what the user did with the item")
 	f.StringVar(&o.RankCut, "rank-cut", "", "TIME: rankers train on requests from --cut to this time (default: half of the time up to --rank-until)")
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
+	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or a quarter of a log of less than 56 days)")
 	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")

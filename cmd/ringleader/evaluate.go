@@ -17,7 +17,7 @@ import (
 
 func newEvaluate() *cobra.Command {
 	var o runs.EvaluateOptions
-	var checkpoint, protocol, jsonFile, htmlFile string
+	var checkpoint, jsonFile, htmlFile string
 	var staleness []string
 	cmd := &cobra.Command{
 		Use:   "evaluate",
@@ -39,9 +39,11 @@ leaves the terms out.
 Items that came after the cut are no targets. The report says how many positives
 that leaves out, and how well the model ranks these items among themselves.
 
---protocol last-item predicts the last item of each held-out user from the actions
-before it. This is the protocol of most published tables for MovieLens; compare
-them with HR@10 and NDCG@10 on new items.
+--protocol last-item predicts the last positive of each user from the actions before
+it, and second-last-item the positive before the last. On a data set from "data
+import --split leave-one-out", these are the test and the validation of most
+published tables; compare them with HR@10 and NDCG@10 on new items. Other data sets
+evaluate only their held-out users.
 
 For a ranking model, the report says how many of the 3 items that the model puts
 first have a label, such as a click, beside popularity.`,
@@ -52,7 +54,7 @@ first have a label, such as a click, beside popularity.`,
 			if o.Staleness, err = evaluation.ParseStaleness(staleness); err != nil {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--%w", err))
 			}
-			if o.Protocol, err = evaluation.ParseProtocol(protocol); err != nil {
+			if _, err = evaluation.ParseProtocol(string(o.Protocol)); err != nil {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--%w", err))
 			}
 			if o.TowersOnly {
@@ -82,7 +84,8 @@ first have a label, such as a click, beside popularity.`,
 	addCheckpointFlags(cmd, &checkpoint, &o.Data)
 	f := cmd.Flags()
 	f.StringSliceVar(&staleness, "staleness", []string{"once"}, "WHEN,...: when users are embedded again: once (only at the cut), daily, realtime (after each action)")
-	f.StringVar(&protocol, "protocol", "window", "NAME: window (positives in the days after the cut) or last-item (the last positive of each user)")
+	f.StringVar((*string)(&o.Protocol), "protocol", "", "NAME: the targets: window (positives in the days after the cut), last-item or second-last-item (default: window, or last-item with a leave-one-out split)")
+	f.BoolVar(&o.SkipBaselines, "no-baselines", false, "evaluate only the model, which is faster")
 	addTowersFlag(cmd, &o.TowersOnly)
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "choose the weights of the terms on the window before the cut, so that the score knows nothing of later days")
 	addProgramsFlag(cmd)
@@ -96,7 +99,7 @@ func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, data, jsonFile, 
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
-	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "terms-before-cut")
+	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut")
 	report, err := runs.EvaluateRanker(cmd.Context(), opener, c, data, cmd.ErrOrStderr())
 	if err != nil {
 		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))

@@ -16,7 +16,7 @@ import (
 // AddOptions are the options of Add. Those of Options that say how a log is read are the ones that
 // the data set stores, unless they are set. Sources may be empty. Items or Vectors that are set put
 // all their items into the catalogue, also those without an action. The cut is the last action,
-// unless Cut or EvalDays is set. Holdout and the options for requests have no effect.
+// unless Cut or EvalDays is set. Split, Holdout and the options for requests have no effect.
 type AddOptions struct {
 	Options
 	// Add drops each action that is at least KeepDays days older than the last one. 0 keeps all.
@@ -69,6 +69,9 @@ type addition struct {
 
 func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	a := &addition{old: old, listed: listedSQL(o.Items != "", o.Vectors != "")}
+	if old.HasLeaveOneOut() {
+		return nil, errLeaveOneOut
+	}
 	if o.Vectors != "" && standin.Made(old) {
 		return nil, errors.New("vectors: the import has computed the vectors of this data set, " +
 			"and yours are of another space: want none, or a new import")
@@ -92,7 +95,7 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
 	}
-	o.Holdout, o.Requests = old.Holdout, ""
+	o.Split, o.Holdout, o.Requests = SplitTime, old.Holdout, ""
 	a.KeepDays = o.KeepDays
 	a.Options, err = o.withDefaults()
 	return a, err

@@ -15,6 +15,10 @@ import (
 // chooseCut sets the data set's cut.
 func (db *database) chooseCut(o *Options, m *dataset.Meta) (err error) {
 	first, last := db.firstMS, db.lastMS
+	if o.Split == SplitLeaveOneOut {
+		m.CutMS, m.EvalDays = last, defaultEvalDays // planLeaveOneOut moves the cut
+		return nil
+	}
 	if m.EvalDays == 0 {
 		m.EvalDays = defaultEvalDays
 		if days := float64(last-first) / dayMS; o.Cut == "" && days < 4*defaultEvalDays {
@@ -98,7 +102,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	if o.MinItemUsers > 1 {
 		chosen = fmt.Sprintf("actions %s GROUP BY i HAVING count(DISTINCT u) >= %d", where, o.MinItemUsers)
 	}
-	if o.AllItems {
+	if o.AllItems || o.Split == SplitLeaveOneOut {
 		chosen = "uses"
 	}
 	if err := db.exec(ctx, "CREATE TABLE items AS "+numberSQL("i", chosen)); err != nil {
@@ -115,7 +119,7 @@ func (db *database) makeCatalogue(ctx context.Context, o *Options, m *dataset.Me
 	if err != nil {
 		return fmt.Errorf("make catalogue: %w", err)
 	}
-	if err := db.sortActions(ctx, m); err != nil {
+	if err := db.sortActions(ctx, o, m); err != nil {
 		return fmt.Errorf("sort actions: %w", err)
 	}
 	var left, latest int64

@@ -60,10 +60,15 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 		"SET temp_directory = " + quoteText(dir),
 		"SET preserve_insertion_order = false", // queries sort where the order matters
 	}
+	if o.Split == SplitLeaveOneOut { // the table actions keeps the order of the sources
+		settings = append(settings, "SET preserve_insertion_order = true")
+	}
 	if o.Memory != "" {
 		settings = append(settings, "SET memory_limit = "+quoteText(o.Memory))
 	}
-	if o.Threads > 0 {
+	if o.Split == SplitLeaveOneOut && o.SQL != "" {
+		settings = append(settings, "SET threads = 1") // the rows of a join come in the same order
+	} else if o.Threads > 0 {
 		settings = append(settings, fmt.Sprintf("SET threads = %d", o.Threads))
 	}
 	if err := db.exec(ctx, settings...); err != nil {

@@ -62,6 +62,11 @@ func (db *database) importAll(ctx context.Context, o *Options, out *output) (dat
 	if err := db.readVocabularies(ctx, o, &m, positive); err != nil {
 		return m, err
 	}
+	if o.Split == SplitLeaveOneOut {
+		if err := db.planLeaveOneOut(ctx, o, &m); err != nil {
+			return m, err
+		}
+	}
 	items, err := db.readItems(ctx, o)
 	if err != nil {
 		return m, err
@@ -160,7 +165,12 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 			texts++
 		}
 	}
-	err := db.eachUser(ctx, m, func(s dataset.Sequence) error {
+	err := db.eachUser(ctx, m, func(s dataset.Sequence) (err error) {
+		if o.Split == SplitLeaveOneOut {
+			if s, err = removeTargets(w, m, s); err != nil {
+				return err
+			}
+		}
 		if o.Vectors == "" {
 			history.Add(s)
 		}
@@ -182,6 +192,11 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 	v, origin, err := db.makeVectors(ctx, o, history, len(items))
 	if err != nil {
 		return err
+	}
+	if o.Split == SplitLeaveOneOut { // it has no requests, and cannot grow
+		db.decide(o, "items", "%d; with texts: %d; vectors of %d: %s", len(items), texts, v.Cols, origin)
+		w.SetImport(db.decisions)
+		return w.Vectors(v, origin)
 	}
 	db.decide(o, "items", "%d with %d or more users up to the cut; with texts: %d; vectors of %d: %s", len(items), o.MinItemUsers, texts, v.Cols, origin)
 	db.decide(o, "evaluation", "%d of %d held-out users have %d actions up to the cut and a positive one in the %g days after it%s",

@@ -3,7 +3,7 @@
 // with the build tag lean are without DuckDB, and Import returns an error.
 //
 // The same sources and options give the same bytes, and so the same digest. The number of threads
-// and the order of the rows do not matter.
+// does not matter. The order of the rows matters only with SplitLeaveOneOut.
 package importer
 
 import (
@@ -80,6 +80,8 @@ type Options struct {
 	// and the end of the evaluation window.
 	RankCut, RankUntil string
 
+	// Split says which actions are kept for evaluation; empty: SplitTime
+	Split Split
 	// Cut is the end of the training data: 2006-01-02, 2006-01-02 15:04:05 (UTC), RFC 3339 or unix
 	// seconds, or CutAtEnd; empty: EvalDays before the last action
 	Cut      string
@@ -126,7 +128,7 @@ func (o Options) withDefaults() (Options, error) {
 	case o.Items == "" && o.SQL != "" && len(o.ItemText) > 0 && len(o.Sources) > 1:
 		return o, errors.New("item-text: want the option items with sql and several sources, because it is not clear which source has the texts")
 	}
-	if err := o.checkTexts(); err != nil {
+	if err := cmp.Or(o.checkSplit(), o.checkTexts()); err != nil {
 		return o, err
 	}
 	o.User, o.Time, o.Item = cmp.Or(o.User, "user"), cmp.Or(o.Time, "time"), cmp.Or(o.Item, "item")

@@ -19,10 +19,14 @@ const (
 // catalogue. users(idx, id, n) has the users with n > 0 actions on items of the catalogue, in the
 // order of dataset.CompareUsers. sorted(u, t, code) has these actions, and d if there are
 // durations.
-func (db *database) sortActions(ctx context.Context, m *dataset.Meta) error {
-	columns := "users.idx AS u, t, code"
+func (db *database) sortActions(ctx context.Context, o *Options, m *dataset.Meta) error {
+	columns := "t, code"
 	if m.Durations {
 		columns += ", d"
+	}
+	order := "ALL"
+	if o.Split == SplitLeaveOneOut { // a repeated row follows its first occurrence
+		order = "users.idx, t, min(x.rowid) OVER (PARTITION BY users.idx, " + columns + ")"
 	}
 	return db.exec(ctx,
 		`CREATE TABLE outside AS SELECT DISTINCT i FROM uses ANTI JOIN items ON items.id = i`,
@@ -36,8 +40,8 @@ func (db *database) sortActions(ctx context.Context, m *dataset.Meta) error {
 			JOIN items ON items.id = i JOIN types ON types.id = a JOIN surfaces ON surfaces.id = s::VARCHAR`,
 			itemShift, typeShift),
 		`SET preserve_insertion_order = true`,
-		`CREATE TABLE sorted AS SELECT `+columns+`
-			FROM actions x JOIN codes USING (i, a, s) JOIN users ON users.id = x.u ORDER BY ALL`,
+		`CREATE TABLE sorted AS SELECT users.idx AS u, `+columns+`
+			FROM actions x JOIN codes USING (i, a, s) JOIN users ON users.id = x.u ORDER BY `+order,
 		`DROP TABLE actions`, `DROP TABLE codes`, `DROP TABLE uses`, `DROP TABLE outside`)
 }
 
