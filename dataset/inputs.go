@@ -23,6 +23,8 @@ type Inputs struct {
 	Surfaces  []string      `json:"surfaces_vocabulary,omitempty"`
 	Durations bool          `json:"durations"`
 	Ranker    *RankerInputs `json:"ranker,omitempty"`
+	// Catalogue is nil unless the model has a row of parameters for each item.
+	Catalogue *Catalogue `json:"catalogue,omitempty"`
 }
 
 // RankerInputs says what a ranker reads of the ranking requests.
@@ -48,6 +50,12 @@ func (d *Dataset) Inputs(ctx context.Context, w job.What) (*Inputs, error) {
 			return nil, err
 		}
 		in.Space = newSpace(d.itemTexts(), d.Vectors())
+	}
+	if w.Model.ItemIDs {
+		if err := d.loadTexts(ctx); err != nil {
+			return nil, err
+		}
+		in.Catalogue = newCatalogue(d.itemTexts())
 	}
 	if w.Task != job.TaskRank || m.Ranking == nil {
 		return in, nil
