@@ -32,7 +32,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-EXAMPLES, WARM_STEPS = 32, 6
+WARM_STEPS = 6
 TURN = 0.4  # seconds; three turns are shorter than the lease of a worker
 SIZES = {"characters": 200_000, "window": 64, "heads": 4, "dropout": 0.1}
 NETWORKS = {"0.4 M": {"width": 128, "layers": 2}, "3.2 M": {"width": 256, "layers": 4}}
@@ -140,7 +140,9 @@ class Training:
 
 
 @contextlib.contextmanager
-def train(ringleader: str | None, network: str, workers: int, shards: int) -> Iterator[Training]:
+def train(
+    ringleader: str | None, network: str, workers: int, shards: int, examples: int
+) -> Iterator[Training]:
     """Trains until the block ends: with Ringleader, or else with PyTorch alone."""
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
@@ -150,7 +152,7 @@ def train(ringleader: str | None, network: str, workers: int, shards: int) -> It
             "program": {"file": "program.py", "config": SIZES | NETWORKS[network]},
             "steps": 100_000,
             "shards": shards,
-            "examples_per_shard": EXAMPLES // shards,
+            "examples_per_shard": examples // shards,
         }
         deadlines = {"hang": "20s", "assemble": "5m"}
         how = {"python": sys.executable, "checkpoint": {"every": 0}, "deadlines": deadlines}
@@ -171,18 +173,19 @@ def train(ringleader: str | None, network: str, workers: int, shards: int) -> It
             training.process.wait()
 
 
-def measure_steps(ringleader: str, network: str, workers: int, seconds: float) -> list[float]:
-    """Returns the seconds of a step: Ringleader's with few and with 8 shards, then PyTorch's."""
+def measure_steps(options: argparse.Namespace, network: str, workers: int) -> list[float]:
+    """Returns the seconds of a step: Ringleader's with few and with many shards, then PyTorch's."""
     with contextlib.ExitStack() as stack:
         trainings = [
-            stack.enter_context(train(trainer, network, workers, shards))
-            for trainer, shards in itertools.product([ringleader, None], [workers, 8])
+            stack.enter_context(train(trainer, network, workers, shards, options.examples))
+            for trainer in (options.ringleader, None)
+            for shards in (workers, options.shards)
         ]
         while min(len(t.read_steps()) for t in trainings) < WARM_STEPS:
             time.sleep(1)
         for training in trainings:
             training.send_signal(signal.SIGSTOP)
-        for training in trainings * round(seconds / TURN):
+        for training in trainings * round(options.seconds / TURN):
             training.take_turn()
         return [t.median_step() for t in trainings]
 
@@ -200,6 +203,8 @@ def main() -> None:
     parser.add_argument("--laps", type=int, default=3, help="times that the trainings start anew")
     parser.add_argument("--network", action="append", choices=NETWORKS, help="default: all")
     parser.add_argument("--workers", action="append", type=int, choices=[1, 2], help="default: all")
+    parser.add_argument("--shards", type=int, default=8, help="beside one for each worker")
+    parser.add_argument("--examples", type=int, default=32, help="of a step")
     parser.add_argument("--plain", type=pathlib.Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.plain:
@@ -212,12 +217,9 @@ def main() -> None:
     for network, workers in itertools.product(
         options.network or NETWORKS, options.workers or [1, 2]
     ):
-        laps = [
-            measure_steps(options.ringleader, network, workers, options.seconds)
-            for _ in range(options.laps)
-        ]
+        laps = [measure_steps(options, network, workers) for _ in range(options.laps)]
         few, many, whole, accumulated = zip(*laps, strict=True)
-        for shards, steps, peer in (workers, few, whole), (8, many, accumulated):
+        for shards, steps, peer in (workers, few, whole), (options.shards, many, accumulated):
             print(
                 f"| {network} | {workers} | {shards} | {1000 * statistics.median(steps):.0f} "
                 f"| {format_ratios(steps, whole)} | {format_ratios(steps, peer)} |",

@@ -136,12 +136,13 @@ def measure_row(options: argparse.Namespace, workers: int, shards: int) -> str:
             time.sleep(0.2)
         for training in trainings:
             training.send_signal(signal.SIGSTOP)
-        for training in trainings * round(options.seconds / TURN):
+        seconds = options.seconds * (1 + shards // 12)  # many shards make long steps
+        for training in trainings * round(seconds / TURN):
             training.take_turn()
         ours, theirs = (t.median_step() for t in trainings)
         sizes = [read_memory(t) / workers / options.millions / 1e6 for t in trainings]
     return (
-        f"| {workers} | {shards} | {ours:.2f} s | {theirs:.2f} s | {ours / theirs:.2f} "
+        f"| {workers} | {shards} | {ours:.2f} s | {theirs:.2f} s | {theirs / ours:.2f} "
         f"| {sizes[0]:.1f} | {sizes[1]:.1f} |"
     )
 
@@ -161,12 +162,12 @@ def main() -> None:
 
     lines = [
         f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {torch.__version__}. "
-        f"{options.millions} million parameters, `exact32`; medians of the steps in {options.seconds:g} s.",
+        f"{options.millions} million parameters, `exact32`; medians of the steps in {options.seconds:g} s or more.",
         "",
-        "| workers | shards | step | PyTorch's | ratio | bytes a parameter | PyTorch's |",
+        "| workers | shards | step | PyTorch's | speed | bytes a parameter | PyTorch's |",
         "|---" * 7 + "|",
     ]
-    for workers, shards in (1, 1), (1, 4), (2, 2):
+    for workers, shards in (1, 1), (2, 2), (2, 24):  # 24 shards are the default
         lines.append(measure_row(options, workers, shards))
         print(lines[-1], flush=True)
     page.write(options.out, "steps", "\n".join(lines))
