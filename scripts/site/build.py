@@ -59,7 +59,9 @@ def rewrite_links(source: Path, text: str) -> tuple[str, list[Path]]:
 
     def rewrite(match: re.Match[str]) -> str:
         if match["path"] is None:
-            return match[0]
+            # In a table, GitHub needs a backslash before a bar in code, and the generator shows it.
+            in_table = text.startswith("|", text.rfind("\n", 0, match.start()) + 1)
+            return match[0].replace(r"\|", "|") if in_table else match[0]
         target = (folder / match["path"]).resolve()
         if not target.exists() or not target.is_relative_to(ROOT):
             sys.exit(f"{source.relative_to(ROOT)}: dead link to {match['path']}")
