@@ -21,7 +21,7 @@ func newJob() *cobra.Command {
 	return newGroup("job", "Write, check, submit and control jobs", `
 Where a command takes the ID of a job, it also takes the job's key.`,
 		"  ringleader job init train.py > job.yaml\n  ringleader job submit job.yaml --wait",
-		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobExport(), jobDownload(), jobSet(),
+		jobInit(), jobValidate(), jobParams(), jobSubmit(), jobList(), jobShow(), jobWatch(), jobLogs(), jobOutputs(), jobExport(), jobDownload(), jobSet(),
 		jobControl("pause", "Store a checkpoint of a job, and free its workers", controlWith(rpcpb.JobAction_JOB_ACTION_PAUSE)),
 		jobControl("resume", "Continue a paused job", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
 		jobCancel(),
