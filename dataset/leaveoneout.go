@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// A data set with a leave-one-out split has each user twice. The files in SequencesDir end before
-// the user's second last positive, and the files in leaveOneOutDir have all actions. Only
-// OpenWithTargets reads the latter, so no other reader can see a target.
-const leaveOneOutDir = "leave_one_out"
+// LeaveOneOutDir has all actions of each user of a leave-one-out split. The files in SequencesDir
+// end before the user's second last positive. Only OpenWithTargets loads users from this folder, so
+// no other reader can see a target.
+const LeaveOneOutDir = "leave_one_out"
 
 // leaveOneOutVersion is the version of data sets with this split. Programs that do not know the
 // split refuse the version.
@@ -50,7 +50,7 @@ func (m *Meta) CountBeforeTargets(s *Sequence) int {
 // must differ, because models and evaluations find the order of actions from their times.
 func (w *Writer) UserWithTargets(s Sequence) error {
 	if w.withTargets == nil {
-		dir := filepath.Join(w.dir, leaveOneOutDir)
+		dir := filepath.Join(w.dir, LeaveOneOutDir)
 		if err := os.MkdirAll(filepath.Join(dir, SequencesDir), 0o777); err != nil {
 			return fmt.Errorf("write data set: %w", err)
 		}
@@ -61,12 +61,12 @@ func (w *Writer) UserWithTargets(s Sequence) error {
 
 // describeLeaveOneOut lists the files with targets, if the folder has any.
 func (m *Meta) describeLeaveOneOut(ctx context.Context, dir string) error {
-	files, err := describeSequenceFiles(filepath.Join(dir, leaveOneOutDir))
+	files, err := describeSequenceFiles(filepath.Join(dir, LeaveOneOutDir))
 	if m.LeaveOneOut = nil; err != nil || len(files) == 0 {
 		return err
 	}
 	for i := range files {
-		files[i].Name = leaveOneOutDir + "/" + files[i].Name
+		files[i].Name = LeaveOneOutDir + "/" + files[i].Name
 	}
 	s, err := surveySequences(ctx, Dir(dir), m, files)
 	if err != nil {
@@ -85,8 +85,8 @@ func (m *Meta) validateLeaveOneOut() error {
 	}
 	users := 0
 	for _, f := range m.LeaveOneOut {
-		if name, ok := strings.CutPrefix(f.Name, leaveOneOutDir+"/"); !ok || !isSequenceFile(name) {
-			return fmt.Errorf("%q: want %s/%s/part-*.parquet", f.Name, leaveOneOutDir, SequencesDir)
+		if name, ok := strings.CutPrefix(f.Name, LeaveOneOutDir+"/"); !ok || !isSequenceFile(name) {
+			return fmt.Errorf("%q: want %s/%s/part-*.parquet", f.Name, LeaveOneOutDir, SequencesDir)
 		}
 		if err := f.validate(); err != nil {
 			return err
@@ -132,7 +132,7 @@ func (d *Dataset) compareWithTargets(all *Dataset) error {
 		n := d.meta.CountBeforeTargets(&whole)
 		if d.UserHash(u) != all.UserHash(u) || !slices.Equal(trained.Item, whole.Item[:n]) {
 			return fmt.Errorf("data set %s: user %q: want the actions of %s up to the second last positive",
-				d.src.URL(), d.User(u).ID, leaveOneOutDir)
+				d.src.URL(), d.User(u).ID, LeaveOneOutDir)
 		}
 	}
 	return nil

@@ -65,7 +65,7 @@ func (m Meta) ComputeDigest() (string, error) {
 	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
 	m.Files = files
 	if m.HasLeaveOneOut() {
-		m.LeaveOneOut = []File{{Name: leaveOneOutDir, Content: addContents(m.LeaveOneOut)}}
+		m.LeaveOneOut = []File{{Name: LeaveOneOutDir, Content: addContents(m.LeaveOneOut)}}
 	}
 	text, err := json.Marshal(m)
 	if err != nil {

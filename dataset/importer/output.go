@@ -29,7 +29,7 @@ const workName = ".import"
 var published = slices.Concat([]string{dataset.SequencesDir, dataset.ItemsName, dataset.VectorsName, dataset.PopularityName}, optional, []string{dataset.MetaName})
 
 // optional lists those that a data set may lack.
-var optional = []string{dataset.RequestsDir, dataset.GrowthDir, dataset.RecentName}
+var optional = []string{dataset.RequestsDir, dataset.GrowthDir, dataset.LeaveOneOutDir, dataset.RecentName}
 
 // openOutput creates the folder, or checks that an existing one is empty. It removes the files of
 // an import that was killed there.
