@@ -21,8 +21,10 @@ type activations struct {
 	// for the backward pass
 	blockScratch
 	dx      device.Mat // [T, H]: gradient of the residual stream
-	dtokens device.Mat // [T, A - V]: without the columns of the item vectors
+	dtokens device.Mat // [T, A]: without the columns before firstLearnedColumn
 	scalar  device.F32 // 1 element
+	// with learned item vectors: the gradient of vectors, and its rows that learnedItems chooses
+	dvectors, dlearned device.Mat
 }
 
 // blockScratch is memory that the backward passes of all blocks use.
@@ -95,10 +97,14 @@ func (r *Runner) reserveTraining() {
 		m.blocks[i] = a.takeBlock(t, s, true)
 	}
 	m.norm, m.users = a.takeNorm(t, s), a.takeTower(t, s.ffn, s.dim, true)
-	m.vectors, m.items = a.takeMatrix(len(r.items.item), s.vector), a.takeTower(items, s.itemHidden, s.dim, true)
+	r.reserveVectors()
+	m.items = a.takeTower(items, s.itemHidden, s.dim, true)
 	m.scored = m.vectors.RowRange(0, items)
-	c := r.m.featureColumns()
-	m.dx, m.dy, m.dheads, m.dtokens = a.takeMatrix(t, s.width), a.takeMatrix(t, s.width), a.takeMatrix(t, s.width), a.takeMatrix(t, c.end-c.action)
+	m.dx, m.dy, m.dheads = a.takeMatrix(t, s.width), a.takeMatrix(t, s.width), a.takeMatrix(t, s.width)
+	m.dtokens = a.takeMatrix(t, r.m.inputWidth()-r.m.firstLearnedColumn())
+	if r.m.what.Model.ItemIDs {
+		m.dvectors, m.dlearned = a.takeMatrix(m.vectors.Rows, s.vector), a.takeMatrix(len(r.learned.row), s.vector)
+	}
 	m.wide = takeBuffer[float32](a, max(t*rowStride(max(s.ffn, 3*s.width)), items*rowStride(s.itemHidden)))
 	m.scalar = takeBuffer[float32](a, 1)
 }
@@ -110,7 +116,7 @@ func (r *Runner) reserveServing() {
 	reserveAll(a, r.tokens.users())
 	m.x, m.tokens = a.takeMatrix(t, s.width), a.takeMatrix(t, r.m.inputWidth())
 	reserveAll(a, r.tokens.features())
-	m.vectors = a.takeMatrix(len(r.items.item), s.vector)
+	r.reserveVectors()
 	shared := a.takeBlock(t, s, false)
 	for i := range m.blocks {
 		m.blocks[i] = shared

@@ -34,6 +34,10 @@ func FitInputs(
 	if notes, err = compareInputs(w, was, now); err != nil {
 		return nil, nil, err
 	}
+	if n := countNewItems(was, now); n > 0 && rows == SameRows {
+		return nil, nil, fmt.Errorf("%w: it has learned the vectors of %d items (what.model.item_ids), and the data set has %d more",
+			ErrRows, was.Catalogue.Items, n)
+	}
 	for _, v := range listVocabularies(w, was, now) {
 		if slices.Equal(v.was, v.now) || rows == MoreRows && beginsWith(v.now, v.was) {
 			continue
@@ -54,8 +58,8 @@ func beginsWith(names, first []string) bool {
 
 // Adapt returns the parameters of a model that was trained on one data set, for reading another.
 // Tables get the rows of the new vocabularies by name, and a new name gets the mean of the old
-// rows. The other tensors share the memory of params. notes name the differences. If the model
-// would misread the data set, the error names the cause.
+// rows. A new item gets a learned vector of zeros. The other tensors share the memory of params.
+// notes name the differences. If the model would misread the data set, the error names the cause.
 //
 // A program gets its parameters as they are, because only it knows what their rows mean.
 func Adapt(
@@ -68,6 +72,10 @@ func Adapt(
 		return nil, nil, err
 	}
 	adapted = slices.Clone(params)
+	if n := countNewItems(was, now); n > 0 {
+		appendItemRows(adapted, n)
+		notes = append(notes, fmt.Sprintf("%d items are new to the model: they have no learned vector yet, only their frozen one", n))
+	}
 	for _, v := range listVocabularies(w, was, now) {
 		i := slices.IndexFunc(adapted, func(t checkpoints.Tensor) bool { return t.Name == v.tensor })
 		if i < 0 || slices.Equal(v.was, v.now) {
@@ -106,6 +114,9 @@ func compareNumbers(was, now *dataset.Inputs) (notes []string) {
 // compareInputs refuses the differences that no mapping of names can mend.
 func compareInputs(w job.What, was, now *dataset.Inputs) (notes []string, err error) {
 	const advice = "`ringleader data add` keeps the vectors of a data set, while each import fits new ones"
+	if err := compareCatalogues(was.Catalogue, now.Catalogue); err != nil {
+		return nil, err
+	}
 	same, known := was.Space.Compare(now.Space)
 	drop := w.Model.Drop
 	switch {

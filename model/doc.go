@@ -20,6 +20,8 @@
 //
 // The two lines that update x are a block; the network has L blocks.
 //
+// With item_ids, a learned vector of the item is added to sqrt(V) vector, in a and in v.
+//
 // A time of t seconds becomes cos and sin of 2 pi t/p + phase for fixed periods p, each with a
 // learned phase, and .1 log(1+t). With the factor sqrt(V), each column of item vectors of length 1
 // has unit variance. The gap of a window's oldest action is 0, because the action before is

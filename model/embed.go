@@ -102,14 +102,15 @@ func (r *Runner) embedItemRange(params device.F32, lo, hi int, out []float32) er
 	}
 	r.items.endCandidates(r.vectors)
 	err := r.arena.fitBuffers(func() {
-		m.vectors, m.items = r.arena.takeMatrix(n, s.vector), r.arena.takeTower(n, s.itemHidden, s.dim, false)
-		m.scored = m.vectors
+		r.reserveVectors()
+		m.scored, m.items = m.vectors, r.arena.takeTower(n, s.itemHidden, s.dim, false)
 	})
 	if err != nil {
 		return err
 	}
 	r.uploadVectors()
 	p := &pass{r, layers{on: r.lane, params: params}}
+	p.addLearnedVectors()
 	p.embedItems()
 	device.Download(r.lane, out, m.items.unit.Data)
 	return r.lane.Sync()

@@ -24,6 +24,7 @@ type EncodedShard struct {
 // except for the position, and no item tower. Its layers are those that all implementations of a
 // transformer have, so that benchmarks can compare them.
 func NewEncoded(w job.What, width int) *Model {
+	w.Model.ItemIDs = false
 	m := &Model{parameters: parameters{seed: w.Seed}, what: w, sizes: sizesOf(&w.Model)}
 	m.sizes.encoded = width
 	m.features.position = !w.Model.Drop.Position

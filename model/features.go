@@ -93,23 +93,35 @@ func (p *pass) mapTokens(from, to int) {
 	}
 }
 
+// firstLearnedColumn returns the first column of the token matrix that may need a gradient.
+func (m *Model) firstLearnedColumn() int {
+	if m.what.Model.ItemIDs {
+		return m.featureColumns().item
+	}
+	return m.featureColumns().action
+}
+
 // encodeTokensBackward adds the gradients of embeddings and phases, given dx, the gradient of the
-// input map's result. The item vectors are frozen, so it computes only the columns behind them.
+// input map's result. It adds the gradient of learned item vectors to a.dvectors.
 func (p *pass) encodeTokensBackward(dx device.Mat) {
 	n, f, c, in := &p.m.net, &p.m.features, p.m.featureColumns(), &p.tokens.dev
-	if !f.action && !f.surface && !f.absolute && !f.relative && !f.gap {
+	first, item := p.m.firstLearnedColumn(), f.item && p.m.what.Model.ItemIDs
+	if !item && !f.action && !f.surface && !f.absolute && !f.relative && !f.gap {
 		return
 	}
 	da := p.act.dtokens
-	p.on.MatMul(da, 1, dx, false, n.input.weight.mat(p.params).Columns(c.action, c.end), false, 0)
+	p.on.MatMul(da, 1, dx, false, n.input.weight.mat(p.params).Columns(first, c.end), false, 0)
+	if item {
+		p.on.ScatterAdd(p.act.dvectors, da.Columns(0, p.m.sizes.vector), in.item)
+	}
 	if f.action {
-		p.on.ScatterAdd(n.action.mat(p.grad), da.Columns(0, p.m.sizes.actionDim), in.action)
+		p.on.ScatterAdd(n.action.mat(p.grad), da.Columns(c.action-first, c.action-first+p.m.sizes.actionDim), in.action)
 	}
 	if f.surface {
-		p.on.ScatterAdd(n.surface.mat(p.grad), da.Columns(c.surface-c.action, c.surface-c.action+p.m.sizes.surfaceDim), in.surface)
+		p.on.ScatterAdd(n.surface.mat(p.grad), da.Columns(c.surface-first, c.surface-first+p.m.sizes.surfaceDim), in.surface)
 	}
 	for _, e := range p.timeEncodings() {
-		at := e.column - c.action
+		at := e.column - first
 		p.on.EncodeTimeBackward(e.phase.vec(p.grad), da.Columns(at, at+2*e.periods.N+1), e.times, e.periods, e.phase.vec(p.params))
 	}
 }

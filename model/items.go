@@ -37,7 +37,14 @@ func (l *itemList) rowOf(item int32) int32 {
 	return row
 }
 
+// reserveVectors reserves the memory that uploadVectors fills.
+func (r *Runner) reserveVectors() {
+	r.act.vectors = r.arena.takeMatrix(len(r.items.item), r.m.sizes.vector)
+	reserveAll(&r.arena, r.learnedTransfers())
+}
+
 // uploadVectors copies the content vectors of the pass's items to the device.
 func (r *Runner) uploadVectors() {
 	r.uploadRows(r.act.vectors, r.vectors, r.items.item, r.items.candidates)
+	uploadAll(r.lane, r.learnedTransfers())
 }

@@ -11,7 +11,7 @@ import (
 //
 //	T  tokens of all users    A  columns of a token    H  width
 //	I  items of the loss      V  of an item vector     F  inner width of a feed-forward layer
-//	                          D  of an embedding       G  inner width of the item tower
+//	J  items of the pass      D  of an embedding       G  inner width of the item tower
 //
 // The gradient of x is called dx. linearAdd also computes the normalisation that the next layer
 // reads, in the same pass over the memory.
@@ -71,6 +71,7 @@ func (p *pass) embedUsers(ctx context.Context) error {
 // computeInput computes x = input(tokens) + positions. It continues from the progress of another
 // device, and ends at the given progress.
 func (p *pass) computeInput(until inputProgress) {
+	p.addLearnedVectors()                         // [J, V]
 	p.encodeTokens(p.done.encoded, until.encoded) // [T, A]
 	p.mapTokens(p.done.mapped, until.mapped)      // [T, H]
 	if end := p.m.inputWidth(); p.done.mapped < end && until.mapped == end {
@@ -105,9 +106,9 @@ func (p *pass) computeLoss(logTau float64) {
 func (p *pass) backward(ctx context.Context) error {
 	n, a := &p.m.net, &p.act
 
-	// v = l2(down(GELU(up(vector)))). The vectors are frozen.
+	// v = l2(down(GELU(up(vector)))).
 	if p.m.hasItemTower() {
-		p.runTowerBackward(device.Mat{}, &a.items, a.scored, n.items)
+		p.runTowerBackward(p.beginVectorGradient(), &a.items, a.scored, n.items)
 		p.finishSpan()
 	}
 
@@ -132,6 +133,7 @@ func (p *pass) backward(ctx context.Context) error {
 	p.addPositionsBackward(dx)
 	p.linearBackward(device.Mat{}, dx, a.tokens, n.input)
 	p.encodeTokensBackward(dx)
+	p.addLearnedVectorsBackward()
 	p.finishSpan()
 	return nil
 }

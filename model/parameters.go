@@ -43,6 +43,7 @@ func (p *parameters) Size() int { return p.length }
 
 // network has the place of every parameter in the flat vector.
 type network struct {
+	item                    ref // [items, V], see itemids.go
 	action, surface         ref // [action types, d_a], [surfaces, d_s]
 	absolute, relative, gap ref // phases: 2 for each period
 	input                   linear
@@ -81,6 +82,9 @@ const firstDeviation = 0.02
 // placeTensors gives every tensor its place.
 func (m *Model) placeTensors() {
 	f, s, n := &m.features, &m.sizes, &m.net
+	// The learned vectors begin at 0. With a placer of their own, they take no other tensor's place.
+	n.item = (&placer{p: &m.parameters}).placeTensor(
+		m.what.Model.ItemIDs, training.Tensor{Name: itemTable, Shape: []int{s.items, s.vector}}, firstValues{})
 	l := placer{p: &m.parameters}
 	n.action = l.placeTable(f.action, "embeddings.action.weight", s.actions, s.actionDim)
 	n.surface = l.placeTable(f.surface, "embeddings.surface.weight", s.surfaces, s.surfaceDim)

@@ -23,6 +23,7 @@ type Runner struct {
 	logQ    []float32       // by item
 
 	items     itemList
+	learned   learnedItems
 	tokens    tokenInput
 	lossInput lossInput
 	act       activations
@@ -88,6 +89,10 @@ func (r *Runner) Gradient(
 	if mode != logQOff && r.logQ == nil {
 		return res, fmt.Errorf("compute gradient: want logQ for what.loss.logq %s, and the runner has none", mode)
 	}
+	learns := r.m.what.Model.ItemIDs
+	if n := len(r.learned.popularity); learns && n != r.m.sizes.items {
+		return res, fmt.Errorf("compute gradient: popularity of %d items, want %d for what.model.item_ids", n, r.m.sizes.items)
+	}
 	res.Tokens = len(b.Item)
 	in := &r.lossInput
 	if res.Count = in.targets.chooseItems(b, r.m); res.Count == 0 {
@@ -97,6 +102,9 @@ func (r *Runner) Gradient(
 	in.candidates.collectItems(&r.items, b, in.targets.item, r.logQ, mode)
 	r.items.endCandidates(r.vectors)
 	r.tokens.readUsers(b, 0, len(b.User), &r.m.features, &r.items)
+	if learns {
+		r.learned.chooseRows(&r.items)
+	}
 	if err := r.uploadInput(true); err != nil {
 		return training.Result{}, fmt.Errorf("compute gradient: %w", err)
 	}

@@ -52,8 +52,8 @@ func (m *Model) Spans() []training.Span {
 func (m *Model) hasItemTower() bool { return m.sizes.encoded == 0 }
 
 // Groups lists the parts of the network, in canonical order. Every tensor is in one group. The
-// parts of a Model are action types, surfaces, phases, input map, positions, block 0, block 1, ...,
-// user tower, item tower and temperature.
+// parts of a Model are item ids, action types, surfaces, phases, input map, positions, block 0,
+// block 1, ..., user tower, item tower and temperature.
 func (p *parameters) Groups() []training.Group { return training.GroupTensors(p.Tensors(), groupOf) }
 
 // groupOf returns the name of a tensor's group.
@@ -61,6 +61,9 @@ func groupOf(tensor string) string {
 	word, rest, _ := strings.Cut(tensor, ".")
 	switch word {
 	case "embeddings":
+		if tensor == itemTable {
+			return "item ids"
+		}
 		if strings.HasPrefix(rest, "action.") {
 			return "action types"
 		}

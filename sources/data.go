@@ -20,6 +20,7 @@ type dataSet struct {
 	store  checkpoints.Store // that data reads from; nil if the caller closes data
 	device device.Device     // for Evaluate
 	inputs json.RawMessage   // for checkpoints
+	read   *dataset.Inputs   // inputs, with the parts that checkpoints do not keep
 }
 
 // Close implements training.Source.

@@ -25,7 +25,12 @@ func openSequences(d *dataSet) (training.Source, error) {
 		dataSet: d, Trainable: m, sampler: sampler,
 		examples: func(b *dataset.Batch) int { return len(b.User) },
 		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch], error) {
-			return m.NewRunner(dev, lane, d.data.Vectors(), logQ)
+			r, err := m.NewRunner(dev, lane, d.data.Vectors(), logQ)
+			if err != nil {
+				return nil, err
+			}
+			r.SetPopularity(d.data.Popularity())
+			return r, nil
 		},
 	}, nil
 }

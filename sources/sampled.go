@@ -2,6 +2,7 @@ package sources
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
@@ -35,9 +36,16 @@ type runner[B any] interface {
 
 // Model implements training.Source.
 func (s *sampled[B]) Model() training.Model {
+	state := "what.model.width, what.model.layers or what.model.item_hidden"
+	if s.what.Model.ItemIDs {
+		meta := s.data.Meta()
+		state = fmt.Sprintf("the number of items (what.model.item_ids learns %d x %d parameters for them), %s",
+			meta.Items, meta.VectorDim, state)
+	}
 	return training.Model{
 		Tensors: s.Tensors(), Spans: s.Spans(), Steps: s.sampler.Steps(), Notes: s.Notes(), Inputs: s.inputs,
-		StateSettings: "what.model.width, what.model.layers or what.model.item_hidden",
+		Outliers:      s.what.Model.ItemIDs, // most items have no gradient in most steps
+		StateSettings: state,
 		ShardSettings: "what.users_per_shard, what.model.window or what.negatives",
 		// A narrow item tower that starts as the identity maps some items to nearly 0. Scaling
 		// these to length 1 has a huge gradient.

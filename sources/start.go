@@ -17,10 +17,9 @@ import (
 )
 
 // readInputs notes what the job reads of the data set, for its checkpoints.
-func (d *dataSet) readInputs(ctx context.Context) error {
-	inputs, err := d.data.Inputs(ctx, d.what)
-	if err == nil {
-		d.inputs, err = json.Marshal(inputs)
+func (d *dataSet) readInputs(ctx context.Context) (err error) {
+	if d.read, err = d.data.Inputs(ctx, d.what); err == nil {
+		d.inputs, err = json.Marshal(d.read)
 	}
 	return blameMachine(err)
 }
@@ -94,6 +93,9 @@ func loadStart(
 	now, errNow := dataset.ParseInputs(m.Inputs)
 	if err := errors.Join(errWas, errNow); err != nil {
 		return nil, nil, err
+	}
+	if network, ok := source.(*sampled[dataset.Batch]); ok {
+		now = network.read // only these know whether the catalogue has grown from the checkpoint's
 	}
 	if p, isProgram := source.(startedProgram); isProgram && w.HasOwnOptimizer() {
 		whole, err := checkpoints.WholeModel(ctx, store, dir, state)
