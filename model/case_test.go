@@ -84,6 +84,7 @@ func (s *setup) open(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.run.SetPopularity(slices.Repeat([]float32{1}, s.m.sizes.items))
 	t.Cleanup(s.run.Close)
 }
 

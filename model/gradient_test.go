@@ -83,6 +83,12 @@ func TestGradient(t *testing.T) {
 			w.Model.Drop = job.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
 		},
 		"no items": func(w *job.What, _ *dataset.Meta) { w.Model.Drop = job.Drop{Item: true} },
+		"item ids": func(w *job.What, _ *dataset.Meta) { w.Model.ItemIDs, w.Model.Dropout = true, .25 },
+		"item ids only": func(w *job.What, _ *dataset.Meta) {
+			w.Model.ItemIDs = true
+			w.Model.Drop = job.Drop{Action: true, Surface: true, Duration: true, Absolute: true, Relative: true, Gap: true}
+		},
+		"item ids, no items": func(w *job.What, _ *dataset.Meta) { w.Model.ItemIDs, w.Model.Drop = true, job.Drop{Item: true} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, meta := tinyWhat(), tinyMeta()

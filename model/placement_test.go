@@ -7,12 +7,18 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // TestPlacements compares the embeddings of all placements with those of the device alone.
 // `make test-cuda` runs the test with the CPU and an emulated GPU.
 func TestPlacements(t *testing.T) {
-	s := newSetup(t, tinyWhat(), tinyMeta())
+	t.Run("frozen vectors", func(t *testing.T) { checkPlacements(t, tinyWhat()) })
+	t.Run("item ids", func(t *testing.T) { checkPlacements(t, withItemIDs(tinyWhat())) })
+}
+
+func checkPlacements(t *testing.T, w job.What) {
+	s := newSetup(t, w, tinyMeta())
 	host, err := cpu.Open(cpu.Options{Lanes: 1})
 	if err != nil {
 		t.Fatal(err)

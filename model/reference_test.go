@@ -30,7 +30,11 @@ func (r *reference) tower(name string, x []float64) []float64 {
 
 func (r *reference) vector(item int32) []float64 {
 	n := r.m.sizes.vector
-	return scaled(r.vectors[int(item)*n:][:n])
+	v := scaled(r.vectors[int(item)*n:][:n])
+	if r.m.what.Model.ItemIDs {
+		return plus(v, rowOf(r.p[itemTable], n, item))
+	}
+	return v
 }
 
 func (r *reference) item(item int32) []float64 { return r.tower("items", r.vector(item)) }
