@@ -47,6 +47,9 @@ func (s *studio) recipeOptions(source string) Options {
 // open replaces the program of the studio's process.
 func (s *studio) open(t *testing.T, o Options) (p *Program, err error) {
 	p = &Program{options: o, opener: s.opener}
+	p.folders, err = openFolders(&p.options)
+	noError(t, err)
+	t.Cleanup(p.folders.close)
 	if p.Description, p.first, err = s.opener.open(t.Context(), &p.options); err != nil {
 		return nil, err
 	}
