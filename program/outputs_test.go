@@ -14,6 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -29,14 +31,16 @@ func openWriting(t *testing.T, o Options) *writingProgram {
 	t.Helper()
 	w := &writingProgram{t: t, store: mem.New()}
 	o.Note = func(text string) { w.notes = append(w.notes, text) }
-	o.UseStore = func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
-		return do(ctx, w.store)
-	}
+	o.UseStore = w.useStore
 	var err error
 	if w.Source, err = newSource(open(t, o)); err != nil {
 		t.Fatal(err)
 	}
 	return w
+}
+
+func (w *writingProgram) useStore(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
+	return do(ctx, w.store)
 }
 
 // evaluateAt returns the text of an evaluation, or of its error, and its notes.
@@ -159,6 +163,30 @@ def evaluate(params, config):
 		t.Errorf("evaluation: %s", text)
 	}
 	w.wantKept(map[string]string{"new": "new"})
+}
+
+// TestOutputsOfTheKeeper: on a GPU the process with the state evaluates, and its files are stored
+// while the training goes on.
+func TestOutputsOfTheKeeper(t *testing.T) {
+	slowtest.Mark(t)
+	s := newStudio(t, pythontest.Torch(t))
+	o := s.recipeOptions(`
+import torch
+def dataset(config): return torch.ones(12, 1)
+def model(config): return torch.nn.Linear(1, 1)
+def loss(model, batch): return model(batch).sum()
+def optimizer(model, config): return torch.optim.SGD(model.parameters(), lr=0.1)
+def evaluate(model, config, outputs, step): (outputs / "step").write_text(str(step))
+`)
+	w := &writingProgram{t: t, store: mem.New()}
+	o.Device, o.UseStore = standIn, w.useStore
+	p, err := s.open(t, o)
+	noError(t, err)
+	tr := newTrainer(t, p, 1)
+	_, err = tr.trainTo(t, 2)
+	noError(t, err)
+	tr.evaluate(t)
+	w.wantKept(map[string]string{"step": "2"})
 }
 
 func TestChangingOutputIsNotStored(t *testing.T) {
