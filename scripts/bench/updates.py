@@ -167,7 +167,7 @@ def main() -> None:
         "| workers | shards | step | PyTorch's | speed | bytes a parameter | PyTorch's |",
         "|---" * 7 + "|",
     ]
-    for workers, shards in (1, 1), (2, 2), (2, 24):  # 24 shards are the default
+    for workers, shards in (1, 1), (1, 4), (2, 2), (2, 24):  # 24 shards are the default
         lines.append(measure_row(options, workers, shards))
         print(lines[-1], flush=True)
     page.write(options.out, "steps", "\n".join(lines))
