@@ -11,10 +11,10 @@ import (
 
 // One rule decides who gets a worker. Jobs take turns. The next turn goes to the queue that has the
 // least for its guarantee and its weight; in a queue, it goes to the jobs that lack min workers and
-// then to those that lack max, each by priority and then by age. In its turn a job gets all the
-// workers that it lacks for min, or else one more. It takes free workers, and then members of the
-// gangs that it outranks (take.go). A job that cannot get min workers gets none, and keeps those
-// that could serve it from the jobs after it (line.go).
+// then to those that lack max, each by priority, round (round.go) and age. In its turn a job gets
+// all the workers that it lacks for min, or else one more. It takes free workers, and then members
+// of the gangs that it outranks (take.go). A job that cannot get min workers gets none, and keeps
+// those that could serve it from the jobs after it (line.go).
 
 // grant is the allocation of one job.
 type grant struct {

@@ -246,7 +246,7 @@ func (m *simulation) checkShares() {
 			waiting = append(waiting, j)
 		}
 	}
-	slices.SortStableFunc(waiting, func(a, b *logpb.Job) int { return cmp.Compare(b.Demand.Priority, a.Demand.Priority) })
+	slices.SortStableFunc(waiting, compareTurns)
 	isOwed := func(j *logpb.Job, need int) bool {
 		return m.countTraining(j.Demand.Queue, nil)+need <= int(m.quotaOf(j.Demand.Queue).GetGuarantee())
 	}

@@ -26,6 +26,7 @@ type simulation struct {
 	busy       bool // something is under way, so time passes slowly
 	watch           // see properties_test.go
 	trace      []string
+	people     []string // submit the jobs in turn
 }
 
 type simWorker struct {
@@ -50,6 +51,9 @@ func newSimulation(seed uint64) *simulation {
 	m := &simulation{
 		Rand: rand.New(rand.NewPCG(seed, 11)), s: state.New(), now: now, jobs: map[string]*simJob{}, queues: []string{""},
 		v: View{Since: now.Add(-time.Hour), Workers: map[string]Worker{}, Steps: map[string]Progress{}, Trained: map[string]time.Duration{}},
+	}
+	if m.people = []string{""}; seed%10 == 7 {
+		m.people = []string{"ada", "ada", "ada", "bo", "cy"}
 	}
 	for i := range m.IntN(4) {
 		m.queues = append(m.queues, fmt.Sprint("q", i))
@@ -120,7 +124,9 @@ func (m *simulation) submit(d *logpb.Demand, truth *simJob) string {
 	id := fmt.Sprintf("j%02d", len(m.jobs))
 	d.Device, d.Shards, d.MaxRestarts, d.KeepCheckpoints, m.jobs[id] = "cpu", 12, 8, 1, truth
 	m.note("submit %s: %v, %d steps, kills %t, refused by %v", id, d, truth.steps, truth.kills, slices.Sorted(maps.Keys(truth.refusers)))
-	m.apply(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{JobId: id, Demand: d}}})
+	owner := m.people[len(m.jobs)%len(m.people)]
+	d.Admission = &logpb.Admission{Round: ChooseRound(m.s.View(), owner, d)}
+	m.apply(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{JobId: id, Owner: owner, Demand: d}}})
 	return id
 }
 

@@ -286,7 +286,10 @@ func (w *world) runLine(line string) {
 		}
 	case "submit":
 		d := newDemand(words[0], &logpb.Demand{MinWorkers: 1, MaxWorkers: 4})
-		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{JobId: words[0], Spec: []byte("{}"), Demand: d, ResumeUrl: set["url"], ResumeStep: num("step", 0)}}}))
+		if set["by"] != "" {
+			d.Admission = &logpb.Admission{Round: ChooseRound(w.s.View(), set["by"], d)}
+		}
+		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{JobId: words[0], Owner: set["by"], Spec: []byte("{}"), Demand: d, ResumeUrl: set["url"], ResumeStep: num("step", 0)}}}))
 	case "control":
 		a := map[string]logpb.JobAction{"pause": 1, "resume": 2, "cancel": 3}[words[1]]
 		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: words[0], Action: a}}}))

@@ -16,7 +16,7 @@ type cluster struct {
 	v      View
 	policy Policy
 
-	claims  []*claim          // by priority, then by age
+	claims  []*claim          // by priority, round and age
 	claimAt map[uint64]*claim // by submitted_index: those that have had a gang
 	shares  []*share
 	pools
@@ -104,7 +104,7 @@ func (k *cluster) listClaims() {
 			jobs = append(jobs, j)
 		}
 	}
-	slices.SortStableFunc(jobs, func(a, b *logpb.Job) int { return cmp.Compare(b.Demand.Priority, a.Demand.Priority) })
+	slices.SortStableFunc(jobs, compareTurns)
 	claims, shares := make([]claim, len(jobs)), map[[2]string]*share{}
 	k.claims, k.claimAt = make([]*claim, len(jobs)), make(map[uint64]*claim, min(len(jobs), k.v.State.WorkerCount()/4))
 	for i, j := range jobs {

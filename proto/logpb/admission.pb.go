@@ -31,6 +31,7 @@ type Admission struct {
 	Guest         bool                   `protobuf:"varint,3,opt,name=guest,proto3" json:"guest,omitempty"`                            // the store is another person's, and the job does not claim it
 	Ancestors     []*Holder              `protobuf:"bytes,4,rep,name=ancestors,proto3" json:"ancestors,omitempty"`                     // other people whose checkpoints the job begins with
 	Sources       []*Source              `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`                         // of resume_url and what.start.from, once their checkpoints are known
+	Round         uint64                 `protobuf:"varint,6,opt,name=round,proto3" json:"round,omitempty"`                            // orders the jobs of one queue and priority, before their age
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +99,13 @@ func (x *Admission) GetSources() []*Source {
 		return x.Sources
 	}
 	return nil
+}
+
+func (x *Admission) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
 }
 
 // Holder is a person, and the queue in which that person's job ran.
@@ -210,14 +218,15 @@ var File_logpb_admission_proto protoreflect.FileDescriptor
 
 const file_logpb_admission_proto_rawDesc = "" +
 	"\n" +
-	"\x15logpb/admission.proto\x12\x11ringleader.log.v1\"\xca\x01\n" +
+	"\x15logpb/admission.proto\x12\x11ringleader.log.v1\"\xe0\x01\n" +
 	"\tAdmission\x12\x18\n" +
 	"\alimited\x18\x01 \x01(\bR\alimited\x12\x1f\n" +
 	"\vtoken_queue\x18\x02 \x01(\tR\n" +
 	"tokenQueue\x12\x14\n" +
 	"\x05guest\x18\x03 \x01(\bR\x05guest\x127\n" +
 	"\tancestors\x18\x04 \x03(\v2\x19.ringleader.log.v1.HolderR\tancestors\x123\n" +
-	"\asources\x18\x05 \x03(\v2\x19.ringleader.log.v1.SourceR\asources\"4\n" +
+	"\asources\x18\x05 \x03(\v2\x19.ringleader.log.v1.SourceR\asources\x12\x14\n" +
+	"\x05round\x18\x06 \x01(\x04R\x05round\"4\n" +
 	"\x06Holder\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\":\n" +
