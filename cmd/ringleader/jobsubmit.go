@@ -1,22 +1,17 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/place"
-	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // submitFlags are the flags of job submit.
@@ -55,22 +50,16 @@ prints all ids. --key then names the sweep.`,
 			if s.dryRun {
 				return s.listTravellingFiles(cmd, args[0])
 			}
-			to, err := s.newSubmitter(cmd.Context(), cmd.ErrOrStderr())
+			conn := s.cluster.connect()
+			defer conn.close()
+			to, err := s.newSubmitter(cmd.Context(), conn, cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
-			defer to.close()
 			if len(s.sweep) > 0 {
-				return to.submitSweep(cmd, args[0])
+				return s.submitSweep(cmd, conn, to, args[0])
 			}
-			j, err := to.submitJob(cmd.Context(), args[0], s.set, s.key)
-			if j != nil && !s.waiting.asJSON {
-				fmt.Fprintln(cmd.OutOrStdout(), j.Id)
-			}
-			if err != nil || !s.wait {
-				return err
-			}
-			return to.waitForEnd(cmd, j)
+			return s.submitJob(cmd, conn, to, args[0])
 		},
 	}
 	f := cmd.Flags()
@@ -98,176 +87,72 @@ func (s *submitFlags) checkFlags() error {
 	return s.waiting.check()
 }
 
-// submitter submits jobs with the flags of one command.
-type submitter struct {
-	*submitFlags
-	*connection
-	warn io.Writer
-
-	resumeURL string   // of --resume, or empty
-	startSet  []string // the assignment of --start-from, or none
-	sources   map[place.Place]*source
-	// Only the coordinators and the workers can read the job that --resume or --start-from names.
-	relayed bool
-
-	projects map[job.Program]uploadedProject // by the fields that select the files
-}
-
-// newSubmitter finds the runs that the flags name. The caller closes the submitter.
-func (s *submitFlags) newSubmitter(ctx context.Context, warn io.Writer) (*submitter, error) {
-	to := &submitter{submitFlags: s, connection: s.cluster.connect(), warn: warn, projects: map[job.Program]uploadedProject{}}
-	resumed, err := to.findRun(ctx, s.resume)
+// newSubmitter finds the runs that the flags name.
+func (s *submitFlags) newSubmitter(ctx context.Context, conn *connection, warn io.Writer) (*cluster.Submitter, error) {
+	resumed, err := conn.findRun(ctx, s.resume)
 	if err != nil {
-		to.close()
 		return nil, fmt.Errorf("--resume %s: %w", s.resume, err)
 	}
-	first, err := to.findRun(ctx, s.start)
+	first, err := conn.findRun(ctx, s.start)
 	if err == nil && s.start != "" {
-		err = appendStart(&to.startSet, first.url)
+		err = appendStart(&s.set, first.url)
 	}
 	if err != nil {
-		to.close()
 		return nil, fmt.Errorf("--start-from %s: %w", s.start, err)
 	}
-	to.resumeURL, to.relayed = resumed.url, resumed.isRelayed() || first.isRelayed()
-	to.sources = map[place.Place]*source{}
-	for _, run := range []foundRun{first, resumed} {
-		to.sourceOf(run.url).job = run.job.GetId()
-	}
-	return to, nil
+	return &cluster.Submitter{
+		Client: conn.client, Opener: opener, Warn: warn, Set: s.set, Resume: resumed.url, Fork: s.fork, Retry: s.retry,
+		JobsOf:       map[string]string{first.url: first.job.GetId(), resumed.url: resumed.job.GetId()},
+		OpenOnWorker: s.onWorker || resumed.isRelayed() || first.isRelayed(),
+	}, nil
 }
 
-// submittedJob is a job that the coordinators have.
-type submittedJob struct {
-	*rpcpb.JobInfo
-	unchecked bool // a worker opens it, and this machine has not
-}
-
-// submitJob makes a job of a file and assignments as in --set, and submits it under a key, which
-// may be empty. If a worker opens the job, submitJob awaits its answer, unless the command waits
-// for the job anyway. If the job exists, it is returned also with an error.
-func (s *submitter) submitJob(ctx context.Context, file string, set []string, key string) (*submittedJob, error) {
-	prepared, err := s.prepareJob(ctx, file, set, key)
+// submitJob submits one job. It awaits the answer of a worker that opens the job, or its end.
+func (s *submitFlags) submitJob(cmd *cobra.Command, conn *connection, to *cluster.Submitter, file string) error {
+	ctx := cmd.Context()
+	j, err := to.Submit(ctx, file, s.key)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	j, err := s.sendJob(ctx, prepared)
-	if err != nil || s.wait {
-		return j, err
+	if !s.waiting.asJSON {
+		fmt.Fprintln(cmd.OutOrStdout(), j.Id)
 	}
-	return j, s.awaitOpening(ctx, j)
+	if !s.wait {
+		return to.AwaitOpening(ctx, j)
+	}
+	if err = s.waiting.waitForJob(cmd, conn.dialed, j.Id); exitcode.Of(ctx, err) != exitcode.Failed {
+		return err
+	}
+	ended, _ := conn.dialed.Get(ctx, j.Id) // without an answer, the error stays as it is
+	return j.ExplainEnd(ended, err)
 }
 
-// preparedJob is a job that is ready to be submitted.
-type preparedJob struct {
-	*rpcpb.SubmitJobRequest
-	onWorker bool // this machine has not opened it
-}
-
-// prepareJob checks a job as far as this machine can, and submits nothing.
-func (s *submitter) prepareJob(ctx context.Context, file string, set []string, key string) (*preparedJob, error) {
-	spec, notes, err := backends.ReadJob(file, slices.Concat(set, s.startSet))
+// submitSweep submits the grid of --sweep.
+func (s *submitFlags) submitSweep(cmd *cobra.Command, conn *connection, to *cluster.Submitter, file string) error {
+	ctx, key := cmd.Context(), s.key
+	if key == "" {
+		key = "sweep-" + strings.ToLower(rand.Text()[:10])
+	}
+	jobs, err := to.PlanSweep(ctx, file, key, s.sweep)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	printNotes(s.warn, notes)
-	if err := spec.NameStore(key, job.StoreID); err != nil {
-		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
+	ids := cmd.OutOrStdout()
+	if s.waiting.asJSON {
+		ids = io.Discard
 	}
-	program := &spec.What.Program
-	if program.Project != "" {
-		if err := s.sendProject(ctx, program); err != nil {
-			return nil, fmt.Errorf("job file %s: %w", file, err)
+	if err := to.SendSweep(ctx, jobs, ids); err != nil {
+		sent := countJobs(jobs, func(j *cluster.SweepJob) bool { return j.Sent != nil })
+		if ctx.Err() != nil {
+			err = exitcode.With(exitcode.Interrupted, errors.New("interrupted"))
 		}
+		err = fmt.Errorf("%w\nthe sweep stopped after %d of %d jobs; the same command with --key %s submits the others", err, sent, len(jobs), key)
+		return s.waiting.abandonSweep(ctx, conn.dialed, jobs, err)
 	}
-	if err := s.chooseSources(ctx, key, s.resumeURL, spec.What.Start.From); err != nil {
-		return nil, err
+	fmt.Fprintf(to.Warn, "sweep %s: %d jobs, %d of them new; `ringleader job list --sweep %[1]s` lists them\n",
+		key, len(jobs), countJobs(jobs, func(j *cluster.SweepJob) bool { return !j.Existed }))
+	if !s.wait {
+		return nil
 	}
-	onWorker := s.onWorker || s.relayed || program.HasProject() || program.Environment != ""
-	var request *rpcpb.SubmitJobRequest
-	if !onWorker {
-		request, err = s.openHere(ctx, file, spec)
-		if onWorker = errors.As(err, new(outOfReach)) && ctx.Err() == nil; onWorker {
-			fmt.Fprintf(s.warn, "note: a worker opens the job, since this machine cannot: %v\n", err)
-		}
-	}
-	if onWorker {
-		request, err = s.leaveToWorker(spec)
-	}
-	if err != nil {
-		return nil, err
-	}
-	request.Key, request.Retry, request.Reopen, request.Fork = key, s.retry, true, s.fork && s.resumeURL != ""
-	request.Sources = s.listSources(s.resumeURL, spec.What.Start.From)
-	return &preparedJob{request, onWorker}, nil
-}
-
-// sendJob submits a job, and does not wait for a worker.
-func (s *submitter) sendJob(ctx context.Context, request *preparedJob) (*submittedJob, error) {
-	cl, err := s.client()
-	if err != nil {
-		return nil, err
-	}
-	if request.Fork && request.Unpinned {
-		if err := cl.CheckForks(ctx); err != nil {
-			return nil, exitcode.WithStatus(err)
-		}
-	}
-	j, err := cl.Submit(ctx, request.SubmitJobRequest)
-	if err != nil {
-		return nil, exitcode.WithStatus(err)
-	}
-	// A job that no worker could open before is opened again, also if this machine has opened it.
-	return &submittedJob{j, isUnopened(j) && (request.onWorker || !request.Unpinned)}, nil
-}
-
-// outOfReach is an error that a worker may not have.
-type outOfReach struct{ error }
-
-func (e outOfReach) Unwrap() error { return e.error }
-
-func markOutOfReach(err error) error {
-	if backends.IsOutOfReach(err) {
-		return outOfReach{err}
-	}
-	return err
-}
-
-// openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
-func (s *submitter) openHere(ctx context.Context, file string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
-	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.resumeURL)
-	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
-	m, err := opener.PinData(ctx, &spec)
-	if err != nil {
-		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))
-	}
-	printNotes(s.warn, m.Notes())
-	start.checkpoint = spec.What.Start.From
-	if spec.What.DataDigest == "" {
-		return s.leaveToWorker(spec) // only a machine with a GPU opens the program as it is trained
-	}
-	resumed, err := opener.FindResume(ctx, spec, cmp.Or(resume.checkpoint, s.resumeURL), s.fork, s.warn)
-	if err != nil && place.IsAbsolute(s.resumeURL) {
-		return nil, markOutOfReach(err)
-	} else if err != nil {
-		return nil, err
-	}
-	resume.checkpoint = resumed.URL
-	if cluster.IsNamed(spec.How.Store) {
-		if err := opener.CheckRemoteStore(ctx, spec, s.warn); err != nil {
-			return nil, err
-		}
-	}
-	return cluster.NewSubmission(ctx, opener, spec, resumed)
-}
-
-// leaveToWorker returns the request for a job that a worker has to complete.
-func (s *submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
-	if s.resumeURL != "" && !place.IsAbsolute(s.resumeURL) {
-		if _, err := os.Stat(s.resumeURL); err != nil {
-			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", s.resumeURL, err))
-		}
-	}
-	canonical, err := job.Canonical(spec)
-	return &rpcpb.SubmitJobRequest{Spec: canonical, Unpinned: true, ResumeUrl: s.sourceOf(s.resumeURL).run}, err
+	return s.waiting.waitForSweep(cmd, conn.dialed, jobs)
 }

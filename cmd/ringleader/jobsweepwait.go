@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -26,18 +27,27 @@ const sweepPause = 500 * time.Millisecond
 // maxFailures is the number of failed jobs whose reasons an error has.
 const maxFailures = 5
 
-func (j *sweepJob) hasEnded() bool { return api.HasEnded(api.StateName(j.sent.State)) }
+func hasEnded(j *cluster.SweepJob) bool { return api.HasEnded(api.StateName(j.Sent.State)) }
+
+func countJobs(jobs []*cluster.SweepJob, counts func(*cluster.SweepJob) bool) (n int) {
+	for _, j := range jobs {
+		if counts(j) {
+			n++
+		}
+	}
+	return n
+}
 
 // waitForSweep shows the changes of the jobs' states until all jobs have ended. It returns an error
 // unless all succeed.
-func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*sweepJob) error {
+func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*cluster.SweepJob) error {
 	ctx, stop := cmd.Context(), func() {}
 	if w.timeout > 0 {
 		ctx, stop = context.WithTimeout(ctx, w.timeout)
 	}
 	defer stop()
 	err := followSweep(ctx, cl, jobs, w.newSweepDisplay(cmd, jobs))
-	switch left := len(jobs) - countJobs(jobs, (*sweepJob).hasEnded); {
+	switch left := len(jobs) - countJobs(jobs, hasEnded); {
 	case err == nil:
 		printNotes(cmd.ErrOrStderr(), noteIdleFields(jobs))
 		return judgeSweep(jobs)
@@ -53,7 +63,7 @@ func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*
 
 // followSweep calls show for each job, and again after each change of its state, until all jobs
 // have ended.
-func followSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, show func(*sweepJob) error) error {
+func followSweep(ctx context.Context, cl *client.Client, jobs []*cluster.SweepJob, show func(*cluster.SweepJob) error) error {
 	for _, j := range jobs {
 		if err := show(j); err != nil {
 			return err
@@ -63,7 +73,7 @@ func followSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, show 
 		rpcpb.JobState_JOB_STATE_QUEUED, rpcpb.JobState_JOB_STATE_RUNNING,
 		rpcpb.JobState_JOB_STATE_PAUSED, rpcpb.JobState_JOB_STATE_FINISHING,
 	}}
-	for countJobs(jobs, (*sweepJob).hasEnded) < len(jobs) {
+	for countJobs(jobs, hasEnded) < len(jobs) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -79,14 +89,14 @@ func followSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, show 
 		}
 		for _, j := range jobs {
 			// A job that has ended is listed again if somebody retries it.
-			if state, listed := states[j.sent.Id]; state == j.sent.State || !listed && j.hasEnded() {
+			if state, listed := states[j.Sent.Id]; state == j.Sent.State || !listed && hasEnded(j) {
 				continue
 			}
-			now, err := cl.Get(ctx, j.sent.Id)
+			now, err := cl.Get(ctx, j.Sent.Id)
 			if err != nil {
 				return err
 			}
-			j.sent.JobInfo = now
+			j.Sent.JobInfo = now
 			if err := show(j); err != nil {
 				return err
 			}
@@ -97,10 +107,10 @@ func followSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, show 
 
 // newSweepDisplay returns a function that prints a line about a job. A line of JSON has only the
 // events since the job's line before, and no spec.
-func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*sweepJob) func(*sweepJob) error {
+func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*cluster.SweepJob) func(*cluster.SweepJob) error {
 	shown, out := map[string]uint64{}, json.NewEncoder(cmd.OutOrStdout())
-	return func(j *sweepJob) error {
-		d := api.DescribeJob(j.sent.JobInfo)
+	return func(j *cluster.SweepJob) error {
+		d := api.DescribeJob(j.Sent.JobInfo)
 		last, again := shown[d.ID]
 		d.Spec, d.Events = nil, slices.DeleteFunc(d.Events, func(e api.Event) bool { return e.Number <= last })
 		if n := len(d.Events); n > 0 {
@@ -122,18 +132,18 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*sweepJob) func(*
 			outcome = ": " + d.Reason
 		}
 		_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%d/%d ended  %s  %s  %s%s\n",
-			countJobs(jobs, (*sweepJob).hasEnded), len(jobs), d.ID, j.Key, d.State, outcome)
+			countJobs(jobs, hasEnded), len(jobs), d.ID, j.Key, d.State, outcome)
 		return err
 	}
 }
 
 // noteIdleFields names the swept fields of "what" that seem to change nothing.
-func noteIdleFields(jobs []*sweepJob) (notes []string) {
+func noteIdleFields(jobs []*cluster.SweepJob) (notes []string) {
 	var results []sweep.Result
 	for _, j := range jobs {
 		// State digests differ between jobs in any case.
-		if p := j.sent.Progress; j.sent.State == rpcpb.JobState_JOB_STATE_SUCCEEDED && p != nil {
-			outcome := fmt.Sprint(p.Step, p.Users, p.Loss, j.sent.Best.GetScore())
+		if p := j.Sent.Progress; j.Sent.State == rpcpb.JobState_JOB_STATE_SUCCEEDED && p != nil {
+			outcome := fmt.Sprint(p.Step, p.Users, p.Loss, j.Sent.Best.GetScore())
 			results = append(results, sweep.Result{Assignments: j.Assignments, Outcome: outcome})
 		}
 	}
@@ -144,10 +154,10 @@ func noteIdleFields(jobs []*sweepJob) (notes []string) {
 }
 
 // judgeSweep returns an error unless all jobs have succeeded.
-func judgeSweep(jobs []*sweepJob) error {
+func judgeSweep(jobs []*cluster.SweepJob) error {
 	var failures []error
 	for _, j := range jobs {
-		if err := judgeJob(j.sent.JobInfo, j.Key); err != nil {
+		if err := judgeJob(j.Sent.JobInfo, j.Key); err != nil {
 			failures = append(failures, err)
 		}
 	}
@@ -160,12 +170,12 @@ func judgeSweep(jobs []*sweepJob) error {
 
 // abandonSweep returns the error that ends a command before its sweep. With --cancel-on-exit, it
 // cancels the jobs first. It begins with the last job, so that none gets the workers of another.
-func (w *waitFlags) abandonSweep(ctx context.Context, cl *client.Client, jobs []*sweepJob, cause error) error {
+func (w *waitFlags) abandonSweep(ctx context.Context, cl *client.Client, jobs []*cluster.SweepJob, cause error) error {
 	if !w.cancelOnExit {
 		return cause
 	}
 	for _, j := range slices.Backward(jobs) {
-		if !j.tried && (j.sent == nil || j.hasEnded()) {
+		if !j.Tried && (j.Sent == nil || hasEnded(j)) {
 			continue
 		}
 		last, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)

@@ -1,12 +1,10 @@
-package main
+package cluster
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/history"
@@ -33,10 +31,10 @@ var (
 	errNoWorker = errors.New("no worker is free")
 )
 
-// awaitOpening waits until a worker has opened a job that this machine has not, and returns the
-// error of a worker that cannot. If no worker is free, it says so and returns.
-func (s *submitter) awaitOpening(ctx context.Context, submitted *submittedJob) error {
-	cl, err := s.client()
+// AwaitOpening waits until a worker has opened a job that this machine has not, and returns the
+// error of a worker that cannot. If no worker is free, it says so on Warn and returns.
+func (s *Submitter) AwaitOpening(ctx context.Context, submitted *Submitted) error {
+	cl, err := s.Client()
 	if err != nil || !submitted.unchecked {
 		return err
 	}
@@ -60,7 +58,7 @@ func (s *submitter) awaitOpening(ctx context.Context, submitted *submittedJob) e
 		}
 		if w := reason.GetWorker(); reason.GetCause() == history.CauseData && w != opening {
 			opening = w
-			fmt.Fprintf(s.warn, "worker %s opens job %s\n", printable.Escape(w), j.Id)
+			fmt.Fprintf(s.Warn, "worker %s opens job %s\n", printable.Escape(w), j.Id)
 		}
 		return nil
 	})
@@ -68,14 +66,16 @@ func (s *submitter) awaitOpening(ctx context.Context, submitted *submittedJob) e
 	case errors.Is(err, errOpened):
 		for _, e := range j.Events {
 			if e.GetDetail().GetKind() == history.KindNote {
-				fmt.Fprintln(s.warn, printable.Escape(e.Text))
+				fmt.Fprintln(s.Warn, printable.Escape(e.Text))
 			}
 		}
 		return nil
 	case ctx.Err() != nil:
 		return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; job %s continues", j.Id))
+	case err == nil && j.State == rpcpb.JobState_JOB_STATE_CANCELLED:
+		return fmt.Errorf("job %s was cancelled before a worker opened it", j.Id)
 	case err == nil:
-		return explainUnopened(j, judgeJob(j, j.Id))
+		return submitted.ExplainEnd(j, fmt.Errorf("job %s failed: %s", j.Id, j.Reason))
 	case context.Cause(watching) != errNoWorker:
 		return exitcode.WithStatus(fmt.Errorf("job %s is submitted, and the worker's answer is unknown: %w", j.Id, err))
 	}
@@ -83,7 +83,7 @@ func (s *submitter) awaitOpening(ctx context.Context, submitted *submittedJob) e
 		return exitcode.With(exitcode.Input, fmt.Errorf("job %s: %s; the job waits for another worker, and `ringleader job cancel %[1]s` ends it",
 			j.Id, refusal))
 	}
-	fmt.Fprintf(s.warn, "note: job %s waits, and no worker has opened it yet: %s\nnote: `ringleader job watch %[1]s` shows the worker's answer\n",
+	fmt.Fprintf(s.Warn, "note: job %s waits, and no worker has opened it yet: %s\nnote: `ringleader job watch %[1]s` shows the worker's answer\n",
 		j.Id, j.Reason)
 	return nil
 }
@@ -105,25 +105,11 @@ func findRefusal(j *rpcpb.JobInfo) (refusal string) {
 	return refusal
 }
 
-// explainUnopened gives the error of a job that no worker could open the exit code that the job
-// would have had on this machine.
-func explainUnopened(j *rpcpb.JobInfo, err error) error {
-	if err == nil || j.GetState() != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(j) {
+// ExplainEnd completes the error of a job that has ended as given. If no worker could open the job,
+// the error gets the exit code that it would have had on this machine.
+func (s *Submitted) ExplainEnd(ended *rpcpb.JobInfo, err error) error {
+	if err == nil || !s.unchecked || ended.GetState() != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(ended) {
 		return err
 	}
-	return exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, j.Id))
-}
-
-// waitForEnd shows the progress of a submitted job until it ends, as --wait does.
-func (s *submitter) waitForEnd(cmd *cobra.Command, j *submittedJob) error {
-	cl, err := s.client()
-	if err != nil {
-		return err
-	}
-	err = s.waiting.waitForJob(cmd, cl, j.Id)
-	if !j.unchecked || exitcode.Of(cmd.Context(), err) != exitcode.Failed {
-		return err
-	}
-	ended, _ := cl.Get(cmd.Context(), j.Id) // without an answer, the error stays as it is
-	return explainUnopened(ended, err)
+	return exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, ended.Id))
 }

@@ -1,4 +1,4 @@
-package main
+package cluster
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// source is a run that the jobs of one command resume or start from. The run may still train, and
+// source is a run that the jobs of a Submitter resume or start from. The run may still train, and
 // all jobs begin with the same checkpoint.
 type source struct {
 	run        string // absolute, since workers have another working directory
@@ -19,28 +19,36 @@ type source struct {
 }
 
 // sourceOf returns the source with a path or URL, which may be empty.
-func (s *submitter) sourceOf(url string) *source {
+func (s *Submitter) sourceOf(url string) *source {
 	p, _ := place.FromHere(url) // opening the job reports a bad URL
 	if url == "" || p.IsZero() {
 		return &source{run: url, asked: true}
+	}
+	if s.sources == nil {
+		s.sources = map[place.Place]*source{}
 	}
 	if s.sources[p] == nil {
 		if !place.IsAbsolute(url) {
 			url = p.String()
 		}
 		s.sources[p] = &source{run: url, asked: checkpoints.IsDir(url)}
+		for run, id := range s.JobsOf {
+			if named, _ := place.FromHere(run); named == p && id != "" {
+				s.sources[p].job = id
+			}
+		}
 	}
 	return s.sources[p]
 }
 
 // chooseSources asks the leader for the checkpoints of runs, once for each.
-func (s *submitter) chooseSources(ctx context.Context, key string, urls ...string) error {
+func (s *Submitter) chooseSources(ctx context.Context, key string, urls ...string) error {
 	for _, url := range urls {
 		from := s.sourceOf(url)
 		if from.asked {
 			continue
 		}
-		cl, err := s.client()
+		cl, err := s.Client()
 		if err != nil {
 			return err
 		}
@@ -53,7 +61,7 @@ func (s *submitter) chooseSources(ctx context.Context, key string, urls ...strin
 }
 
 // listSources returns the checkpoints that have been chosen for runs, for a request.
-func (s *submitter) listSources(urls ...string) (sources []*rpcpb.Source) {
+func (s *Submitter) listSources(urls ...string) (sources []*rpcpb.Source) {
 	for _, url := range urls {
 		if from := s.sourceOf(url); from.checkpoint != "" {
 			sources = append(sources, &rpcpb.Source{Run: from.run, Checkpoint: from.checkpoint})
