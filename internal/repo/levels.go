@@ -173,6 +173,10 @@ type importBan struct {
 }
 
 var importBans = []importBan{
+	// The top internal/ has what several parts share. It may use stores, but none of these parts.
+	{from: "internal", never: []string{
+		"allreduce", "backends", "cluster", "cmd", "coordinator", "dataset", "device", "gateway", "lab", "model", "program", "worker",
+	}},
 	{from: "coordinator", never: []string{"worker", "model", "device"}},
 	{from: "worker", never: []string{"coordinator", "model", "dataset", "github.com/hashicorp/raft", "github.com/hashicorp/raft-wal"}, except: []string{"coordinator/client"}},
 }
