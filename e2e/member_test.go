@@ -61,6 +61,13 @@ func (m *member) byCommand(a attempt, flags ...string) (string, error) {
 	return strings.TrimSpace(id), err
 }
 
+// withoutPython is byCommand on a machine that has no interpreter.
+func (m *member) withoutPython(a attempt) (string, error) {
+	defer m.Setenv("PATH", os.Getenv("PATH"))
+	m.Setenv("PATH", m.TempDir())
+	return m.byCommand(a)
+}
+
 func (m *member) readSpec(a attempt) job.Spec {
 	spec, _, err := backends.ReadJob(a.file, a.set)
 	noError(m.T, err)

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -31,12 +33,44 @@ var uses = []struct {
 // the job in each way that there is. A job that is allowed trains to its end.
 func TestWaysInByUsesOfPlaces(t *testing.T) {
 	slowtest.Mark(t)
-	t.Run("folder", func(t *testing.T) { testWaysIn(t, t.TempDir()) })
-	t.Run("bucket", func(t *testing.T) { startBucket(t); testWaysIn(t, "s3://bucket/jobs") })
+	for name, write := range map[string]func(*testing.T) string{
+		"network": func(t *testing.T) string { return writeJob(t, 1) }, "program": writeProgramOnData,
+	} {
+		t.Run(name+"/folder", func(t *testing.T) { testWaysIn(t, write(t), t.TempDir()) })
+		t.Run(name+"/bucket", func(t *testing.T) { startBucket(t); testWaysIn(t, write(t), "s3://bucket/jobs") })
+	}
 }
 
-func testWaysIn(t *testing.T, stores string) {
-	site, file := findFreeAddress(t), writeJob(t, 1)
+// writeProgramOnData is writeJob for a NumPy program, whose interpreter it puts on the PATH.
+func writeProgramOnData(t *testing.T) string {
+	t.Setenv("PATH", filepath.Dir(pythontest.NumPy(t))+":"+os.Getenv("PATH"))
+	file := writeJob(t, 1)
+	noError(t, os.WriteFile(filepath.Join(filepath.Dir(file), "lengths.py"), []byte(`import numpy as np
+def dataset(config, sequences): return [np.float32(len(sequences[i].items)) for i in range(8)]
+def init(config): return {"mean": np.zeros(1, np.float32)}
+def gradient(params, batch):
+    error = params["mean"] - batch
+    return (error**2).sum() / 2, {"mean": error.sum(keepdims=True)}
+`), 0o644))
+	noError(t, os.WriteFile(file, []byte("what: {program: {file: lengths.py}, data: data, steps: 1, examples_per_shard: 2}"), 0o644))
+	return file
+}
+
+// listWays returns the ways in which a person submits a job file, besides retry. Whether the
+// person's machine has Python matters only to a program, and the other ways do not depend on that.
+func (m *member) listWays(file string) map[string]func(attempt) (string, error) {
+	command := func(a attempt) (string, error) { return m.byCommand(a) }
+	if m.readSpec(attempt{file: file}).What.HasProgram() {
+		return map[string]func(attempt) (string, error){"with-Python": command, "without-Python": m.withoutPython}
+	}
+	return map[string]func(attempt) (string, error){
+		"command": command, "HTTP": m.byHTTP, "gRPC": m.byEarlierClient,
+		"sweep": func(a attempt) (string, error) { return m.byCommand(a, "--sweep", "how.priority=1") },
+	}
+}
+
+func testWaysIn(t *testing.T, file, stores string) {
+	site := findFreeAddress(t)
 	d := startCoordinator(t, "--http", site, "--stores", stores)
 	mustRun(t, append([]string{"queue", "set", "ads", "--share"}, d.flags...)...)
 	mustRun(t, append([]string{"queue", "set", "feed", "--share"}, d.flags...)...)
@@ -72,7 +106,9 @@ func testWaysIn(t *testing.T, stores string) {
 			retried[later] = id
 		}
 	}
-	d.startWorker("w0", "cpu")
+	willing := *d
+	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--sandbox", "off")
+	willing.startWorker("w0", "cpu")
 	hers := stores + "/ada/study"
 	noError(t, ada.awaitSuccess(ada.leaveToWorker(newAttempt(len(uses)-1, hers))))
 	writeStore(t, hers+"/data", readStore(t, filepath.Join(filepath.Dir(file), "data")))
@@ -86,14 +122,13 @@ func testWaysIn(t *testing.T, stores string) {
 	archiveJob := filepath.Join(t.TempDir(), "job.yaml") // waits for a worker that does not exist
 	noError(t, os.WriteFile(archiveJob, fmt.Appendf(nil,
 		"what: {steps: 1, program: {file: p.py, source: pass, archive: %q}}\nhow: {where: {rack: none}}", archive), 0o644))
+	withArchive, err := ada.leaveToWorker(attempt{file: archiveJob})
+	noError(t, err)
+	_, err = ada.Control(t.Context(), withArchive, rpcpb.JobAction_JOB_ACTION_CANCEL)
+	noError(t, err)
 
 	for _, m := range people {
-		ways := map[string]func(attempt) (string, error){
-			"command":   func(a attempt) (string, error) { return m.byCommand(a) },
-			"on-worker": func(a attempt) (string, error) { return m.byCommand(a, "--open-on-worker") },
-			"sweep":     func(a attempt) (string, error) { return m.byCommand(a, "--sweep", "how.priority=1") },
-			"HTTP":      m.byHTTP, "gRPC": m.byEarlierClient,
-		}
+		ways := m.listWays(file)
 		for i, use := range uses {
 			allowed := m == ada || m == admin || m == mate && use.shared
 			for way, submit := range ways {
@@ -113,6 +148,13 @@ func testWaysIn(t *testing.T, stores string) {
 				_, err = m.Control(t.Context(), id, rpcpb.JobAction_JOB_ACTION_CANCEL)
 				noError(t, err)
 			}
+		}
+		_, err := m.Retry(t.Context(), withArchive)
+		if allowed := m == ada || m == admin; allowed != (err == nil) {
+			t.Errorf("retry, archive, %s: %v; want allowed %t", m.name, err, allowed)
+		} else if allowed {
+			_, err = m.Control(t.Context(), withArchive, rpcpb.JobAction_JOB_ACTION_CANCEL)
+			noError(t, err)
 		}
 		now := readStore(t, hers)
 		for name, text := range content {
