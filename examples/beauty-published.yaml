@@ -6,11 +6,11 @@ what:
   data: amazon2014-beauty
   seed: 1
   shards: 1
-  users_per_shard: 512
-  steps: 600
-  model: {preset: next_item, width: 64, dim: 64, heads: 2, ffn: 128, item_hidden: 128, window: 20, layers: 1, item_ids: true, dropout: 0.3,
+  users_per_shard: 1024
+  steps: 450
+  model: {preset: next_item, width: 64, dim: 64, heads: 2, ffn: 128, item_hidden: 128, window: 20, layers: 1, item_ids: true, dropout: 0.4,
     drop_features: {action: true, absolute_time: true, relative_time: true}}
-  loss: {horizon_days: 3650}
+  loss: {horizon_days: 3650, newest_weight: equal} # the next item may come years later
   negatives: {in_batch: 0, random: 512}
   optimizer:
     lr: 0.003

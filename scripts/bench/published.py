@@ -3,7 +3,7 @@
     python scripts/bench/published.py LOGS OUT
 
 LOGS has NAME-log.csv (user, item, time in seconds, in the order of the actions) and NAME-titles.csv
-(item, title) for each of DATA. docs/records/published.md says where they come from. OUT gets the data
+(item, title) for each of JOBS. docs/records/published.md says where they come from. OUT gets the data
 sets, runs and reports; a second call continues where the first one ended.
 """
 
@@ -17,9 +17,15 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-# The job file, and the horizon in days of the dense all-action loss.
-DATA = {"movielens-1m": ("movielens-published.yaml", 0.001), "amazon2014-beauty": ("beauty-published.yaml", 28)}
-OBJECTIVES = ("sasrec", "dense_all_action_exact")
+JOBS = {"movielens-1m": "movielens-published.yaml", "amazon2014-beauty": "beauty-published.yaml"}
+# The data set, the objective, and the other fields of "what" that differ from the job file.
+ROWS: list[tuple[str, str, list[str]]] = [
+    ("movielens-1m", "sasrec", []),
+    ("amazon2014-beauty", "sasrec", []),
+    ("movielens-1m", "dense_all_action_exact", ["loss.horizon_days=0.001"]),
+    ("amazon2014-beauty", "dense_all_action_exact", ["loss.horizon_days=28"]),
+    ("amazon2014-beauty", "next", ["loss.newest_weight=one", "model.dropout=0.3"]),
+]
 SCORES = {"towers": ["--towers-only"], "whole": []}
 METRICS = (("hit_rate_at_10", "hit_rate_interval"), ("ndcg_at_10", "ndcg_interval"))
 
@@ -33,17 +39,15 @@ def run_command(*args: object) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def measure_run(out: Path, name: str, objective: str, seed: int) -> dict[str, Any]:
+def measure_run(out: Path, name: str, objective: str, changes: list[str], seed: int) -> dict[str, Any]:
     """Trains one model, and evaluates it on the last item of each user."""
     run, data = out / f"{name}-{objective}-{seed}", out / name
     stored = run.with_suffix(".json")
     if not stored.exists():
-        job, horizon = DATA[name]
-        fields = [f"data={data}", f"seed={seed}", f"loss.objective={objective}"]
-        if objective != "sasrec":
-            fields.append(f"loss.horizon_days={horizon}")
+        job = ROOT / "examples" / JOBS[name]
+        fields = [f"data={data}", f"seed={seed}", f"loss.objective={objective}", *changes]
         options = [f"--set=what.{field}" for field in fields] + ([f"--resume={run}"] if run.exists() else [])
-        result: dict[str, Any] = {"cpu_s": run_command("local", "--job", ROOT / "examples" / job, "--dir", run, *options)}
+        result: dict[str, Any] = {"cpu_s": run_command("local", "--job", job, "--dir", run, *options)}
         for score, flags in SCORES.items():
             report = run / f"{score}.json"
             run_command("evaluate", "--checkpoint", run, "--data", data, "--no-baselines", "--json", report, *flags)
@@ -66,18 +70,17 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=3)
     args = parser.parse_args()
     out = args.out.resolve()
-    for name in DATA:
+    for name in JOBS:
         if not (out / name / "dataset.json").exists():
             run_command("data", "import", args.logs / f"{name}-log.csv", "--items", args.logs / f"{name}-titles.csv",
                         "--item-text", "title", "--split", "leave-one-out", "--out", out / name)
     print("| data | objective | score | HR@10 | NDCG@10 | CPU seconds of a run |\n|---|---|---|---|---|---|")
-    for objective in OBJECTIVES:
-        for name in DATA:
-            results = [measure_run(out, name, objective, seed + 1) for seed in range(args.seeds)]
-            seconds = statistics.mean(r["cpu_s"] for r in results)
-            for score in SCORES:
-                cells = " | ".join(format_cell([r[score] for r in results], *metric) for metric in METRICS)
-                print(f"| {name} | `{objective}` | {score} | {cells} | {seconds:.0f} |", flush=True)
+    for name, objective, changes in ROWS:
+        results = [measure_run(out, name, objective, changes, seed + 1) for seed in range(args.seeds)]
+        seconds = statistics.mean(r["cpu_s"] for r in results)
+        for score in SCORES:
+            cells = " | ".join(format_cell([r[score] for r in results], *metric) for metric in METRICS)
+            print(f"| {name} | `{objective}` | {score} | {cells} | {seconds:.0f} |", flush=True)
 
 
 if __name__ == "__main__":
