@@ -82,7 +82,7 @@ const firstDeviation = 0.02
 // placeTensors gives every tensor its place.
 func (m *Model) placeTensors() {
 	f, s, n := &m.features, &m.sizes, &m.net
-	// The learned vectors begin at 0. With a placer of their own, they take no other tensor's place.
+	// With a placer of their own, the learned vectors change no other tensor's first values.
 	n.item = (&placer{p: &m.parameters}).placeTensor(
 		m.what.Model.ItemIDs, training.Tensor{Name: itemTable, Shape: []int{s.items, s.vector}}, firstValues{})
 	l := placer{p: &m.parameters}

@@ -38,7 +38,7 @@ func MatchStart(
 		p, ok := byName[t.Name]
 		delete(byName, t.Name)
 		switch {
-		case !ok && t.Name == itemTable: // with learned vectors of 0, the network is the checkpoint's
+		case !ok && t.Name == itemTable: // vectors of 0 leave the network as it was
 			s.Notes = append(s.Notes, "the checkpoint has no learned vectors of items: they begin at 0")
 		case !ok:
 			return nil, fmt.Errorf("it has no tensor %q; want a checkpoint of the same network", t.Name)

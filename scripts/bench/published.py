@@ -2,15 +2,15 @@
 
     python scripts/bench/published.py LOGS OUT
 
-LOGS has NAME-log.csv (user, item, time in seconds, in the order of the actions) and NAME-titles.csv
-(item, title) for each of JOBS. docs/records/published.md says where they come from. OUT gets the data
-sets, runs and reports; a second call continues where the first one ended.
+LOGS has the folders movielens-1m and amazon2014-beauty, which examples/data/seqrec.py writes. OUT
+gets the data sets, runs and reports; a second call keeps the runs that the first one has finished.
 """
 
 import argparse
 import json
 import os
 import resource
+import shutil
 import statistics
 import subprocess
 from pathlib import Path
@@ -39,18 +39,24 @@ def run_command(*args: object) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def measure_run(out: Path, name: str, objective: str, changes: list[str], seed: int) -> dict[str, Any]:
+def measure_run(
+    out: Path, name: str, objective: str, changes: list[str], seed: int
+) -> dict[str, Any]:
     """Trains one model, and evaluates it on the last item of each user."""
     run, data = out / f"{name}-{objective}-{seed}", out / name
     stored = run.with_suffix(".json")
     if not stored.exists():
         job = ROOT / "examples" / JOBS[name]
         fields = [f"data={data}", f"seed={seed}", f"loss.objective={objective}", *changes]
-        options = [f"--set=what.{field}" for field in fields] + ([f"--resume={run}"] if run.exists() else [])
-        result: dict[str, Any] = {"cpu_s": run_command("local", "--job", job, "--dir", run, *options)}
+        options = [f"--set=what.{field}" for field in fields]
+        shutil.rmtree(run, ignore_errors=True)  # of an interrupted call
+        result: dict[str, Any] = {
+            "cpu_s": run_command("local", "--job", job, "--dir", run, *options)
+        }
         for score, flags in SCORES.items():
             report = run / f"{score}.json"
-            run_command("evaluate", "--checkpoint", run, "--data", data, "--no-baselines", "--json", report, *flags)
+            inputs = ["--checkpoint", run, "--data", data]
+            run_command("evaluate", *inputs, "--no-baselines", "--json", report, *flags)
             result[score] = json.loads(report.read_text())["new_only"]
         stored.write_text(json.dumps(result))
     return dict(json.loads(stored.read_text()))
@@ -60,11 +66,14 @@ def format_cell(figures: list[dict[str, Any]], metric: str, interval: str) -> st
     """The mean over seeds, the mean half width of the 95 % intervals, and each seed's figure."""
     values = [f[metric] for f in figures]
     half = statistics.mean((f[interval][1] - f[interval][0]) / 2 for f in figures)
-    return f"{statistics.mean(values):.3f} ± {half:.3f} ({', '.join(f'{v:.3f}' for v in values)})".replace("0.", ".")
+    seeds = ", ".join(f"{v:.3f}" for v in values)
+    return f"{statistics.mean(values):.3f} ± {half:.3f} ({seeds})".replace("0.", ".")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("logs", type=Path)
     parser.add_argument("out", type=Path)
     parser.add_argument("--seeds", type=int, default=3)
@@ -72,14 +81,22 @@ def main() -> None:
     out = args.out.resolve()
     for name in JOBS:
         if not (out / name / "dataset.json").exists():
-            run_command("data", "import", args.logs / f"{name}-log.csv", "--items", args.logs / f"{name}-titles.csv",
-                        "--item-text", "title", "--split", "leave-one-out", "--out", out / name)
-    print("| data | objective | score | HR@10 | NDCG@10 | CPU seconds of a run |\n|---|---|---|---|---|---|")
+            logs = args.logs / name
+            items = ["--items", logs / "titles.csv", "--item-text", "title"]
+            split = ["--split", "leave-one-out", "--out", out / name]
+            run_command("data", "import", logs / "log.csv", *items, *split)
+    print(
+        "| data | objective | score | HR@10 | NDCG@10 | CPU seconds of a run |\n|---|---|---|---|---|---|"
+    )
     for name, objective, changes in ROWS:
-        results = [measure_run(out, name, objective, changes, seed + 1) for seed in range(args.seeds)]
+        results = [
+            measure_run(out, name, objective, changes, seed + 1) for seed in range(args.seeds)
+        ]
         seconds = statistics.mean(r["cpu_s"] for r in results)
         for score in SCORES:
-            cells = " | ".join(format_cell([r[score] for r in results], *metric) for metric in METRICS)
+            cells = " | ".join(
+                format_cell([r[score] for r in results], *metric) for metric in METRICS
+            )
             print(f"| {name} | `{objective}` | {score} | {cells} | {seconds:.0f} |", flush=True)
 
 
