@@ -244,7 +244,7 @@ set what.ranker.user to the --name.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&checkpoint, "checkpoint", "", "URL: run or checkpoint of a model of embeddings (required)")
+	f.StringVar(&checkpoint, "checkpoint", "", "RUN: a model of embeddings (required)")
 	f.StringVar(&name, "name", "pinnerformer", "NAME: name of the new vectors")
 	f.StringVar(&out, "out", "", "FOLDER: folder to write the copy to (required)")
 	return cmd
