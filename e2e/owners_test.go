@@ -60,7 +60,7 @@ def gradient(params, batch):
 // person's machine has Python matters only to a program, and the other ways do not depend on that.
 func (m *member) listWays(file string) map[string]func(attempt) (string, error) {
 	command := func(a attempt) (string, error) { return m.byCommand(a) }
-	if m.readSpec(attempt{file: file}).What.HasProgram() {
+	if spec := m.readSpec(attempt{file: file}); spec.What.HasProgram() {
 		return map[string]func(attempt) (string, error){"with-Python": command, "without-Python": m.withoutPython}
 	}
 	return map[string]func(attempt) (string, error){
