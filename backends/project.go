@@ -65,8 +65,8 @@ func hasSameRequirements(a, b *job.Program) bool {
 		!slices.ContainsFunc(project.ListChanged(a.Files, b.Files), pyenv.MayDefine)
 }
 
-// noteUnusedLock returns a note if "uv run" would use a lock file that the job leaves behind. To use
-// it would change the packages, and so the bits, of job files that exist.
+// noteUnusedLock returns a note if "uv run" would use a lock file that the job leaves behind. To
+// use it would change the packages, and so the bits, of job files that exist.
 func noteUnusedLock(p *job.Program) []string {
 	if p.Environment != job.Inline || p.HasProject() {
 		return nil

@@ -111,8 +111,9 @@ func quoteFiles(names []string) string {
 	return text
 }
 
-// openWritten opens a file that a scan has found. The worker has more rights than the program, which
-// may still run. So the file must be the one of the scan, and no hard link to another user's file.
+// openWritten opens a file that a scan has found. The worker has more rights than the program,
+// which may still run. So the file must be the one of the scan, and no hard link to another user's
+// file.
 func openWritten(root *os.Root, name string, stamp fileStamp) (*writtenFile, error) {
 	file, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe by now
 	if err != nil {

@@ -25,8 +25,8 @@ const storeSilence = 2 * time.Minute
 
 // OpenStore returns the store of the job with this id or key, which the coordinators read for the
 // caller. They do so for the job's owner and for administrators, if the store lies below their
-// --stores. The store has only checkpoints, curves, logs and outputs, and cannot be changed. It works
-// until the client is closed.
+// --stores. The store has only checkpoints, curves, logs and outputs, and cannot be changed. It
+// works until the client is closed.
 func (c *Client) OpenStore(ctx context.Context, id string) (checkpoints.Store, error) {
 	s := &relayedStore{c: c}
 	found, err := s.findLeader(ctx, id)

@@ -61,7 +61,7 @@ func List(ctx context.Context, store checkpoints.Store) ([]File, error) {
 	files := []File{}
 	for _, o := range objects {
 		name, err := url.PathUnescape(strings.TrimPrefix(o.Name, Dir+"/"))
-		if err == nil && IsName(name) && nameObject(name) == o.Name { // others are not of this package
+		if err == nil && IsName(name) && nameObject(name) == o.Name { // else it is no output
 			files = append(files, File{name, o.Size, o.Modified.UTC()})
 		}
 	}
@@ -88,7 +88,8 @@ func Put(ctx context.Context, store checkpoints.Store, name string, body io.Read
 // Sweep removes what dead writers have left. No other writer of outputs may be at work.
 func Sweep(ctx context.Context, store checkpoints.Store) {
 	if s, ok := store.(checkpoints.Sweeper); ok {
-		_, _ = s.Sweep(ctx, Dir+"/", time.Now()) // S3 needs a further permission, and readers see none of it
+		// S3 needs a further permission for this, and readers see no unfinished file.
+		_, _ = s.Sweep(ctx, Dir+"/", time.Now())
 	}
 }
 

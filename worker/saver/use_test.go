@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 )
 
 // TestUseWaitsForTheStore: Use outlasts an outage that is shorter than the limit, and repeats no
@@ -22,7 +22,7 @@ func TestUseWaitsForTheStore(t *testing.T) {
 		{checkpoints.ErrFull, checkpoints.ErrFull, time.Minute},
 		{checkpoints.ErrDenied, checkpoints.ErrDenied, time.Millisecond},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			s := Store{Limit: 30 * time.Second, Open: func(context.Context, string) (checkpoints.Store, error) { return mem.New(), nil }}
 			began := time.Now()
 			err := s.Use(t.Context(), func(context.Context, checkpoints.Store) error {
