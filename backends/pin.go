@@ -23,6 +23,12 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}
+	// The variables of this process must not stand in for the secrets of another person's job.
+	secrets, err := job.SelectSecrets(spec.How.Secrets, r.Secrets.Map())
+	if err != nil {
+		return job.Pin{}, err
+	}
+	o.Environment = slices.Concat(o.Environment, secrets.Entries())
 	m, err := o.PinData(ctx, &spec)
 	if err != nil {
 		return job.Pin{}, err

@@ -36,6 +36,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if err := spec.Validate(); err != nil { // the file may be too long
 		return nil, exitcode.With(exitcode.Input, err)
 	}
+	if _, err := job.ReadSecrets(spec.How.Secrets, o.Environment); err != nil {
+		return nil, exitcode.With(exitcode.Input, &program.Error{Text: err.Error(), Local: true})
+	}
 	data, closeData, err := o.openProgramData(ctx, w.Data)
 	if err != nil {
 		return nil, fmt.Errorf("what.data: %w", err)
@@ -93,11 +96,12 @@ func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Da
 
 func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
 	limits := spec.How.Deadlines
+	secrets, _ := job.ReadSecrets(spec.How.Secrets, o.Environment) // a trained model may need fewer
 	return program.Options{
 		What: spec.What, Python: spec.How.Python, Data: data, Recompute: spec.How.Recompute,
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
-		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize,
+		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize, Secrets: secrets,
 	}
 }
 

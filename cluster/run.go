@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runs"
 )
@@ -132,6 +133,9 @@ func (r *run) runJob(ctx context.Context, submission *rpcpb.SubmitJobRequest) (e
 	if err := r.cluster.Start(ctx, r.plan.Coordinators, r.plan.Workers, flags...); err != nil {
 		return err
 	}
+	if err := r.setSecrets(ctx); err != nil {
+		return err
+	}
 	r.submitted = time.Now()
 	r.job, err = r.cluster.Client.Submit(ctx, submission)
 	if err != nil {
@@ -141,6 +145,20 @@ func (r *run) runJob(ctx context.Context, submission *rpcpb.SubmitJobRequest) (e
 		defer r.serveLivePage(ctx)()
 	}
 	return r.followJob(ctx)
+}
+
+// setSecrets gives the cluster the job's secrets, from the environment of this process.
+func (r *run) setSecrets(ctx context.Context) error {
+	secrets, err := job.ReadSecrets(r.plan.Job.How.Secrets, r.plan.Opener.Environment)
+	if err != nil {
+		return exitcode.With(exitcode.Input, err)
+	}
+	for name, value := range secrets.Map() {
+		if _, err := r.cluster.Client.SetSecret(ctx, &rpcpb.SetSecretRequest{Name: name, Value: []byte(value)}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // followJob handles the messages of the processes and the changes of the job until the job ends.

@@ -53,6 +53,9 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 			if err := checkQueue(ctx, change.Demand.Queue); err != nil {
 				return nil, err
 			}
+			if err := s.c.checkSecrets(j.Owner, change.Demand); err != nil {
+				return nil, err
+			}
 		}
 		change.Person = identity.CallerOf(ctx).Name
 		r, err := s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobChanged{JobChanged: change}})
@@ -118,7 +121,8 @@ const (
 	upkeepVersion   = 3 // UpkeepBegan and what follows it
 	ownersVersion   = 3 // JobSubmitted.own_key
 	lockOutVersion  = 3 // TokenRevoked.whole_name
-	logVersion      = upkeepVersion
+	secretsVersion  = 4 // SecretChanged
+	logVersion      = secretsVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

@@ -164,6 +164,7 @@ func (c *Coordinator) serveGRPC(who *identity.Identity) {
 	rpcpb.RegisterAdmissionServiceServer(c.grpc, &admissionService{jobs: &service{c: c}})
 	rpcpb.RegisterStoreServiceServer(c.grpc, &storeService{jobs: &service{c: c}})
 	rpcpb.RegisterUpkeepServiceServer(c.grpc, &upkeepService{jobs: &service{c: c}})
+	rpcpb.RegisterSecretServiceServer(c.grpc, &secretService{jobs: &service{c: c}})
 	projects := newProjectService(&c.cfg)
 	rpcpb.RegisterProjectServiceServer(c.grpc, projects)
 	rpcpb.RegisterProjectDownloadServiceServer(c.grpc, projects)

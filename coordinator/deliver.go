@@ -75,7 +75,7 @@ func (l *leadership) sendPrepare(id string, j *logpb.Job, shards []int32) {
 }
 
 func (l *leadership) newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare {
-	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j)}
+	p := &rpcpb.Prepare{JobId: j.Id, Spec: j.Spec, Shards: shards, Clearance: l.newClearance(j), Secrets: l.c.packSecrets(j)}
 	if state.WaitsForPin(j) {
 		askToPin(l.c.fsm.View(), j, p)
 	}
@@ -135,7 +135,7 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		Term: l.term, Index: g.Index, JobId: j.Id, Generation: g.Number, Spec: j.Spec,
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
-		Fork: state.AwaitsFork(j) && len(g.Holders) == 0,
+		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})

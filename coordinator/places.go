@@ -87,8 +87,8 @@ func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spe
 	return err
 }
 
-// checkRetry refuses to queue a job again if it is not the caller's, or if its places no longer
-// are.
+// checkRetry refuses to queue a job again if it is not the caller's, if its places no longer
+// are, or if it would lack a secret.
 func (c *Coordinator) checkRetry(ctx context.Context, j *logpb.Job) error {
 	if err := checkOwner(ctx, j); err != nil || !state.Ended(j) || j.State == logpb.JobState_JOB_STATE_SUCCEEDED {
 		return err
@@ -102,7 +102,7 @@ func (c *Coordinator) checkRetry(ctx context.Context, j *logpb.Job) error {
 	if _, err := c.newGuard(c.fsm.View(), identity.CallerOf(ctx)).Check(ctx, named); err != nil {
 		return grpcError(fmt.Errorf("retry job %s: %w", j.Id, err))
 	}
-	return nil
+	return c.checkSecrets(j.Owner, j.Demand)
 }
 
 // newClearance tells a worker what to check before it touches the places of a job. A gang that

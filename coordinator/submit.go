@@ -134,7 +134,10 @@ func (n *submission) makeEntry(ctx context.Context) (_ *logpb.JobSubmitted, old 
 				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
 		}
 	}
-	return c, nil, n.admitPlaces(ctx, c, &spec)
+	if err := n.admitPlaces(ctx, c, &spec); err != nil {
+		return nil, nil, err
+	}
+	return c, nil, n.l.c.checkSecrets(c.Owner, c.Demand)
 }
 
 // describe returns the entry for a new job, or for a repetition of the old one, and its spec.

@@ -84,6 +84,6 @@ func (w What) Decisive() What {
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.ShuffleBlock = p.Stream, p.ShuffleBlock
-	w.Program.Sparse, w.Program.Joint = p.Sparse, p.Joint
+	w.Program.Sparse, w.Program.Joint, w.Program.Env = p.Sparse, p.Joint, p.Env
 	return w
 }

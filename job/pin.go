@@ -8,10 +8,11 @@ import (
 
 // PinRequest asks a worker to open a job for its submitter.
 type PinRequest struct {
-	Spec   Spec
-	Resume string       // run or checkpoint to continue from, or empty
-	Fork   bool         // Resume may be of a job with another "what"
-	Log    *slog.Logger // of the job, for notes and what a program prints; may be nil
+	Spec    Spec
+	Resume  string       // run or checkpoint to continue from, or empty
+	Fork    bool         // Resume may be of a job with another "what"
+	Log     *slog.Logger // of the job, for notes and what a program prints; may be nil
+	Secrets Secrets      // the values of how.secrets
 }
 
 // Pin is what a job lacks if its submitter cannot read the data. The first worker finds it out.

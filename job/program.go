@@ -12,6 +12,8 @@ type Program struct {
 	File string `yaml:"file" json:"file"` // a Python file; its place is not part of the digest
 	// values for the functions of the file, under names that the program chooses
 	Config Values `yaml:"config" json:"config,omitempty"`
+	// public environment variables of the program
+	Env Variables `yaml:"env" json:"env,omitzero"`
 	// dataset returns parts, such as files, and read(part) yields their examples
 	Stream bool `yaml:"stream" json:"stream,omitzero"`
 	// shard, all, blocks or none: the order of the examples. Empty means shard, or blocks for a
@@ -164,6 +166,7 @@ type Best struct {
 
 // checkFieldsOfPrograms checks the fields outside of what.program that only programs have.
 func (c *checker) checkFieldsOfPrograms(s *Spec) {
+	c.checkVariables(s)
 	best := s.How.Checkpoint.Best
 	if s.What.HasOwnOptimizer() && !s.What.HasProgram() {
 		c.addError("what.optimizer.name", "is %q without what.program; want a program, or %s, %s, %s or %s",

@@ -127,6 +127,8 @@ type How struct {
 	Device string `yaml:"device" json:"device"`
 	// Python interpreter for what.program, on each worker; empty: python3
 	Python string `yaml:"python" json:"python,omitempty"`
+	// secrets (`ringleader secret`) that the program and uv get as environment variables
+	Secrets SecretNames `yaml:"secrets" json:"secrets,omitzero"`
 	// a program's encode runs again for the backward pass, so that a lane holds one graph at a time
 	Recompute bool `yaml:"recompute" json:"recompute,omitzero"`
 	Priority  int  `yaml:"priority" json:"priority"`

@@ -30,6 +30,8 @@ type output struct {
 	log *slog.Logger // gets the lines instead, unless it is nil
 	now func() time.Time
 
+	redactor *printable.Redactor
+
 	line []byte    // has not ended yet
 	paid time.Time // when the lines so far will count no more
 	told bool      // that something was dropped
@@ -61,7 +63,10 @@ func (o *output) Write(text []byte) (int, error) {
 }
 
 func (o *output) takeLine() string {
-	line := string(o.line)
+	line := o.redactor.Hide(string(o.line))
+	if o.redactor != nil && len(o.line) == maxLineBytes { // the cut may have left the start of a secret
+		line = line[:max(0, len(line)-printable.Window)]
+	}
 	o.line = o.line[:0]
 	return line
 }

@@ -32,6 +32,7 @@ type process struct {
 	wait      func() string // collects the ended process, and says how it has ended
 	crashes   *os.File      // Python writes there where it was when a signal ended it
 	program   string        // the user's file, for errors
+	redactor  *printable.Redactor
 	heartbeat *atomic.Uint64
 	hang      time.Duration
 	threads   []string       // that the program had started before the fork, by name
@@ -71,7 +72,7 @@ func newProcess(o *Options) (p *process, there *os.File, err error) {
 	defer here.Close() // FileConn makes a copy
 	conn, err := net.FileConn(here)
 	if err == nil {
-		p = &process{conn: conn.(*net.UnixConn), program: o.What.Program.File, heartbeat: o.Heartbeat, hang: o.Hang}
+		p = &process{conn: conn.(*net.UnixConn), program: o.What.Program.File, heartbeat: o.Heartbeat, hang: o.Hang, redactor: o.redactor}
 		if p.crashes, err = memoryFile("crashes"); err != nil {
 			conn.Close()
 		}
@@ -188,7 +189,7 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	if a, ok := answer.(interface{ attach([]string) }); ok {
 		a.attach(p.attached)
 	}
-	return decodeAnswer(text, answer)
+	return p.decodeAnswer(text, answer)
 }
 
 // takeNotice reports whether a message is one that comes before the answer, and acts on it.
@@ -214,7 +215,7 @@ func (p *process) takeNotice(text []byte) bool {
 	return notice.Span != nil || notice.Compiling || notice.Reading
 }
 
-func decodeAnswer(text []byte, answer any) error {
+func (p *process) decodeAnswer(text []byte, answer any) error {
 	var failed struct {
 		Error       string
 		Local, Away bool
@@ -222,7 +223,7 @@ func decodeAnswer(text []byte, answer any) error {
 	if err := json.Unmarshal(text, &failed); err != nil {
 		return fmt.Errorf("read the program's answer: %w", err)
 	}
-	failed.Error = printable.HideCredentials(failed.Error) // it becomes an event
+	failed.Error = printable.HideCredentials(p.redactor.Hide(failed.Error)) // it becomes an event
 	if failed.Away {
 		return awayError{&Error{failed.Error, true}}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
@@ -43,6 +44,7 @@ type Options struct {
 	User      string         // name of the user that runs the program; empty: this process's
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
 	Environment []string
+	Secrets     job.Secrets  // further variables, whose values are hidden in what the program says
 	Device      string       // on which the program computes: cpu, or cuda:N; empty: cpu
 	Log         *slog.Logger // for replaced lanes and printed lines; nil: print to stderr
 	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.
@@ -72,9 +74,10 @@ type Options struct {
 	// that is out of date.
 	Continues bool
 
-	imports   []string       // names of the packages to hash
-	sequences *sequences     // of Data
-	access    sandbox.Access // to the project and the environment
+	imports   []string            // names of the packages to hash
+	sequences *sequences          // of Data
+	access    sandbox.Access      // to the project and the environment
+	redactor  *printable.Redactor // of Secrets
 }
 
 // Description is what the program is, once it is open.
@@ -178,6 +181,7 @@ const openLimit = time.Minute
 // program are an *Error: it also refuses a program whose gradients depend on more than their
 // arguments.
 func Open(ctx context.Context, o Options) (*Program, error) {
+	o.hideSecrets()
 	p := &Program{options: o}
 	err := p.setUpProject(ctx)
 	if err == nil && o.Data != nil {
@@ -225,7 +229,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	w := &o.What.Program
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
-		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": listSecrets(o.Environment),
+		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": o.listWithheld(),
 		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse, "shards": o.What.Shards,
 	}
 	if w.Stream {
@@ -291,6 +295,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		return d, nil, lane.endAfter(ctx, err)
 	}
 	d.inspection = time.Since(began)
+	for i, note := range d.Notes {
+		d.Notes[i] = o.redactor.Hide(note)
+	}
 	lane.end()
 	if o.Advise && left.Sockets > 0 {
 		d.Notes = append(d.Notes, filepath.Base(w.File)+" keeps a socket open, which all lanes share; "+

@@ -64,11 +64,13 @@ func startPython(o *Options) (*process, error) {
 	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
 	cmd.Dir = o.What.Program.Project
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
-	printed := &output{to: log, log: o.Log, now: time.Now}
+	printed := &output{to: log, log: o.Log, now: time.Now, redactor: o.redactor}
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
-	p.tree, err = box.Start(cmd, o.access)
+	access := o.access
+	access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
+	p.tree, err = box.Start(cmd, access)
 	if err != nil {
 		log.Close(time.Second)
 		p.close()
@@ -101,17 +103,6 @@ func startPython(o *Options) (*process, error) {
 func isErrorOf(path string, err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	return ok && failed.Path == path
-}
-
-// listSecrets returns the names of the variables that environment leaves out.
-func listSecrets(all []string) []string {
-	names := []string{}
-	for _, entry := range all {
-		if name, _, _ := strings.Cut(entry, "="); sandbox.IsSecret(entry) {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // environment returns the variables for a program: those of this process without secrets, and

@@ -127,6 +127,7 @@ type Host struct {
 	// workers take a worker whose heartbeat stands still for hung.
 	Heartbeat *atomic.Uint64
 	Log       *slog.Logger
+	Secrets   job.Secrets // the values of how.secrets
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)

@@ -168,7 +168,7 @@ func (g *generation) prepareReplica(ctx context.Context) (err error) {
 	if err := g.agent.clearJob(ctx, g.assign.JobId, g.spec, g.assign.Clearance, true); err != nil {
 		return g.blameSelf(err)
 	}
-	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec)
+	g.replica, err = g.agent.ensureReplica(ctx, ringleader.JobID(g.assign.JobId), g.spec, g.assign.Secrets)
 	if needed := g.neededShards(); err == nil && len(needed) > 0 {
 		if err = g.replica.source.CloseOthers(needed...); err == nil {
 			err = g.replica.source.OpenShards(ctx, needed...)

@@ -57,7 +57,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 		case m.Pin:
 			err = a.pinJob(ctx, spec, m, answer)
 		default:
-			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, convertShards(m.Shards))
+			err = a.warmUp(ctx, ringleader.JobID(m.JobId), spec, m.Secrets, convertShards(m.Shards))
 		}
 		if ctx.Err() != nil {
 			return // the leader does not want it any more
@@ -81,11 +81,15 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 
 // pinJob reads what the submitter of a job could not.
 func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, answer *rpcpb.Prepared) (err error) {
+	secrets, err := readSecrets(spec, m.Secrets)
+	if err != nil {
+		return err
+	}
 	var pin job.Pin
 	switch answer.Fork = m.Fork; {
 	case a.cfg.OpenJob != nil:
 		log := a.cfg.Log.With("job", m.JobId)
-		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log})
+		pin, err = a.cfg.OpenJob(ctx, job.PinRequest{Spec: spec, Resume: m.ResumeUrl, Fork: m.Fork, Log: log, Secrets: secrets})
 	case a.cfg.PinJob != nil && !m.Fork:
 		pin, err = a.cfg.PinJob(ctx, spec, m.ResumeUrl)
 	default:
@@ -112,8 +116,8 @@ func (a *agent) endIfBroken(r *replica) {
 
 // warmUp opens a replica and shards, and makes a step with some of them, whose result is dropped:
 // the first step of a process is slow, since it reserves memory and compiles kernels.
-func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, shards []ringleader.Shard) error {
-	r, err := a.ensureReplica(ctx, id, spec)
+func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, sent *rpcpb.JobSecrets, shards []ringleader.Shard) error {
+	r, err := a.ensureReplica(ctx, id, spec, sent)
 	if err != nil {
 		return err
 	}

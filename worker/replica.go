@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 	"github.com/ringleader-dev/ringleader/worker/saver"
@@ -34,13 +35,15 @@ type replica struct {
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
 // it is a *training.JobError.
-func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.JobID, spec job.Spec, note func(string)) (*replica, error) {
+func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.JobID, spec job.Spec, secrets job.Secrets, note func(string)) (*replica, error) {
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
 	}
 	log := cfg.Log.With("job", string(id))
 	store := &saver.Store{URL: spec.How.Store, Open: cfg.OpenStore, Limit: time.Duration(spec.How.Deadlines.Store)}
-	source, err := cfg.OpenSource(ctx, spec, training.Host{OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use})
+	source, err := cfg.OpenSource(ctx, spec, training.Host{
+		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +90,19 @@ func (r *replica) close() {
 
 // ensureReplica returns the job's replica. It opens the replica if the worker does not have it, and
 // closes the replica of another job.
-func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job.Spec) (*replica, error) {
+func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, sent *rpcpb.JobSecrets) (*replica, error) {
 	if r := a.replicaOf(string(id)); r != nil {
 		return r, nil
 	}
 	a.closeReplica(a.currentReplica())
+	secrets, err := readSecrets(spec, sent)
+	if err != nil {
+		return nil, err
+	}
 	if err := a.probeStore(ctx, spec.How); err != nil {
 		return nil, err
 	}
-	r, err := openReplica(ctx, &a.cfg, &a.heartbeat, id, spec, a.newNoter(id))
+	r, err := openReplica(ctx, &a.cfg, &a.heartbeat, id, spec, secrets, a.newNoter(id))
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,11 @@ func describeRestore(w io.Writer, v state.View) {
     Repeat "ringleader token revoke", or change the cluster key before you start the coordinator.
   * Jobs that have ended, or were paused or cancelled since then, run again. Deleted jobs are back without their files.
   * Later jobs are forgotten. Their stores stay, and --resume STORE continues them.
-  * Later changes of queues and of jobs are lost.
+  * Later changes of queues, of secrets and of jobs are lost.
 `)
+	if n := len(slices.Collect(v.Secrets())); n > 0 {
+		fmt.Fprintf(w, `The backup has %d secrets, which are sealed with the cluster key of its time. If the key has changed since,
+add the old one as the second line of the token file until "ringleader secret list" shows none as unreadable.
+`, n)
+	}
 }

@@ -10,17 +10,25 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// callUpkeep is callLeader for UpkeepService, which earlier versions do not have.
+// callUpkeep is callNewer for UpkeepService.
 func callUpkeep[Q, A any](
 	ctx context.Context, c *Client, what string,
 	m func(rpcpb.UpkeepServiceClient, context.Context, *Q, ...grpc.CallOption) (*A, error), req *Q,
+) (*A, error) {
+	return callNewer(ctx, c, what, rpcpb.NewUpkeepServiceClient, m, req)
+}
+
+// callNewer is callLeader for a service that earlier versions do not have.
+func callNewer[S, Q, A any](
+	ctx context.Context, c *Client, what string, open func(grpc.ClientConnInterface) S,
+	m func(S, context.Context, *Q, ...grpc.CallOption) (*A, error), req *Q,
 ) (*A, error) {
 	// The next call then begins at the leader. Followers of an earlier version could not name it.
 	if _, err := c.Cluster(ctx); err != nil {
 		return nil, err
 	}
 	return callService(ctx, c, what, func(ctx context.Context, conn *grpc.ClientConn, o grpc.CallOption) (*A, error) {
-		out, err := m(rpcpb.NewUpkeepServiceClient(conn), ctx, req, o)
+		out, err := m(open(conn), ctx, req, o)
 		if status.Code(err) == codes.Unimplemented {
 			err = status.Error(codes.FailedPrecondition, "the leader is of a version that cannot do this; upgrade the coordinators")
 		}

@@ -70,6 +70,8 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.editJob(c.JobChanged.JobId, func(j *logpb.Job, _ *Result) error { return s.changeJob(j, at, c.JobChanged) })
 	case *logpb.Command_QueueChanged:
 		return s.changeQueue(c.QueueChanged)
+	case *logpb.Command_SecretChanged:
+		return s.changeSecret(index, at.ms, c.SecretChanged)
 	case *logpb.Command_TokenRevoked:
 		return s.revokeToken(at.ms, c.TokenRevoked)
 	case *logpb.Command_WorkerRegistered:

@@ -108,5 +108,6 @@ func (v View) Hash() (string, error) {
 func (v View) marshalSnapshot() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&logpb.Snapshot{
 		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()),
-		Revoked: v.revoked, Queues: slices.Collect(v.Queues()), Usage: slices.Collect(v.Usage()), CountedMs: v.countedMs})
+		Revoked: v.revoked, Queues: slices.Collect(v.Queues()), Usage: slices.Collect(v.Usage()), CountedMs: v.countedMs,
+		Secrets: slices.Collect(v.Secrets())})
 }

@@ -19,6 +19,9 @@ func newView(snap *logpb.Snapshot) View {
 	for _, q := range snap.Queues {
 		v.queues = v.queues.with(q.Name, q)
 	}
+	for _, s := range snap.Secrets {
+		v.secrets = v.secrets.with(keyOfSecret(s), s)
+	}
 	rows := make([]entry[string, *logpb.Usage], len(snap.Usage))
 	for i, u := range snap.Usage {
 		rows[i] = entry[string, *logpb.Usage]{usageKey(u), u}

@@ -62,8 +62,9 @@ type View struct {
 	jobs    table[uint64, *logpb.Job]    // by submitted_index
 	workers table[string, *logpb.Worker] // by id
 	index
-	revoked []*logpb.TokenRevoked       // oldest first
-	queues  table[string, *logpb.Queue] // by name
+	revoked []*logpb.TokenRevoked        // oldest first
+	queues  table[string, *logpb.Queue]  // by name
+	secrets table[string, *logpb.Secret] // by SecretKey
 
 	usage     table[string, *logpb.Usage] // by usageKey
 	countedMs int64                       // as in logpb.Snapshot

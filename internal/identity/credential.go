@@ -17,6 +17,7 @@ type credential struct {
 	coordinators pin                 // of the coordinators' authority
 	people       []byte              // key of the HMAC of people's tokens; only of a cluster key
 	worker       []byte              // the part that workers need; only of a cluster key
+	sealing      *sealingKey         // only of a cluster key
 	token        *Token              // only of a person's token
 	person       tls.Certificate     // that proves the token
 }
@@ -64,7 +65,8 @@ func newClusterCredential(key []byte) (*credential, error) {
 	}
 	c.kind, c.worker, c.people = "cluster key", worker, deriveSecret(key, "tokens of people")
 	c.authorities[Coordinator], c.authorities[Admin] = coordinators, admins
-	return c, nil
+	c.sealing, err = newSealingKey(key)
+	return c, err
 }
 
 func newWorkerCredential(secret []byte, coordinators pin) (*credential, error) {

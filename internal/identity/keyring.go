@@ -34,6 +34,7 @@ type keys struct {
 	credentials []*credential
 	// shown to callers, so that one with several certificates chooses the right one
 	authorities *x509.CertPool
+	former      []*sealingKey // of earlier readings; see Sealer
 }
 
 // New makes a keyring with a new cluster key.
@@ -98,6 +99,9 @@ func (k *Keyring) currentKeys() *keys {
 		return k.keys.Load()
 	}
 	k.log.Info("the token file has changed and was read again", "file", k.path, "lines", len(parsed.credentials))
+	before := k.keys.Load()
+	parsed.former = append(before.listSealingKeys(), before.former...)
+	parsed.former = parsed.former[:min(len(parsed.former), maxFormer)]
 	k.keys.Store(parsed)
 	return parsed
 }
@@ -106,7 +110,10 @@ func sameFile(a, b os.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode()
 }
 
-const maxFile = 64 << 10
+const (
+	maxFile   = 64 << 10
+	maxFormer = 64
+)
 
 func readFile(path string) (*keys, os.FileInfo, error) {
 	f, err := os.Open(path)

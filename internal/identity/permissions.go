@@ -33,6 +33,11 @@ var permissions = map[string][]Role{
 	rpcpb.UpkeepService_DeleteJobs_FullMethodName:   {Submitter, Admin},
 	rpcpb.UpkeepService_GetUsage_FullMethodName:     {Viewer, Submitter, Admin},
 
+	// a submitter changes only secrets of its name
+	rpcpb.SecretService_SetSecret_FullMethodName:    {Submitter, Admin},
+	rpcpb.SecretService_ListSecrets_FullMethodName:  {Submitter, Admin},
+	rpcpb.SecretService_DeleteSecret_FullMethodName: {Submitter, Admin},
+
 	rpcpb.CoordinatorService_ListQueues_FullMethodName:  {Viewer, Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeQueue_FullMethodName: {Admin},
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
@@ -36,6 +37,9 @@ type Cache struct {
 	Patience    time.Duration    // how long a build waits for an index that is away
 	Heartbeat   *atomic.Uint64   // advanced during a build; may be nil
 	Log         *slog.Logger
+
+	granted  []string            // see grantVariables
+	redactor *printable.Redactor // of the secrets among them
 }
 
 // markUsed fails unless the packages in a folder are complete.

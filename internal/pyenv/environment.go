@@ -25,6 +25,7 @@ type Request struct {
 	Program job.Program    // Project is a folder of this machine, or empty
 	Python  string         // the interpreter to build on; empty: uv chooses one
 	Access  sandbox.Access // to the project's folder
+	Secrets job.Secrets    // for uv
 	// ReadSources returns the files that travel with the program, by name.
 	ReadSources func() (map[string][]byte, error)
 	// With CheckLock, a lock file that is out of date is an error. With KeepLock it gets a note.
@@ -99,6 +100,7 @@ func (c Cache) Open(ctx context.Context, r Request) (*Environment, error) {
 	ctx, stop := c.showProgress(ctx)
 	defer stop()
 	c.Environment = l.chooseIndex(c.Environment)
+	c.grantVariables(&r)
 	e := &Environment{Notes: l.Notes, Unused: l.describeUnused(&r.Program)}
 	if err := c.fillEnvironment(ctx, e, l, &r); err != nil {
 		e.Close()
@@ -126,7 +128,11 @@ func (c Cache) fillEnvironment(ctx context.Context, e *Environment, l *Layout, r
 	if err != nil {
 		return err
 	}
-	e.Packages, e.shared = made.packages, filepath.Join(dir, made.hashRecipe())
+	name, err := nameFolder(made, r.listVariables())
+	if err != nil {
+		return err
+	}
+	e.Packages, e.shared = made.packages, filepath.Join(dir, name)
 	ways, checks := l.listOwn(&r.Program), r.CheckLock && l.isLocked()
 	if ways == nil && !checks {
 		return c.openShared(ctx, e, made)

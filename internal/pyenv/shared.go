@@ -54,7 +54,11 @@ func (c Cache) resolve(ctx context.Context, l *Layout, made recipe, r *Request) 
 		if pin == nil || strings.Contains(line, folder.Path) {
 			continue
 		}
-		packages += printable.RemoveLogins(line)
+		plain := printable.RemoveLogins(line)
+		if strings.Contains(plain, "://") && c.redactor.Hide(plain) != plain {
+			continue // everyone sees the packages of a job
+		}
+		packages += plain
 		if preferred != "" && !strings.Contains("\n"+preferred, "\n"+pin[1]+strings.TrimSpace(pin[2])) {
 			changed = append(changed, printable.HideCredentials(pin[1]+strings.TrimSpace(pin[2])))
 		}

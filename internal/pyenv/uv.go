@@ -53,6 +53,9 @@ func (c complaint) Error() string {
 	if c.matches(unknownOption) {
 		return "uv: " + string(text) + "; want uv " + OldestUV + " or later"
 	}
+	if c.matches(loginRefused) {
+		return "uv: " + string(text) + "; if the index NAME has a login, want UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD in how.secrets"
+	}
 	return "uv: " + string(text)
 }
 
@@ -62,6 +65,7 @@ var (
 	serverAway    = regexp.MustCompile(`HTTP status (server error|client error \((408|429))|error sending request|timed out|` +
 		`response body error|Could not resolve host|Failed to connect to`)
 	badCertificate = regexp.MustCompile(`invalid peer certificate`)
+	loginRefused   = regexp.MustCompile(`401 Unauthorized|403 Forbidden|Missing credentials`)
 	lockDiffers    = regexp.MustCompile(`needs to be updated|No solution found`)
 	buildFailed    = regexp.MustCompile(`Failed to (build|generate)`)
 )
@@ -112,12 +116,12 @@ func (r runner) runOnce(ctx context.Context, args []string) (string, error) {
 	cmd.WaitDelay = time.Second
 	var out, printed bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &printed
-	err = r.Sandbox.Run(cmd, sandbox.Access{Read: r.access.Read, Write: append([]string{r.home}, r.access.Write...)})
+	err = r.Sandbox.Run(cmd, sandbox.Access{Read: r.access.Read, Write: append([]string{r.home}, r.access.Write...), Variables: r.granted})
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
 	if err != nil && printed.Len() > 0 {
-		return "", complaint(printed.String())
+		return "", complaint(r.redactor.Hide(printed.String()))
 	} else if err != nil {
 		return "", fmt.Errorf("run uv in %s: %w", r.dir, err)
 	}

@@ -79,6 +79,8 @@ func (s *Sandbox) Hide(path string) {
 type Access struct {
 	Read  []string // to read and execute
 	Write []string // to change too
+	// The command also gets these variables, NAME=VALUE, although they may be secret.
+	Variables []string
 }
 
 // Start starts a command as the sandbox's user, without the secret variables of cmd.Env (nil: of
@@ -91,7 +93,7 @@ func (s *Sandbox) Start(cmd *exec.Cmd, access Access) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd.Env = who.setNames(slices.DeleteFunc(cmd.Environ(), IsSecret))
+	cmd.Env = who.setNames(append(slices.DeleteFunc(cmd.Environ(), IsSecret), access.Variables...))
 	if !s.private {
 		return who.startUnconfined(cmd)
 	}

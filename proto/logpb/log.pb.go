@@ -173,6 +173,7 @@ type Command struct {
 	//	*Command_JobsArchived
 	//	*Command_DeletionBegan
 	//	*Command_DeletionEnded
+	//	*Command_SecretChanged
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -445,6 +446,15 @@ func (x *Command) GetDeletionEnded() *DeletionEnded {
 	return nil
 }
 
+func (x *Command) GetSecretChanged() *SecretChanged {
+	if x != nil {
+		if x, ok := x.Command.(*Command_SecretChanged); ok {
+			return x.SecretChanged
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -545,6 +555,10 @@ type Command_DeletionEnded struct {
 	DeletionEnded *DeletionEnded `protobuf:"bytes,44,opt,name=deletion_ended,json=deletionEnded,proto3,oneof"`
 }
 
+type Command_SecretChanged struct {
+	SecretChanged *SecretChanged `protobuf:"bytes,50,opt,name=secret_changed,json=secretChanged,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -592,6 +606,8 @@ func (*Command_JobsArchived) isCommand_Command() {}
 func (*Command_DeletionBegan) isCommand_Command() {}
 
 func (*Command_DeletionEnded) isCommand_Command() {}
+
+func (*Command_SecretChanged) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -779,6 +795,7 @@ type Demand struct {
 	Builds        bool              `protobuf:"varint,24,opt,name=builds,proto3" json:"builds,omitempty"`                                                                        // the job has a what.program.environment, which each worker has to build
 	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // the job may resume from a job with another "what"
 	Admission     *Admission        `protobuf:"bytes,50,opt,name=admission,proto3" json:"admission,omitempty"`                                                                   // absent if an earlier version has admitted the job, and in a local run
+	Secrets       []string          `protobuf:"bytes,60,rep,name=secrets,proto3" json:"secrets,omitempty"`                                                                       // the names in how.secrets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -991,6 +1008,13 @@ func (x *Demand) GetFork() bool {
 func (x *Demand) GetAdmission() *Admission {
 	if x != nil {
 		return x.Admission
+	}
+	return nil
+}
+
+func (x *Demand) GetSecrets() []string {
+	if x != nil {
+		return x.Secrets
 	}
 	return nil
 }
@@ -1252,189 +1276,6 @@ func (x *JobChanged) GetChanges() int32 {
 	return 0
 }
 
-// QueueChanged creates, replaces or deletes a queue. All coordinators must know it first.
-type QueueChanged struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Deleted       bool                   `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QueueChanged) Reset() {
-	*x = QueueChanged{}
-	mi := &file_logpb_log_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QueueChanged) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QueueChanged) ProtoMessage() {}
-
-func (x *QueueChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QueueChanged.ProtoReflect.Descriptor instead.
-func (*QueueChanged) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *QueueChanged) GetQueue() *Queue {
-	if x != nil {
-		return x.Queue
-	}
-	return nil
-}
-
-func (x *QueueChanged) GetDeleted() bool {
-	if x != nil {
-		return x.Deleted
-	}
-	return false
-}
-
-// Queue is a team's part of the cluster.
-type Queue struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Weight        int32                  `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // share of what no guarantee covers, compared with other queues
-	Quotas        []*Quota               `protobuf:"bytes,3,rep,name=quotas,proto3" json:"quotas,omitempty"`  // Invariant: by ascending device, each once
-	Share         bool                   `protobuf:"varint,4,opt,name=share,proto3" json:"share,omitempty"`   // holders of the queue's tokens read and fork all its jobs
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Queue) Reset() {
-	*x = Queue{}
-	mi := &file_logpb_log_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Queue) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Queue) ProtoMessage() {}
-
-func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Queue.ProtoReflect.Descriptor instead.
-func (*Queue) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *Queue) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *Queue) GetWeight() int32 {
-	if x != nil {
-		return x.Weight
-	}
-	return 0
-}
-
-func (x *Queue) GetQuotas() []*Quota {
-	if x != nil {
-		return x.Quotas
-	}
-	return nil
-}
-
-func (x *Queue) GetShare() bool {
-	if x != nil {
-		return x.Share
-	}
-	return false
-}
-
-// Quota counts workers with one kind of device.
-type Quota struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Device        string                 `protobuf:"bytes,1,opt,name=device,proto3" json:"device,omitempty"`
-	Guarantee     int32                  `protobuf:"varint,2,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
-	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // 0: none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Quota) Reset() {
-	*x = Quota{}
-	mi := &file_logpb_log_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Quota) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Quota) ProtoMessage() {}
-
-func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Quota.ProtoReflect.Descriptor instead.
-func (*Quota) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *Quota) GetDevice() string {
-	if x != nil {
-		return x.Device
-	}
-	return ""
-}
-
-func (x *Quota) GetGuarantee() int32 {
-	if x != nil {
-		return x.Guarantee
-	}
-	return 0
-}
-
-func (x *Quota) GetLimit() int32 {
-	if x != nil {
-		return x.Limit
-	}
-	return 0
-}
-
 // JobRetried queues a failed or cancelled job again. It has no effect on other jobs.
 type JobRetried struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1446,7 +1287,7 @@ type JobRetried struct {
 
 func (x *JobRetried) Reset() {
 	*x = JobRetried{}
-	mi := &file_logpb_log_proto_msgTypes[9]
+	mi := &file_logpb_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1299,7 @@ func (x *JobRetried) String() string {
 func (*JobRetried) ProtoMessage() {}
 
 func (x *JobRetried) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[9]
+	mi := &file_logpb_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1312,7 @@ func (x *JobRetried) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRetried.ProtoReflect.Descriptor instead.
 func (*JobRetried) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{9}
+	return file_logpb_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JobRetried) GetJobId() string {
@@ -1498,7 +1339,7 @@ type WorkerRegistered struct {
 
 func (x *WorkerRegistered) Reset() {
 	*x = WorkerRegistered{}
-	mi := &file_logpb_log_proto_msgTypes[10]
+	mi := &file_logpb_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1351,7 @@ func (x *WorkerRegistered) String() string {
 func (*WorkerRegistered) ProtoMessage() {}
 
 func (x *WorkerRegistered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[10]
+	mi := &file_logpb_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1364,7 @@ func (x *WorkerRegistered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRegistered.ProtoReflect.Descriptor instead.
 func (*WorkerRegistered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{10}
+	return file_logpb_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WorkerRegistered) GetWorker() *Worker {
@@ -1543,7 +1384,7 @@ type WorkerGone struct {
 
 func (x *WorkerGone) Reset() {
 	*x = WorkerGone{}
-	mi := &file_logpb_log_proto_msgTypes[11]
+	mi := &file_logpb_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1396,7 @@ func (x *WorkerGone) String() string {
 func (*WorkerGone) ProtoMessage() {}
 
 func (x *WorkerGone) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[11]
+	mi := &file_logpb_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1409,7 @@ func (x *WorkerGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerGone.ProtoReflect.Descriptor instead.
 func (*WorkerGone) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{11}
+	return file_logpb_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WorkerGone) GetWorkerId() string {
@@ -1589,7 +1430,7 @@ type GenerationCreated struct {
 
 func (x *GenerationCreated) Reset() {
 	*x = GenerationCreated{}
-	mi := &file_logpb_log_proto_msgTypes[12]
+	mi := &file_logpb_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1442,7 @@ func (x *GenerationCreated) String() string {
 func (*GenerationCreated) ProtoMessage() {}
 
 func (x *GenerationCreated) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[12]
+	mi := &file_logpb_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1455,7 @@ func (x *GenerationCreated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationCreated.ProtoReflect.Descriptor instead.
 func (*GenerationCreated) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{12}
+	return file_logpb_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GenerationCreated) GetJobId() string {
@@ -1640,8 +1481,7 @@ type CheckpointCommitted struct {
 	// Directories of the job from which other jobs will resume. Those that retention gives up are
 	// deleted after a later commit.
 	InUse []string `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
-	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is
-	// known.
+	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is known.
 	Evaluating    []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1649,7 +1489,7 @@ type CheckpointCommitted struct {
 
 func (x *CheckpointCommitted) Reset() {
 	*x = CheckpointCommitted{}
-	mi := &file_logpb_log_proto_msgTypes[13]
+	mi := &file_logpb_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1501,7 @@ func (x *CheckpointCommitted) String() string {
 func (*CheckpointCommitted) ProtoMessage() {}
 
 func (x *CheckpointCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[13]
+	mi := &file_logpb_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1674,7 +1514,7 @@ func (x *CheckpointCommitted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointCommitted.ProtoReflect.Descriptor instead.
 func (*CheckpointCommitted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{13}
+	return file_logpb_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CheckpointCommitted) GetJobId() string {
@@ -1725,7 +1565,7 @@ type CheckpointRefused struct {
 
 func (x *CheckpointRefused) Reset() {
 	*x = CheckpointRefused{}
-	mi := &file_logpb_log_proto_msgTypes[14]
+	mi := &file_logpb_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1577,7 @@ func (x *CheckpointRefused) String() string {
 func (*CheckpointRefused) ProtoMessage() {}
 
 func (x *CheckpointRefused) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[14]
+	mi := &file_logpb_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1590,7 @@ func (x *CheckpointRefused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRefused.ProtoReflect.Descriptor instead.
 func (*CheckpointRefused) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{14}
+	return file_logpb_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckpointRefused) GetJobId() string {
@@ -1792,7 +1632,7 @@ type ProgressMarked struct {
 
 func (x *ProgressMarked) Reset() {
 	*x = ProgressMarked{}
-	mi := &file_logpb_log_proto_msgTypes[15]
+	mi := &file_logpb_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1644,7 @@ func (x *ProgressMarked) String() string {
 func (*ProgressMarked) ProtoMessage() {}
 
 func (x *ProgressMarked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[15]
+	mi := &file_logpb_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1657,7 @@ func (x *ProgressMarked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressMarked.ProtoReflect.Descriptor instead.
 func (*ProgressMarked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{15}
+	return file_logpb_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProgressMarked) GetJobId() string {
@@ -1845,7 +1685,7 @@ type JobFinishing struct {
 
 func (x *JobFinishing) Reset() {
 	*x = JobFinishing{}
-	mi := &file_logpb_log_proto_msgTypes[16]
+	mi := &file_logpb_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1697,7 @@ func (x *JobFinishing) String() string {
 func (*JobFinishing) ProtoMessage() {}
 
 func (x *JobFinishing) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[16]
+	mi := &file_logpb_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1710,7 @@ func (x *JobFinishing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinishing.ProtoReflect.Descriptor instead.
 func (*JobFinishing) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{16}
+	return file_logpb_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobFinishing) GetJobId() string {
@@ -1901,7 +1741,7 @@ type JobFinished struct {
 
 func (x *JobFinished) Reset() {
 	*x = JobFinished{}
-	mi := &file_logpb_log_proto_msgTypes[17]
+	mi := &file_logpb_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +1753,7 @@ func (x *JobFinished) String() string {
 func (*JobFinished) ProtoMessage() {}
 
 func (x *JobFinished) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[17]
+	mi := &file_logpb_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +1766,7 @@ func (x *JobFinished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinished.ProtoReflect.Descriptor instead.
 func (*JobFinished) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{17}
+	return file_logpb_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobFinished) GetJobId() string {
@@ -1970,7 +1810,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_logpb_log_proto_msgTypes[18]
+	mi := &file_logpb_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +1822,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[18]
+	mi := &file_logpb_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +1835,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{18}
+	return file_logpb_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -2038,7 +1878,7 @@ type JobNoted struct {
 
 func (x *JobNoted) Reset() {
 	*x = JobNoted{}
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +1890,7 @@ func (x *JobNoted) String() string {
 func (*JobNoted) ProtoMessage() {}
 
 func (x *JobNoted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +1903,7 @@ func (x *JobNoted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNoted.ProtoReflect.Descriptor instead.
 func (*JobNoted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{19}
+	return file_logpb_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JobNoted) GetJobId() string {
@@ -2102,7 +1942,7 @@ type JobEvaluated struct {
 
 func (x *JobEvaluated) Reset() {
 	*x = JobEvaluated{}
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +1954,7 @@ func (x *JobEvaluated) String() string {
 func (*JobEvaluated) ProtoMessage() {}
 
 func (x *JobEvaluated) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +1967,7 @@ func (x *JobEvaluated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvaluated.ProtoReflect.Descriptor instead.
 func (*JobEvaluated) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{20}
+	return file_logpb_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JobEvaluated) GetJobId() string {
@@ -2184,7 +2024,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2036,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2049,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+	return file_logpb_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Metric) GetName() string {
@@ -2243,7 +2083,7 @@ type UpkeepBegan struct {
 
 func (x *UpkeepBegan) Reset() {
 	*x = UpkeepBegan{}
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2255,7 +2095,7 @@ func (x *UpkeepBegan) String() string {
 func (*UpkeepBegan) ProtoMessage() {}
 
 func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2268,7 +2108,7 @@ func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpkeepBegan.ProtoReflect.Descriptor instead.
 func (*UpkeepBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+	return file_logpb_log_proto_rawDescGZIP(), []int{19}
 }
 
 // UsageCounted adds the time of all gangs until now to the usage.
@@ -2280,7 +2120,7 @@ type UsageCounted struct {
 
 func (x *UsageCounted) Reset() {
 	*x = UsageCounted{}
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2132,7 @@ func (x *UsageCounted) String() string {
 func (*UsageCounted) ProtoMessage() {}
 
 func (x *UsageCounted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2145,7 @@ func (x *UsageCounted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageCounted.ProtoReflect.Descriptor instead.
 func (*UsageCounted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+	return file_logpb_log_proto_rawDescGZIP(), []int{20}
 }
 
 // JobsArchived archives ended jobs, whose records the leader has stored.
@@ -2318,7 +2158,7 @@ type JobsArchived struct {
 
 func (x *JobsArchived) Reset() {
 	*x = JobsArchived{}
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2170,7 @@ func (x *JobsArchived) String() string {
 func (*JobsArchived) ProtoMessage() {}
 
 func (x *JobsArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2183,7 @@ func (x *JobsArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsArchived.ProtoReflect.Descriptor instead.
 func (*JobsArchived) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+	return file_logpb_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JobsArchived) GetEndedMs() map[string]int64 {
@@ -2365,7 +2205,7 @@ type DeletionBegan struct {
 
 func (x *DeletionBegan) Reset() {
 	*x = DeletionBegan{}
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2217,7 @@ func (x *DeletionBegan) String() string {
 func (*DeletionBegan) ProtoMessage() {}
 
 func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2230,7 @@ func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionBegan.ProtoReflect.Descriptor instead.
 func (*DeletionBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+	return file_logpb_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeletionBegan) GetJobIds() []string {
@@ -2417,7 +2257,7 @@ type DeletionEnded struct {
 
 func (x *DeletionEnded) Reset() {
 	*x = DeletionEnded{}
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2269,7 @@ func (x *DeletionEnded) String() string {
 func (*DeletionEnded) ProtoMessage() {}
 
 func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2282,7 @@ func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionEnded.ProtoReflect.Descriptor instead.
 func (*DeletionEnded) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+	return file_logpb_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeletionEnded) GetJobIds() []string {
@@ -2466,7 +2306,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2318,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2331,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+	return file_logpb_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Usage) GetDay() string {
@@ -2543,7 +2383,7 @@ type StatesDiffered struct {
 
 func (x *StatesDiffered) Reset() {
 	*x = StatesDiffered{}
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2395,7 @@ func (x *StatesDiffered) String() string {
 func (*StatesDiffered) ProtoMessage() {}
 
 func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2408,7 @@ func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatesDiffered.ProtoReflect.Descriptor instead.
 func (*StatesDiffered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{28}
+	return file_logpb_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StatesDiffered) GetJobId() string {
@@ -2614,7 +2454,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2466,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2479,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TokenRevoked) GetSerial() string {
@@ -2694,13 +2534,14 @@ type Snapshot struct {
 	Queues        []*Queue               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`                          // by ascending name
 	Usage         []*Usage               `protobuf:"bytes,20,rep,name=usage,proto3" json:"usage,omitempty"`                           // by day, person, queue and device; bounded
 	CountedMs     int64                  `protobuf:"varint,21,opt,name=counted_ms,json=countedMs,proto3" json:"counted_ms,omitempty"` // time of UpkeepBegan or the newest UsageCounted; 0: none yet
+	Secrets       []*Secret              `protobuf:"bytes,30,rep,name=secrets,proto3" json:"secrets,omitempty"`                       // by queue, person and name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2553,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2566,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Snapshot) GetIndex() uint64 {
@@ -2775,6 +2616,13 @@ func (x *Snapshot) GetCountedMs() int64 {
 		return x.CountedMs
 	}
 	return 0
+}
+
+func (x *Snapshot) GetSecrets() []*Secret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
 }
 
 // Job is one training run.
@@ -2827,7 +2675,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2687,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2700,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
+	return file_logpb_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Job) GetId() string {
@@ -3077,7 +2925,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +2937,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +2950,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{32}
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Outcome) GetNewest() *Checkpoint {
@@ -3137,7 +2985,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +2997,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3010,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{33}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -3196,7 +3044,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3056,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3069,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{34}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Worker) GetId() string {
@@ -3311,7 +3159,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3171,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3184,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{35}
+	return file_logpb_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -3478,7 +3326,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3490,7 +3338,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3503,7 +3351,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{36}
+	return file_logpb_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3552,7 +3400,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_logpb_log_proto_msgTypes[37]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3412,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[37]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,7 +3425,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{37}
+	return file_logpb_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Checkpoint) GetStep() int64 {
@@ -3657,7 +3505,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3517,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3530,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{38}
+	return file_logpb_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Dispute) GetGeneration() uint64 {
@@ -3731,7 +3579,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3591,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3604,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{39}
+	return file_logpb_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Score) GetStep() int64 {
@@ -3784,7 +3632,7 @@ type Retired struct {
 
 func (x *Retired) Reset() {
 	*x = Retired{}
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3644,7 @@ func (x *Retired) String() string {
 func (*Retired) ProtoMessage() {}
 
 func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3657,7 @@ func (x *Retired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retired.ProtoReflect.Descriptor instead.
 func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{40}
+	return file_logpb_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Retired) GetDirectory() string {
@@ -3843,7 +3691,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_logpb_log_proto_msgTypes[41]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3855,7 +3703,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[41]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3868,7 +3716,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{41}
+	return file_logpb_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Mark) GetGeneration() uint64 {
@@ -3940,7 +3788,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_logpb_log_proto_msgTypes[42]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +3800,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[42]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +3813,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{42}
+	return file_logpb_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -4012,7 +3860,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_logpb_log_proto_msgTypes[43]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +3872,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[43]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +3885,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{43}
+	return file_logpb_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Detail) GetKind() string {
@@ -4093,7 +3941,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\"\xa4\x0e\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/secret.proto\"\xef\x0e\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -4126,7 +3974,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rusage_counted\x18) \x01(\v2\x1f.ringleader.log.v1.UsageCountedH\x00R\fusageCounted\x12F\n" +
 	"\rjobs_archived\x18* \x01(\v2\x1f.ringleader.log.v1.JobsArchivedH\x00R\fjobsArchived\x12I\n" +
 	"\x0edeletion_began\x18+ \x01(\v2 .ringleader.log.v1.DeletionBeganH\x00R\rdeletionBegan\x12I\n" +
-	"\x0edeletion_ended\x18, \x01(\v2 .ringleader.log.v1.DeletionEndedH\x00R\rdeletionEndedB\t\n" +
+	"\x0edeletion_ended\x18, \x01(\v2 .ringleader.log.v1.DeletionEndedH\x00R\rdeletionEnded\x12I\n" +
+	"\x0esecret_changed\x182 \x01(\v2 .ringleader.log.v1.SecretChangedH\x00R\rsecretChangedB\t\n" +
 	"\acommand\"\x94\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -4145,7 +3994,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
-	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xd6\x06\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xf0\x06\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -4178,7 +4027,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\aprogram\x18\x17 \x01(\bR\aprogram\x12\x16\n" +
 	"\x06builds\x18\x18 \x01(\bR\x06builds\x12\x12\n" +
 	"\x04fork\x18\x1e \x01(\bR\x04fork\x12:\n" +
-	"\tadmission\x182 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmission\x1a8\n" +
+	"\tadmission\x182 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmission\x12\x18\n" +
+	"\asecrets\x18< \x03(\tR\asecrets\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4208,19 +4058,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06demand\x18\x03 \x01(\v2\x19.ringleader.log.v1.DemandR\x06demand\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
 	"\x06person\x18\x05 \x01(\tR\x06person\x12\x18\n" +
-	"\achanges\x18\x06 \x01(\x05R\achanges\"X\n" +
-	"\fQueueChanged\x12.\n" +
-	"\x05queue\x18\x01 \x01(\v2\x18.ringleader.log.v1.QueueR\x05queue\x12\x18\n" +
-	"\adeleted\x18\x02 \x01(\bR\adeleted\"{\n" +
-	"\x05Queue\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06weight\x18\x02 \x01(\x05R\x06weight\x120\n" +
-	"\x06quotas\x18\x03 \x03(\v2\x18.ringleader.log.v1.QuotaR\x06quotas\x12\x14\n" +
-	"\x05share\x18\x04 \x01(\bR\x05share\"S\n" +
-	"\x05Quota\x12\x16\n" +
-	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1c\n" +
-	"\tguarantee\x18\x02 \x01(\x05R\tguarantee\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\";\n" +
+	"\achanges\x18\x06 \x01(\x05R\achanges\";\n" +
 	"\n" +
 	"JobRetried\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
@@ -4319,7 +4157,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1d\n" +
 	"\n" +
 	"whole_name\x18\x05 \x01(\bR\twholeName\x12\x12\n" +
-	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xbd\x02\n" +
+	"\x04undo\x18\x06 \x01(\bR\x04undo\"\xf2\x02\n" +
 	"\bSnapshot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\x04jobs\x123\n" +
@@ -4328,7 +4166,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06queues\x18\x05 \x03(\v2\x18.ringleader.log.v1.QueueR\x06queues\x12.\n" +
 	"\x05usage\x18\x14 \x03(\v2\x18.ringleader.log.v1.UsageR\x05usage\x12\x1d\n" +
 	"\n" +
-	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\"\xc3\t\n" +
+	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
+	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xc3\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4502,7 +4341,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -4512,121 +4351,122 @@ var file_logpb_log_proto_goTypes = []any{
 	(*DataPinned)(nil),          // 5: ringleader.log.v1.DataPinned
 	(*JobControlled)(nil),       // 6: ringleader.log.v1.JobControlled
 	(*JobChanged)(nil),          // 7: ringleader.log.v1.JobChanged
-	(*QueueChanged)(nil),        // 8: ringleader.log.v1.QueueChanged
-	(*Queue)(nil),               // 9: ringleader.log.v1.Queue
-	(*Quota)(nil),               // 10: ringleader.log.v1.Quota
-	(*JobRetried)(nil),          // 11: ringleader.log.v1.JobRetried
-	(*WorkerRegistered)(nil),    // 12: ringleader.log.v1.WorkerRegistered
-	(*WorkerGone)(nil),          // 13: ringleader.log.v1.WorkerGone
-	(*GenerationCreated)(nil),   // 14: ringleader.log.v1.GenerationCreated
-	(*CheckpointCommitted)(nil), // 15: ringleader.log.v1.CheckpointCommitted
-	(*CheckpointRefused)(nil),   // 16: ringleader.log.v1.CheckpointRefused
-	(*ProgressMarked)(nil),      // 17: ringleader.log.v1.ProgressMarked
-	(*JobFinishing)(nil),        // 18: ringleader.log.v1.JobFinishing
-	(*JobFinished)(nil),         // 19: ringleader.log.v1.JobFinished
-	(*JobFailed)(nil),           // 20: ringleader.log.v1.JobFailed
-	(*JobNoted)(nil),            // 21: ringleader.log.v1.JobNoted
-	(*JobEvaluated)(nil),        // 22: ringleader.log.v1.JobEvaluated
-	(*Metric)(nil),              // 23: ringleader.log.v1.Metric
-	(*UpkeepBegan)(nil),         // 24: ringleader.log.v1.UpkeepBegan
-	(*UsageCounted)(nil),        // 25: ringleader.log.v1.UsageCounted
-	(*JobsArchived)(nil),        // 26: ringleader.log.v1.JobsArchived
-	(*DeletionBegan)(nil),       // 27: ringleader.log.v1.DeletionBegan
-	(*DeletionEnded)(nil),       // 28: ringleader.log.v1.DeletionEnded
-	(*Usage)(nil),               // 29: ringleader.log.v1.Usage
-	(*StatesDiffered)(nil),      // 30: ringleader.log.v1.StatesDiffered
-	(*TokenRevoked)(nil),        // 31: ringleader.log.v1.TokenRevoked
-	(*Snapshot)(nil),            // 32: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 33: ringleader.log.v1.Job
-	(*Outcome)(nil),             // 34: ringleader.log.v1.Outcome
-	(*Request)(nil),             // 35: ringleader.log.v1.Request
-	(*Worker)(nil),              // 36: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 37: ringleader.log.v1.Generation
-	(*Member)(nil),              // 38: ringleader.log.v1.Member
-	(*Checkpoint)(nil),          // 39: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),             // 40: ringleader.log.v1.Dispute
-	(*Score)(nil),               // 41: ringleader.log.v1.Score
-	(*Retired)(nil),             // 42: ringleader.log.v1.Retired
-	(*Mark)(nil),                // 43: ringleader.log.v1.Mark
-	(*Event)(nil),               // 44: ringleader.log.v1.Event
-	(*Detail)(nil),              // 45: ringleader.log.v1.Detail
-	nil,                         // 46: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 47: ringleader.log.v1.JobsArchived.EndedMsEntry
-	nil,                         // 48: ringleader.log.v1.Worker.LabelEntry
-	(*Admission)(nil),           // 49: ringleader.log.v1.Admission
+	(*JobRetried)(nil),          // 8: ringleader.log.v1.JobRetried
+	(*WorkerRegistered)(nil),    // 9: ringleader.log.v1.WorkerRegistered
+	(*WorkerGone)(nil),          // 10: ringleader.log.v1.WorkerGone
+	(*GenerationCreated)(nil),   // 11: ringleader.log.v1.GenerationCreated
+	(*CheckpointCommitted)(nil), // 12: ringleader.log.v1.CheckpointCommitted
+	(*CheckpointRefused)(nil),   // 13: ringleader.log.v1.CheckpointRefused
+	(*ProgressMarked)(nil),      // 14: ringleader.log.v1.ProgressMarked
+	(*JobFinishing)(nil),        // 15: ringleader.log.v1.JobFinishing
+	(*JobFinished)(nil),         // 16: ringleader.log.v1.JobFinished
+	(*JobFailed)(nil),           // 17: ringleader.log.v1.JobFailed
+	(*JobNoted)(nil),            // 18: ringleader.log.v1.JobNoted
+	(*JobEvaluated)(nil),        // 19: ringleader.log.v1.JobEvaluated
+	(*Metric)(nil),              // 20: ringleader.log.v1.Metric
+	(*UpkeepBegan)(nil),         // 21: ringleader.log.v1.UpkeepBegan
+	(*UsageCounted)(nil),        // 22: ringleader.log.v1.UsageCounted
+	(*JobsArchived)(nil),        // 23: ringleader.log.v1.JobsArchived
+	(*DeletionBegan)(nil),       // 24: ringleader.log.v1.DeletionBegan
+	(*DeletionEnded)(nil),       // 25: ringleader.log.v1.DeletionEnded
+	(*Usage)(nil),               // 26: ringleader.log.v1.Usage
+	(*StatesDiffered)(nil),      // 27: ringleader.log.v1.StatesDiffered
+	(*TokenRevoked)(nil),        // 28: ringleader.log.v1.TokenRevoked
+	(*Snapshot)(nil),            // 29: ringleader.log.v1.Snapshot
+	(*Job)(nil),                 // 30: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 31: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 32: ringleader.log.v1.Request
+	(*Worker)(nil),              // 33: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 34: ringleader.log.v1.Generation
+	(*Member)(nil),              // 35: ringleader.log.v1.Member
+	(*Checkpoint)(nil),          // 36: ringleader.log.v1.Checkpoint
+	(*Dispute)(nil),             // 37: ringleader.log.v1.Dispute
+	(*Score)(nil),               // 38: ringleader.log.v1.Score
+	(*Retired)(nil),             // 39: ringleader.log.v1.Retired
+	(*Mark)(nil),                // 40: ringleader.log.v1.Mark
+	(*Event)(nil),               // 41: ringleader.log.v1.Event
+	(*Detail)(nil),              // 42: ringleader.log.v1.Detail
+	nil,                         // 43: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 44: ringleader.log.v1.JobsArchived.EndedMsEntry
+	nil,                         // 45: ringleader.log.v1.Worker.LabelEntry
+	(*QueueChanged)(nil),        // 46: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 47: ringleader.log.v1.SecretChanged
+	(*Admission)(nil),           // 48: ringleader.log.v1.Admission
+	(*Queue)(nil),               // 49: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 50: ringleader.log.v1.Secret
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
 	6,  // 1: ringleader.log.v1.Command.job_controlled:type_name -> ringleader.log.v1.JobControlled
-	12, // 2: ringleader.log.v1.Command.worker_registered:type_name -> ringleader.log.v1.WorkerRegistered
-	13, // 3: ringleader.log.v1.Command.worker_gone:type_name -> ringleader.log.v1.WorkerGone
-	14, // 4: ringleader.log.v1.Command.generation_created:type_name -> ringleader.log.v1.GenerationCreated
-	15, // 5: ringleader.log.v1.Command.checkpoint_committed:type_name -> ringleader.log.v1.CheckpointCommitted
-	16, // 6: ringleader.log.v1.Command.checkpoint_refused:type_name -> ringleader.log.v1.CheckpointRefused
-	17, // 7: ringleader.log.v1.Command.progress_marked:type_name -> ringleader.log.v1.ProgressMarked
-	18, // 8: ringleader.log.v1.Command.job_finishing:type_name -> ringleader.log.v1.JobFinishing
-	19, // 9: ringleader.log.v1.Command.job_finished:type_name -> ringleader.log.v1.JobFinished
-	20, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
-	21, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
-	22, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
-	30, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
-	31, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
+	9,  // 2: ringleader.log.v1.Command.worker_registered:type_name -> ringleader.log.v1.WorkerRegistered
+	10, // 3: ringleader.log.v1.Command.worker_gone:type_name -> ringleader.log.v1.WorkerGone
+	11, // 4: ringleader.log.v1.Command.generation_created:type_name -> ringleader.log.v1.GenerationCreated
+	12, // 5: ringleader.log.v1.Command.checkpoint_committed:type_name -> ringleader.log.v1.CheckpointCommitted
+	13, // 6: ringleader.log.v1.Command.checkpoint_refused:type_name -> ringleader.log.v1.CheckpointRefused
+	14, // 7: ringleader.log.v1.Command.progress_marked:type_name -> ringleader.log.v1.ProgressMarked
+	15, // 8: ringleader.log.v1.Command.job_finishing:type_name -> ringleader.log.v1.JobFinishing
+	16, // 9: ringleader.log.v1.Command.job_finished:type_name -> ringleader.log.v1.JobFinished
+	17, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
+	18, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
+	19, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
+	27, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
+	28, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
-	11, // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
+	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	8,  // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
-	24, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
-	25, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
-	26, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
-	27, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
-	28, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	4,  // 24: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	39, // 25: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	46, // 26: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	49, // 27: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 28: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 29: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 30: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	9,  // 31: ringleader.log.v1.QueueChanged.queue:type_name -> ringleader.log.v1.Queue
-	10, // 32: ringleader.log.v1.Queue.quotas:type_name -> ringleader.log.v1.Quota
-	36, // 33: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	37, // 34: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	39, // 35: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	43, // 36: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 37: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	45, // 38: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	45, // 39: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	45, // 40: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	45, // 41: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	23, // 42: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	47, // 43: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	33, // 44: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	40, // 45: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	33, // 46: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	36, // 47: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	31, // 48: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	9,  // 49: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	29, // 50: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	46, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	21, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
+	22, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
+	23, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
+	24, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
+	25, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
+	47, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	4,  // 25: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	36, // 26: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	43, // 27: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	48, // 28: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 29: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 30: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 31: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	33, // 32: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	34, // 33: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	36, // 34: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	40, // 35: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 36: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	42, // 37: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	42, // 38: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	42, // 39: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	42, // 40: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	20, // 41: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	44, // 42: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	30, // 43: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	37, // 44: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	30, // 45: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	33, // 46: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	28, // 47: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	49, // 48: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	26, // 49: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	50, // 50: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
 	4,  // 51: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
 	0,  // 52: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
 	1,  // 53: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	43, // 54: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	37, // 55: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	39, // 56: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	42, // 57: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	44, // 58: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	41, // 59: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	40, // 60: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	39, // 61: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	35, // 62: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	23, // 63: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	34, // 64: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	39, // 65: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	39, // 66: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	48, // 67: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	38, // 68: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	45, // 69: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	45, // 70: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	40, // 54: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	34, // 55: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	36, // 56: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	39, // 57: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	41, // 58: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	38, // 59: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	37, // 60: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	36, // 61: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	32, // 62: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	20, // 63: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	31, // 64: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	36, // 65: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	36, // 66: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	45, // 67: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	35, // 68: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	42, // 69: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	42, // 70: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
 	71, // [71:71] is the sub-list for method output_type
 	71, // [71:71] is the sub-list for method input_type
 	71, // [71:71] is the sub-list for extension type_name
@@ -4640,6 +4480,8 @@ func file_logpb_log_proto_init() {
 		return
 	}
 	file_logpb_admission_proto_init()
+	file_logpb_queue_proto_init()
+	file_logpb_secret_proto_init()
 	file_logpb_log_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_JobSubmitted)(nil),
 		(*Command_JobControlled)(nil),
@@ -4665,15 +4507,16 @@ func file_logpb_log_proto_init() {
 		(*Command_JobsArchived)(nil),
 		(*Command_DeletionBegan)(nil),
 		(*Command_DeletionEnded)(nil),
+		(*Command_SecretChanged)(nil),
 	}
-	file_logpb_log_proto_msgTypes[37].OneofWrappers = []any{}
+	file_logpb_log_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   47,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -28,8 +28,7 @@ const (
 
 // ProjectServiceClient is the client API for ProjectService service.
 //
-// For semantics around ctx use and closing/ending streaming RPCs, please refer to
-// https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ProjectService keeps the projects of each person below the coordinators' --stores. Any
 // coordinator answers. Without --stores, the answer is FAILED_PRECONDITION.
@@ -68,8 +67,7 @@ func (c *projectServiceClient) StoreProject(ctx context.Context, opts ...grpc.Ca
 	return x, nil
 }
 
-// This type alias is provided for backwards compatibility with existing code that references the
-// prior non-generic stream type by name.
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectService_StoreProjectClient = grpc.ClientStreamingClient[StoreProjectRequest, StoreProjectResponse]
 
 // ProjectServiceServer is the server API for ProjectService service.
@@ -142,8 +140,7 @@ func _ProjectService_StoreProject_Handler(srv interface{}, stream grpc.ServerStr
 	return srv.(ProjectServiceServer).StoreProject(&grpc.GenericServerStream[StoreProjectRequest, StoreProjectResponse]{ServerStream: stream})
 }
 
-// This type alias is provided for backwards compatibility with existing code that references the
-// prior non-generic stream type by name.
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectService_StoreProjectServer = grpc.ClientStreamingServer[StoreProjectRequest, StoreProjectResponse]
 
 // ProjectService_ServiceDesc is the grpc.ServiceDesc for ProjectService service.
@@ -174,8 +171,7 @@ const (
 
 // ProjectDownloadServiceClient is the client API for ProjectDownloadService service.
 //
-// For semantics around ctx use and closing/ending streaming RPCs, please refer to
-// https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ProjectDownloadService gives the projects of ProjectService back.
 type ProjectDownloadServiceClient interface {
@@ -207,8 +203,7 @@ func (c *projectDownloadServiceClient) ReadProject(ctx context.Context, in *Read
 	return x, nil
 }
 
-// This type alias is provided for backwards compatibility with existing code that references the
-// prior non-generic stream type by name.
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectDownloadService_ReadProjectClient = grpc.ServerStreamingClient[ReadProjectResponse]
 
 // ProjectDownloadServiceServer is the server API for ProjectDownloadService service.
@@ -236,9 +231,9 @@ func (UnimplementedProjectDownloadServiceServer) mustEmbedUnimplementedProjectDo
 }
 func (UnimplementedProjectDownloadServiceServer) testEmbeddedByValue() {}
 
-// UnsafeProjectDownloadServiceServer may be embedded to opt out of forward compatibility for this
-// service. Use of this interface is not recommended, as added methods to
-// ProjectDownloadServiceServer will result in compilation errors.
+// UnsafeProjectDownloadServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ProjectDownloadServiceServer will
+// result in compilation errors.
 type UnsafeProjectDownloadServiceServer interface {
 	mustEmbedUnimplementedProjectDownloadServiceServer()
 }
@@ -262,8 +257,7 @@ func _ProjectDownloadService_ReadProject_Handler(srv interface{}, stream grpc.Se
 	return srv.(ProjectDownloadServiceServer).ReadProject(m, &grpc.GenericServerStream[ReadProjectRequest, ReadProjectResponse]{ServerStream: stream})
 }
 
-// This type alias is provided for backwards compatibility with existing code that references the
-// prior non-generic stream type by name.
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ProjectDownloadService_ReadProjectServer = grpc.ServerStreamingServer[ReadProjectResponse]
 
 // ProjectDownloadService_ServiceDesc is the grpc.ServiceDesc for ProjectDownloadService service.

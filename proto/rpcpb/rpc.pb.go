@@ -2737,10 +2737,11 @@ type Prepare struct {
 	// The job was submitted by a caller that cannot read the data. The worker only checks the job
 	// against its data and its store, and reports the digest of the data and the checkpoint to
 	// resume from.
-	Pin           bool       `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
-	ResumeUrl     string     `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
-	Fork          bool       `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
-	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
+	Pin           bool        `protobuf:"varint,4,opt,name=pin,proto3" json:"pin,omitempty"`
+	ResumeUrl     string      `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // with pin: a run or a checkpoint, or empty
+	Fork          bool        `protobuf:"varint,6,opt,name=fork,proto3" json:"fork,omitempty"`                           // with pin: resume_url may be of a job with another "what"
+	Clearance     *Clearance  `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
+	Secrets       *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2820,6 +2821,13 @@ func (x *Prepare) GetFork() bool {
 func (x *Prepare) GetClearance() *Clearance {
 	if x != nil {
 		return x.Clearance
+	}
+	return nil
+}
+
+func (x *Prepare) GetSecrets() *JobSecrets {
+	if x != nil {
+		return x.Secrets
 	}
 	return nil
 }
@@ -2904,8 +2912,9 @@ type Assign struct {
 	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
-	Fork          bool    `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
-	Discards      []int32 `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
+	Fork          bool        `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
+	Discards      []int32     `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
+	Secrets       *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3041,6 +3050,13 @@ func (x *Assign) GetFork() bool {
 func (x *Assign) GetDiscards() []int32 {
 	if x != nil {
 		return x.Discards
+	}
+	return nil
+}
+
+func (x *Assign) GetSecrets() *JobSecrets {
+	if x != nil {
+		return x.Secrets
 	}
 	return nil
 }
@@ -3739,7 +3755,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x0frpcpb/job.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xde\x03\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -3975,7 +3991,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
 	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drainB\t\n" +
 	"\amessage\"\a\n" +
-	"\x05Drain\"\xcd\x01\n" +
+	"\x05Drain\"\x86\x02\n" +
 	"\aPrepare\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x16\n" +
@@ -3984,12 +4000,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"resume_url\x18\x05 \x01(\tR\tresumeUrl\x12\x12\n" +
 	"\x04fork\x18\x06 \x01(\bR\x04fork\x12:\n" +
-	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\"[\n" +
+	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x127\n" +
+	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\"[\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xdd\x03\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x96\x04\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4012,7 +4029,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12:\n" +
 	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x12\x12\n" +
 	"\x04fork\x18\x15 \x01(\bR\x04fork\x12\x1a\n" +
-	"\bdiscards\x18\r \x03(\x05R\bdiscards\"W\n" +
+	"\bdiscards\x18\r \x03(\x05R\bdiscards\x127\n" +
+	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -4178,24 +4196,25 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*CheckpointInfo)(nil),            // 52: ringleader.rpc.v1.CheckpointInfo
 	(*Metric)(nil),                    // 53: ringleader.rpc.v1.Metric
 	(*Clearance)(nil),                 // 54: ringleader.rpc.v1.Clearance
-	(*SubmitJobRequest)(nil),          // 55: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 56: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 57: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 58: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 59: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 60: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 61: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 62: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 63: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 64: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 65: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 66: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 67: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 68: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 69: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 70: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 71: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 72: ringleader.rpc.v1.ListQueuesResponse
+	(*JobSecrets)(nil),                // 55: ringleader.rpc.v1.JobSecrets
+	(*SubmitJobRequest)(nil),          // 56: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 57: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 58: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 59: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 60: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 61: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 62: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 63: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 64: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 65: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 66: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 67: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 68: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 69: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 70: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 71: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 72: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 73: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4233,54 +4252,56 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	35, // 32: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
 	34, // 33: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
 	54, // 34: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	38, // 35: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	54, // 36: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	1,  // 37: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 38: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	48, // 39: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	55, // 40: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	56, // 41: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	57, // 42: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	58, // 43: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	59, // 44: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	60, // 45: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	61, // 46: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	62, // 47: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	63, // 48: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 49: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 50: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 51: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 52: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 53: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 54: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 55: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 56: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	44, // 57: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	46, // 58: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	64, // 59: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	65, // 60: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	66, // 61: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	67, // 62: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	68, // 63: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	69, // 64: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	70, // 65: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	71, // 66: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	72, // 67: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 68: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 69: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 70: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 71: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 72: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 73: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 74: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	33, // 75: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	45, // 76: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	47, // 77: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	59, // [59:78] is the sub-list for method output_type
-	40, // [40:59] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	55, // 35: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	38, // 36: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	54, // 37: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	55, // 38: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	1,  // 39: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 40: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	48, // 41: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	56, // 42: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	57, // 43: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	58, // 44: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	59, // 45: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	60, // 46: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	61, // 47: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	62, // 48: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	63, // 49: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	64, // 50: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 51: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 52: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 53: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 54: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 55: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 56: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 57: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 58: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	44, // 59: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	46, // 60: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	65, // 61: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	66, // 62: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	67, // 63: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	68, // 64: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	69, // 65: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	70, // 66: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	71, // 67: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	72, // 68: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	73, // 69: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 70: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 71: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 72: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 73: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 74: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 75: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 76: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	33, // 77: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	45, // 78: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	47, // 79: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	61, // [61:80] is the sub-list for method output_type
+	42, // [42:61] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4290,6 +4311,7 @@ func file_rpcpb_rpc_proto_init() {
 	}
 	file_rpcpb_admission_proto_init()
 	file_rpcpb_job_proto_init()
+	file_rpcpb_secret_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[17].OneofWrappers = []any{

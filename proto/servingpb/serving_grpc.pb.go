@@ -27,8 +27,7 @@ const (
 
 // RecommendServiceClient is the client API for RecommendService service.
 //
-// For semantics around ctx use and closing/ending streaming RPCs, please refer to
-// https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // RecommendService has the port and the access rules of POST /v1/recommend, and gives the same
 // answers.
@@ -80,9 +79,9 @@ func (UnimplementedRecommendServiceServer) Recommend(context.Context, *Recommend
 func (UnimplementedRecommendServiceServer) mustEmbedUnimplementedRecommendServiceServer() {}
 func (UnimplementedRecommendServiceServer) testEmbeddedByValue()                          {}
 
-// UnsafeRecommendServiceServer may be embedded to opt out of forward compatibility for this
-// service. Use of this interface is not recommended, as added methods to RecommendServiceServer
-// will result in compilation errors.
+// UnsafeRecommendServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RecommendServiceServer will
+// result in compilation errors.
 type UnsafeRecommendServiceServer interface {
 	mustEmbedUnimplementedRecommendServiceServer()
 }

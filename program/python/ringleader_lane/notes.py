@@ -22,7 +22,8 @@ def list_notes(
     file, function = program.file, program.network.function
     notes = [
         f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
-        "because the name may be that of a credential; pass the value in what.program.config"
+        "because the name may be that of a credential; name it in how.secrets, "
+        "or give a public value in what.program.env or what.program.config"
         for name in sorted(program.withheld)
     ]
     racing: set[str] = set()

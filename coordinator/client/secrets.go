@@ -1,0 +1,50 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// SetSecret creates or replaces a secret.
+func (c *Client) SetSecret(ctx context.Context, req *rpcpb.SetSecretRequest) (*rpcpb.SecretInfo, error) {
+	if err := checkSecretName(req.Name); err != nil {
+		return nil, err
+	}
+	if err := job.CheckSecretValue(req.Value); err != nil { // gRPC's own limit would say less
+		return nil, refuseInput("set secret " + req.Name + ": the value " + err.Error())
+	}
+	out, err := callNewer(ctx, c, "set secret "+req.Name, rpcpb.NewSecretServiceClient, rpcpb.SecretServiceClient.SetSecret, req)
+	return out.GetSecret(), err
+}
+
+// ListSecrets describes the secrets that the caller's jobs can get. Administrators see all.
+func (c *Client) ListSecrets(ctx context.Context) ([]*rpcpb.SecretInfo, error) {
+	out, err := callNewer(ctx, c, "list secrets", rpcpb.NewSecretServiceClient, rpcpb.SecretServiceClient.ListSecrets, &rpcpb.ListSecretsRequest{})
+	return out.GetSecrets(), err
+}
+
+// DeleteSecret deletes a secret. Programs that run keep its value.
+func (c *Client) DeleteSecret(ctx context.Context, req *rpcpb.DeleteSecretRequest) error {
+	if err := checkSecretName(req.Name); err != nil {
+		return err
+	}
+	_, err := callNewer(ctx, c, "delete secret "+req.Name, rpcpb.NewSecretServiceClient, rpcpb.SecretServiceClient.DeleteSecret, req)
+	return err
+}
+
+// checkSecretName keeps a mistaken NAME=VALUE out of the coordinators' log of calls.
+func checkSecretName(name string) error {
+	if err := job.CheckVariableName(name); err != nil {
+		return refuseInput("the secret " + err.Error())
+	}
+	return nil
+}
+
+func refuseInput(text string) error {
+	return &answerError{status.New(codes.InvalidArgument, text), text}
+}

@@ -1,0 +1,89 @@
+package printable
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+const (
+	// Window is the length from which any part of a secret is recognized. So a secret is hidden also
+	// if it is cut, wrapped, or mixed with the output of another process.
+	Window = 12
+	// shortest is the length below which a secret would match too much other text.
+	shortest = 4
+)
+
+// Redactor hides known secrets in texts. A nil Redactor hides nothing.
+type Redactor struct {
+	parts map[string]bool // of shortest to Window bytes
+	sizes [Window + 1]bool
+}
+
+// NewRedactor returns a redactor for the values of entries NAME=VALUE. It also knows each line of a
+// value, and the value with escapes, in a URL, in base64 and in hex.
+func NewRedactor(entries []string) *Redactor {
+	if len(entries) == 0 {
+		return nil
+	}
+	r := &Redactor{parts: map[string]bool{}}
+	for _, entry := range entries {
+		_, value, _ := strings.Cut(entry, "=")
+		if len(value) < shortest {
+			continue
+		}
+		for _, line := range strings.FieldsFunc(value, func(c rune) bool { return c == '\n' || c == '\r' }) {
+			r.addForm(strings.TrimSpace(line))
+		}
+		quoted := strconv.Quote(value)
+		for _, form := range []string{value, quoted[1 : len(quoted)-1], url.QueryEscape(value), hex.EncodeToString([]byte(value))} {
+			r.addForm(form)
+		}
+		// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64. The
+		// characters that also depend on its neighbours are left out.
+		for before := range 3 {
+			text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), value...))
+			r.addForm(text[(8*before+5)/6 : 8*(before+len(value))/6])
+		}
+	}
+	return r
+}
+
+func (r *Redactor) addForm(form string) {
+	size := min(len(form), Window)
+	for i := 0; size >= shortest && i+size <= len(form); i++ {
+		r.parts[form[i:i+size]], r.sizes[size] = true, true
+	}
+}
+
+// Hide replaces each run of secret bytes in a text by Hidden.
+func (r *Redactor) Hide(text string) string {
+	if r == nil {
+		return text
+	}
+	var out strings.Builder
+	end := -1 // of the newest run
+	for i := range len(text) {
+		if size := r.matchPart(text[i:]); size > 0 {
+			if i > end {
+				out.WriteString(Hidden)
+			}
+			end = max(end, i+size)
+		} else if i >= end {
+			out.WriteByte(text[i])
+		}
+	}
+	return strings.ToValidUTF8(out.String(), "\uFFFD") // a run may end within a character
+}
+
+// matchPart returns the length of the longest part of a secret with which a text begins, or 0.
+func (r *Redactor) matchPart(text string) int {
+	for size := min(len(text), Window); size >= shortest; size-- {
+		if r.sizes[size] && r.parts[text[:size]] {
+			return size
+		}
+	}
+	return 0
+}
