@@ -26,6 +26,7 @@ type Index struct {
 	downloads  int
 	onDownload func()
 	failures   int
+	login      string // USER:PASSWORD; empty: the index is open
 }
 
 // StartIndex starts an index, and sets the variables with which the test's processes find uv and
@@ -94,12 +95,24 @@ func (x *Index) Fail(requests int) {
 	x.failures = requests
 }
 
+// RequireLogin makes the index answer requests without this login with the status 401.
+func (x *Index) RequireLogin(user, password string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.login = user + ":" + password
+}
+
 // ServeHTTP implements http.Handler.
 func (x *Index) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.mu.Lock()
 	if x.failures--; x.failures >= 0 {
 		x.mu.Unlock()
 		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	if user, password, _ := r.BasicAuth(); x.login != "" && x.login != user+":"+password {
+		x.mu.Unlock()
+		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
 	name, before := path.Base(r.URL.Path), x.onDownload
