@@ -168,6 +168,14 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		if e.terms != nil {
 			r.Baselines[towersName] = p.compareRanking(towers, model)
 			r.Protocol += towersAlone
+			terms, err := rankWithTermsAlone(ctx, o, p)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", termsName, err)
+			}
+			if terms != nil {
+				r.Baselines[termsName] = p.compareRanking(terms, model)
+				r.Protocol += termsAlone
+			}
 		}
 		if p.items > scoring.MostRelated {
 			const note = "the baseline ease_decayed_90d knows only the %d most popular of the %d items"

@@ -47,7 +47,7 @@ func TestRun(t *testing.T) {
 	check(t, err)
 	// An untrained model starts as the identity and recommends items like those of the history.
 	// Where users have tastes, this is better than popularity.
-	if r.RecallAt10 <= r.Baselines["popular"].RecallAt10 || r.Users == 0 || r.Job != o.Job.Digest().String() || len(r.Baselines) != len(baselineNames)+1 || r.Baselines[towersName].RecallAt10 >= r.RecallAt10 {
+	if r.RecallAt10 <= r.Baselines["popular"].RecallAt10 || r.Users == 0 || r.Job != o.Job.Digest().String() || len(r.Baselines) != len(baselineNames)+2 || r.Baselines[towersName].RecallAt10 >= r.RecallAt10 {
 		t.Errorf("%+v", r)
 	}
 	for name, b := range r.Baselines {

@@ -114,6 +114,7 @@ const (
 	onSame      = "were chosen on a sample of the same targets."
 	withModel   = "are stored with the model."
 	towersAlone = " The row " + towersName + " is without these terms."
+	termsAlone  = " The row " + termsName + " has only the terms, with weights that were chosen without the towers."
 
 	tiedTargets = "%d of %d users have other actions at the same time as their target. The order of the item ids decides which of them is " +
 		"the target, and the others are not in the history; `ringleader data import --split leave-one-out` keeps the order of the file"

@@ -11,7 +11,7 @@ import (
 func newSampleReport() *Report {
 	model := Result{
 		Figures: Figures{Recall: Recall{.25, [2]float64{.2, .3}, 40, 90}, Coverage: .125},
-		NewOnly: NewFigures{Figures{Recall: Recall{.05, [2]float64{.01, .09}, 30, 50}, Coverage: .25}, .375, .0625},
+		NewOnly: NewFigures{Figures{Recall: Recall{.05, [2]float64{.01, .09}, 30, 50}, Coverage: .25}, .375, [2]float64{.3, .45}, .0625, [2]float64{.05, .07}},
 	}
 	own := Result{ModelMinus: &Lead{Difference{-.05, [2]float64{-.08, -.02}}, Difference{.01, [2]float64{-.01, .03}}}}
 	own.RecallAt10, own.Interval = .3, [2]float64{.26, .34}
@@ -38,7 +38,7 @@ func TestText(t *testing.T) {
 		"Recall@10 on retail: 40 users, 90 targets in the 14 days after 2017-11-15T00:00:00Z, 1000 items",
 		"new only", "model", "0.2500  0.2000-0.3000  0.1250    0.0500    0.0100-0.0900  0.2500", "popular ", "own_repeats ", "another ",
 		"30 of the users have new targets (50).",
-		"new only", "HR@10", "model ", "0.3750  0.0625   -", "popular ", "+0.1100 to +0.1900", "+0.0100 to +0.0300", "own_repeats ", "-0.0800 to -0.0200", "-0.0100 to +0.0300",
+		"new only", "HR@10", "model ", "0.3750  0.0625   -", "0.3000-0.4500  0.0500-0.0700", "popular ", "+0.1100 to +0.1900", "+0.0100 to +0.0300", "own_repeats ", "-0.0800 to -0.0200", "-0.0100 to +0.0300",
 		"once ", "0.2500  0.2000-0.3000  -", "daily ", "realtime ", "0.3500  0.3000-0.4000  +0.0800 to +0.1200  0.0700", "towers_alone is without",
 	} {
 		next := strings.Index(text[at+1:], want)

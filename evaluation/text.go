@@ -42,11 +42,11 @@ func (r *Report) writeTables(b *strings.Builder) {
 	if r.NewOnly.Users != r.Users {
 		fmt.Fprintf(w, "\n%d of the users have new targets (%d).\n", r.NewOnly.Users, r.NewOnly.Positives)
 	}
-	fmt.Fprintf(w, "\nnew only\tHR@10\t95 %%\tNDCG@10\t95 %%\tlead of the model, 95 %%: all\tnew only\n")
+	fmt.Fprintf(w, "\nnew only\tHR@10\tNDCG@10\tlead of the model, 95 %%: all\tnew only\tHR@10, 95 %%\tNDCG@10, 95 %%\n")
 	for _, x := range rows {
-		fmt.Fprintf(w, "%s\t%.4f\t%s\t%.4f\t%s\t%s\t%s\n",
-			x.Name, x.New.HitRateAt10, formatInterval(x.New.HitRateInterval), x.New.NDCGAt10, formatInterval(x.New.NDCGInterval),
-			formatLead(x.AllLead), formatLead(x.NewLead))
+		fmt.Fprintf(w, "%s\t%.4f\t%.4f\t%s\t%s\t%s\t%s\n",
+			x.Name, x.New.HitRateAt10, x.New.NDCGAt10, formatLead(x.AllLead), formatLead(x.NewLead),
+			formatInterval(x.New.HitRateInterval), formatInterval(x.New.NDCGInterval))
 	}
 	if len(r.Staleness) > 0 {
 		fmt.Fprintf(w, "\nembedded\tall\t95 %%\tlead over once\tnew only\t95 %%\tlead over once\n")

@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -23,7 +24,7 @@ type validation struct {
 
 // newValidation returns nil if there are too few users to choose a setting.
 func newValidation(o *Options) *validation {
-	p := &population{data: o.evaluated, meta: o.Data.Meta(), items: o.Data.Meta().Items}
+	p := &population{data: cmp.Or(o.evaluated, o.Data), meta: o.Data.Meta(), items: o.Data.Meta().Items}
 	protocol := o.Protocol
 	if p.meta.HasLeaveOneOut() {
 		protocol = LastItem // the training has seen all targets before the second last one

@@ -34,7 +34,7 @@ The model's score is the product of the two towers' vectors, plus terms for item
 that the user had before, for items that follow on them, and for items that are
 popular this week. Unless the model has stored weights for the terms, they are chosen
 on days that it was not trained on, and never on the evaluated targets. --towers-only
-leaves the terms out.
+leaves the terms out. The rows towers_alone and terms_alone show what each part adds.
 
 Items that came after the cut are no targets. The report says how many positives
 that leaves out, and how well the model ranks these items among themselves.

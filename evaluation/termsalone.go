@@ -1,0 +1,45 @@
+package evaluation
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/model"
+)
+
+// termsName names the score without towers, which the report shows beside the baselines. The
+// model's lead over it is what the network adds.
+const termsName = "terms_alone"
+
+// rankWithTermsAlone ranks the catalogue with the terms, without a network. It chooses their
+// weights anew, on the days on which a model without stored weights chooses them. It returns nil if
+// there are too few users for that.
+func rankWithTermsAlone(ctx context.Context, o Options, p *population) (_ *ranking, err error) {
+	o.Terms, o.OpenTowers = nil, func(context.Context) (model.Towers, error) { return zeroTowers{}, nil }
+	e, err := openEmbedder(ctx, &o, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, e.Close()) }()
+	if err := e.setTerms(ctx, &o); err != nil || e.terms == nil {
+		return nil, err
+	}
+	return e.rankMembers(ctx, p, o.Threads, nil)
+}
+
+// zeroTowers adds 0 to every score.
+type zeroTowers struct{}
+
+func (zeroTowers) Dim() int     { return 1 }
+func (zeroTowers) Close() error { return nil }
+
+func (zeroTowers) Users(_ *dataset.Batch, out []float32) error {
+	clear(out)
+	return nil
+}
+
+func (zeroTowers) Items(_ context.Context, out []float32) error {
+	clear(out)
+	return nil
+}
