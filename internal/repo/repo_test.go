@@ -174,6 +174,10 @@ func TestRules(t *testing.T) {
 		{"references", "there", []string{"a.md", "see docs/README.md, [b](docs/README.md#x), [d](docs), [u](https://x.org/CONTRIBUTING.md)", "docs/README.md", ""}, ""},
 		{"references", "document", []string{"a.go", "package a\n// See gone" + ".md."}, "a.go:2: mentions gone" + ".md"},
 		{"references", "link", []string{"docs/a.md", "[b](b.svg)"}, "docs/a.md:1: links to b.svg"},
+
+		{"indexes", "listed", []string{"docs/README.md", "* [A](guides/a.md)", "docs/guides/a.md", "# A", "docs/records/b.md", "# B"}, ""},
+		{"indexes", "page", []string{"docs/README.md", "", "docs/guides/a.md", "# A\n"}, "docs/README.md: lacks the line * [A](guides/a.md)"},
+		{"indexes", "decision", []string{"docs/decisions/README.md", "# All", "docs/decisions/1.md", "# 1"}, "docs/decisions/README.md: lacks the line * [1](1.md)"},
 	} {
 		t.Run(c.rule+"/"+c.name, func(t *testing.T) {
 			got := rule(t, c.rule).Check(makeTree(t, c.tree...))
@@ -240,7 +244,8 @@ func TestTablesNameEachOther(t *testing.T) {
 	known := func(dir string) bool {
 		_, exact := packageLevels[dir]
 		_, below := levelOf(dir)
-		return exact || below
+		_, folder := packageLevels[dir+"/..."]
+		return exact || below || folder
 	}
 	for module, dirs := range moduleHomes {
 		for _, dir := range dirs {

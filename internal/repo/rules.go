@@ -28,5 +28,6 @@ func Rules() []Rule {
 		{"generated", "the other rules skip generated files", checkGeneratedHeaders},
 		{"texts", "texts must be true for every reader and on every machine", checkTexts},
 		{"references", "a reader must find the documents that texts mention", checkReferences},
+		{"indexes", "a reader must find each page of the manual, and each decision", checkIndexes},
 	}
 }
