@@ -12,8 +12,9 @@ what:
   seed: 1
   steps: 300                   # optimizer updates, or:
   # epochs: 3                  # passes over the data
-  # shards: 24                 # micro-batches of a step; set it to the largest number of workers that you will use
-  # users_per_shard: 4         # users of each shard in a step
+  shards: 8                    # micro-batches of a step; set it to the largest number of workers that you will use.
+                               # Each encodes its own negatives, so fewer are faster. The default is 24
+  users_per_shard: 12          # users of each shard in a step. The default is the preset's: 4, or 128 for pinnerformer
 
   model:
     preset: small              # tiny, small: for CPUs; next_item: small, for the next item only; pinnerformer: the published sizes
@@ -89,7 +90,7 @@ how:
   #                            # processors; 0 = never
   # workers:
   #   min: 1                   # with fewer workers, the job waits
-  #   max: 24                  # at most the number of shards
+  #   max: 8                   # at most the number of shards
   # device: cpu                # or cuda; with mixed: allow, the job takes workers with any device
   # queue: ads                 # a queue of the cluster; by default, the job is in the default queue
   # where: {rack: a7}          # only workers with these labels; by default, all workers

@@ -10,7 +10,8 @@ import (
 
 func TestTemplateParses(t *testing.T) {
 	s := parse(t, string(job.Template()))
-	want := parse(t, minimal, "what.steps=300", "what.seed=1", "what.data=data/retail", "how.store=", "name=retail", "what.reduction=exact32")
+	want := parse(t, minimal, "what.steps=300", "what.seed=1", "what.data=data/retail", "how.store=", "name=retail", "what.reduction=exact32",
+		"what.shards=8", "what.users_per_shard=12")
 	if s != want {
 		t.Errorf("the template says more than its defaults:\n got  %+v\nwant %+v", s, want)
 	}

@@ -8,6 +8,7 @@ import pyarrow.parquet as parquet
 from safetensors.numpy import load_file
 
 DAY_MS = 24 * 60 * 60 * 1000
+BUCKETS = 16  # batches whose windows are sorted by length together
 
 
 class Dataset:
@@ -74,7 +75,7 @@ class Windows:
             out.append((first, end, wanted[np.searchsorted(times, time[first], "right") : np.searchsorted(times, time[end - 1] + self.horizon, "right")]))
         return out
 
-    def draw_alike(self, count, batches=16):
+    def draw_alike(self, count, batches=BUCKETS):
         """Returns batches of windows of similar length, in random order."""
         windows = sorted(self.draw(count * batches), key=lambda w: w[1] - w[0])
         cut = [windows[i : i + count] for i in range(0, len(windows), count)]
@@ -94,6 +95,19 @@ class Windows:
             chosen = wanted[lo[at] + (self.rng.random(len(at)) * (hi - lo)[at]).astype(np.int64)]
             rows.append(np.stack([np.full(len(at), row), at, chosen]))
         return np.concatenate(rows, axis=1)
+
+    def bands(self, windows: list[tuple[int, int, np.ndarray]]) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+        """Returns the targets of the exact objective: items (windows x positives), lo and hi (windows x
+        positions). Position t of window w predicts items[w, lo[w, t] : hi[w, t]]. Padding repeats a
+        window's last item, and has empty bands."""
+        time = self.data.time
+        items = np.empty((len(windows), max(len(wanted) for _, _, wanted in windows)), np.int64)
+        lo, hi = np.zeros((2, len(windows), max(end - first for first, end, _ in windows)), np.int64)
+        for row, (first, end, wanted) in enumerate(windows):
+            items[row], items[row, : len(wanted)] = self.data.item[wanted[-1]], self.data.item[wanted]
+            lo[row, : end - first] = np.searchsorted(time[wanted], time[first:end], "right")
+            hi[row, : end - first] = np.searchsorted(time[wanted], time[first:end] + self.horizon, "right")
+        return items, lo, hi
 
     def negatives(self, windows, in_batch, random):
         """Returns items: positives of random windows, and random items of the catalogue."""

@@ -1,11 +1,13 @@
 """A typical PyTorch implementation of a PinnerFormer training step on a data set that ringleader
-imported: the sampled dense all-action loss, AdamW and clipping. Prints one line of JSON.
+imported: the dense all-action loss, fused AdamW and clipping. Prints one line of JSON.
 
-  python pinnerformer.py --data FOLDER [--batching padded|bucketed|packed]
+  python pinnerformer.py --data FOLDER [--batching padded|bucketed|packed] [--targets sampled|all]
                          [--dtype float32|bfloat16] [--users 64] [--window 64] ...
 
 padded: all users in one rectangle that is as wide as the longest; bucketed: the same, with users of
-similar length; packed: tokens without padding, except in attention.
+similar length; packed: tokens without padding, except in attention. sampled: some positions
+predict one positive each, as published; all: each position predicts all positives of its horizon,
+which is ringleader's default.
 """
 import argparse, math, os
 
@@ -14,6 +16,7 @@ def arguments():
     p = argparse.ArgumentParser()
     p.add_argument("--data", required=True)
     p.add_argument("--batching", choices=["padded", "bucketed", "packed"], default="padded")
+    p.add_argument("--targets", choices=["sampled", "all"], default="sampled")
     p.add_argument("--dtype", choices=["float32", "bfloat16"], default="float32")
     p.add_argument("--threads", type=int, default=2)
     p.add_argument("--steps", type=int, default=8)
@@ -96,17 +99,30 @@ class Model(nn.Module):
         x = self.drop(self.input(torch.cat(parts, -1)) + self.position(batch.recency))
         for block in self.blocks:
             x = block(x, batch)
+        return x
+
+    def users(self, x: torch.Tensor) -> torch.Tensor:
         return F.normalize(self.user(self.norm(x)), dim=-1)
 
-    def loss(self, batch):
-        u = self(batch)[batch.target_at]
+    def sampled_loss(self, batch: "Batch") -> torch.Tensor:
+        u, v = self.users(self(batch).flatten(0, -2).index_select(0, batch.target_at)), self.items(batch.scored)
         inverse = torch.exp(-self.log_temperature).clamp(max=100)
-        items, pool = batch.target_item, batch.negative
-        positive = (u * self.items(items)).sum(-1).float() * inverse - batch.log_q[items]
-        scores = (u @ self.items(pool).T).float() * inverse - batch.log_q[pool]
+        targets, pool = batch.target, batch.negative
+        positive = (u * F.embedding(targets, v)).sum(-1).float() * inverse - batch.log_q[targets]
+        scores = (u @ F.embedding(pool, v).T).float() * inverse - batch.log_q[pool]
         # a positive that was also drawn as a negative
-        scores = scores.masked_fill(items[:, None] == pool, -torch.inf)
+        scores = scores.masked_fill(targets[:, None] == pool, -torch.inf)
         return (batch.weight * F.softplus(torch.logsumexp(scores, 1) - positive)).sum()
+
+    def exact_loss(self, batch: "Batch") -> torch.Tensor:
+        u, v = batch.heads(self.users(self(batch)), 1)[:, 0], self.items(batch.scored)  # users x positions x dim
+        inverse = torch.exp(-self.log_temperature).clamp(max=100)
+        targets, pool = batch.target, batch.negative
+        positive = (u @ F.embedding(targets, v).mT).float() * inverse - batch.log_q[targets][:, None]
+        scores = (u @ F.embedding(pool, v).T).float() * inverse - batch.log_q[pool].masked_fill(batch.own, torch.inf)[:, None]
+        column = torch.arange(targets.shape[1])
+        weight = batch.weight[..., None] * ((batch.lo[..., None] <= column) & (column < batch.hi[..., None]))
+        return (weight * F.softplus(torch.logsumexp(scores, 2, keepdim=True) - positive)).sum()
 
 
 class Batch:
@@ -137,13 +153,22 @@ class Batch:
         self.duration = place((0.3 * np.log1p(d.duration[source])).astype(np.float32)) if d.duration is not None else None
         self.recency = place(np.repeat(lengths, lengths) - 1 - column)
         self.absolute, self.relative, self.gap = ([place(x) for x in encode(t, p)] for t, p in ((times, ABSOLUTE), (newest - times, RELATIVE), (gap, RELATIVE)))
-        window, at, chosen = draw.targets(windows, options.positions)
-        starts = np.concatenate([[0], np.cumsum(lengths)[:-1]])
-        self.target_at = torch.from_numpy(starts[window] + at) if packed else (torch.from_numpy(window), torch.from_numpy(at))
-        self.target_item = torch.from_numpy(d.item[chosen])
-        self.weight = torch.from_numpy((1 / np.bincount(window)[window] / len(windows)).astype(np.float32))
-        self.negative = torch.from_numpy(draw.negatives(windows, options.in_batch, options.random))
-        self.log_q = log_q
+        negatives = draw.negatives(windows, options.in_batch, options.random)
+        if options.targets == "sampled":
+            window, at, chosen = draw.targets(windows, options.positions)
+            starts = np.cumsum(lengths) - lengths if packed else np.arange(len(windows)) * longest
+            self.target_at, targets = torch.from_numpy(starts[window] + at), d.item[chosen]
+            weight = 1 / np.bincount(window)[window]
+        else:
+            targets, lo, hi = draw.bands(windows)
+            self.lo, self.hi = torch.from_numpy(lo), torch.from_numpy(hi)
+            self.own = torch.from_numpy(np.stack([np.isin(negatives, items, kind="table") for items in targets]))
+            weight = (hi > lo) / np.maximum((hi - lo) * (hi > lo).sum(1, keepdims=True), 1)
+        self.weight = torch.from_numpy((weight / len(windows)).astype(np.float32))
+        # Each item is encoded once. Targets and negatives are indices into `scored`.
+        scored, index = np.unique(np.append(targets, negatives), return_inverse=True)
+        self.scored, self.log_q = torch.from_numpy(scored), log_q[scored]
+        self.target, self.negative = torch.from_numpy(index[: targets.size].reshape(targets.shape)), torch.from_numpy(index[targets.size :])
 
     def heads(self, x, heads):
         """Returns a projection as a rectangle: users x heads x positions x width of a head."""
@@ -179,7 +204,8 @@ def main():
     model, log_q, ready = Model(data), expected(draw), []
     decay = [m.weight for m in model.modules() if isinstance(m, nn.Linear)]
     rest = [p for p in model.parameters() if all(p is not q for q in decay)]
-    optimizer = torch.optim.AdamW([dict(params=decay, weight_decay=0.01), dict(params=rest, weight_decay=0)], lr=1e-3, betas=(0.9, 0.98))
+    optimizer = torch.optim.AdamW([dict(params=decay, weight_decay=0.01), dict(params=rest, weight_decay=0)], lr=1e-3, betas=(0.9, 0.98), fused=True)
+    compute_loss = model.sampled_loss if options.targets == "sampled" else model.exact_loss
 
     def step():
         if options.batching == "bucketed":
@@ -189,7 +215,7 @@ def main():
             windows = draw.draw(options.users)
         batch = Batch(draw, windows, log_q)
         with torch.autocast("cpu", torch.bfloat16, enabled=options.dtype == "bfloat16"):
-            loss = model.loss(batch)
+            loss = compute_loss(batch)
         optimizer.zero_grad(set_to_none=True)
         loss.backward()
         nn.utils.clip_grad_norm_(model.parameters(), 1.0)
@@ -197,7 +223,12 @@ def main():
         assert math.isfinite(loss.item())
         return batch.count
 
-    wall, cpu, tokens = measure.steps(step, options.steps)
+    # Measured steps begin with a new group of buckets, so that a multiple of dataset.BUCKETS steps
+    # has each length equally often.
+    for _ in range(measure.WARM_UP):
+        step()
+    ready.clear()
+    wall, cpu, tokens = measure.steps(step, options.steps, warm_up=0)
     measure.report(wall, cpu, users=options.users, tokens=sum(tokens) / len(tokens), parameters=sum(p.numel() for p in model.parameters()))
 
 
