@@ -119,23 +119,26 @@ func (e *env) checkLinear(rows, in, out, gap int) {
 }
 
 // testLinearLarge uses shapes that are larger than the blocks of matrix products and column sums.
-func testLinearLarge(e *env) {
-	const rows, in, out = 300, 131, 150
+func testLinearLarge(e *env) { e.checkLargeLinear(300, 131, 150) }
+
+// checkLargeLinear compares the gradients with products, where finite differences are too slow.
+func (e *env) checkLargeLinear(rows, in, out int) {
+	name := fmt.Sprintf("%d rows, %d to %d: ", rows, in, out)
 	x, w, bias, dy := e.normalGrid(rows, in), e.normalGrid(out, in), e.normalFloats(out, 1), e.normalGrid(rows, out)
 	xm, wm, dym := e.newMat(x, 0), e.newMat(w, 0), e.newMat(dy, 0)
 	y, dx, dw, db := e.newMat(nanGrid(rows, out), 0), e.newMat(nanGrid(rows, in), 0), e.newMat(grid{out, in, make([]float32, out*in)}, 0), newBuf(e, make([]float32, out))
 	e.lane.Linear(y, xm, wm, newBuf(e, bias))
 	e.lane.LinearBackward(dx, dw, db, dym, xm, wm, device.Mat{})
-	e.wantNear("y", e.readMat(y), func() []float64 {
+	e.wantNear(name+"y", e.readMat(y), func() []float64 {
 		p := productOf(toFloat64(x.v), false, toFloat64(w.v), true, rows, out, in)
 		for i := range p {
 			p[i] += float64(bias[i%out])
 		}
 		return p
 	})
-	e.wantNear("dx", e.readMat(dx), func() []float64 { return productOf(toFloat64(dy.v), false, toFloat64(w.v), false, rows, in, out) })
-	e.wantNear("dw", e.readMat(dw), func() []float64 { return productOf(toFloat64(dy.v), true, toFloat64(x.v), false, out, in, rows) })
-	e.wantNear("dbias", readBuf(e, db), func() []float64 {
+	e.wantNear(name+"dx", e.readMat(dx), func() []float64 { return productOf(toFloat64(dy.v), false, toFloat64(w.v), false, rows, in, out) })
+	e.wantNear(name+"dw", e.readMat(dw), func() []float64 { return productOf(toFloat64(dy.v), true, toFloat64(x.v), false, out, in, rows) })
+	e.wantNear(name+"dbias", readBuf(e, db), func() []float64 {
 		ones := make([]float64, rows)
 		for i := range ones {
 			ones[i] = 1
@@ -145,7 +148,7 @@ func testLinearLarge(e *env) {
 }
 
 func testAdd(e *env) {
-	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {7, 13, 0}, {7, 13, 3}, {3, 100, 28}} {
+	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {7, 13, 0}, {7, 13, 3}, {3, 100, 28}, {2, publishedWidth, 0}} {
 		a, b := e.normalGrid(s[0], s[1]), e.normalGrid(s[0], s[1])
 		want := make([]float32, len(a.v))
 		for i := range want {
@@ -178,7 +181,7 @@ func testMultiply(e *env) {
 }
 
 func testDropout(e *env) {
-	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {9, 37, 0}, {9, 37, 3}} {
+	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {9, 37, 0}, {9, 37, 3}, {2, publishedWidth, 0}} {
 		for _, rate := range []float32{0, 0.1, 0.5, 0.875} {
 			key := e.rng.Uint64()
 			x := e.normalGrid(s[0], s[1])

@@ -6,9 +6,9 @@
 //	}
 //
 // The suite compares values with plain float64 definitions, gradients with finite differences of
-// these definitions, and exact results with the definitions of package exact, bit for bit. It then
-// repeats all operators on another lane, at other addresses and beside a busy lane, and requires
-// the same bits.
+// these definitions or with formulas that are tested against them, and exact results with the
+// definitions of package exact, bit for bit. It then repeats all operators on another lane, at other
+// addresses and beside a busy lane, and requires the same bits.
 //
 // The definitions have the directive go:norace, because the race detector makes them ten times as
 // slow. They use only memory of the goroutine that calls them.
@@ -39,6 +39,8 @@ func scenarios() []scenario {
 		{"MatMul", testMatMul, true},
 		{"Linear", testLinear, true},
 		{"LinearLarge", testLinearLarge, true},
+		{"LinearPublished", testLinearPublished, true},
+		{"LinearTall", testLinearTall, true},
 		{"Add", testAdd, false},
 		{"Multiply", testMultiply, false},
 		{"LinearGELU", testLinearGELU, true},
@@ -50,14 +52,18 @@ func scenarios() []scenario {
 		{"Dropout", testDropout, false},
 		{"BFloat16", testBFloat16, false},
 		{"BFloat16Rounding", testBFloat16Rounding, false},
+		{"BFloat16Published", testBFloat16Published, false},
 		{"Gather", testGather, false},
 		{"ScatterAdd", testScatterAdd, false},
 		{"MaxRows", testMaxRows, false},
 		{"EncodeTime", testEncodeTime, false},
 		{"Attention", testAttention, true},
 		{"AttentionLong", testAttentionLong, true},
+		{"AttentionPublished", testAttentionPublished, true},
 		{"DenseAllAction", testDenseAllAction, true},
 		{"DenseAllActionLarge", testDenseAllActionLarge, true},
+		{"DenseAllActionPublished", testDenseAllActionPublished, true},
+		{"DenseAllActionLong", testDenseAllActionLong, true},
 		{"DenseAllActionMasked", testDenseAllActionMasked, true},
 		{"DenseAllActionEmpty", testDenseAllActionEmpty, true},
 		{"DenseAllActionFrozen", testDenseAllActionFrozen, true},

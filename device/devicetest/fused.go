@@ -9,9 +9,14 @@ import (
 
 // The tests of fused operators compare them with their parts, computed in float64.
 
-// fusedShapes lists rows, inputs, outputs and gap. The last shapes are larger than a block of rows,
-// and large enough that weights are copied before use.
-var fusedShapes = [][4]int{{0, 3, 4, 0}, {1, 1, 1, 0}, {6, 5, 7, 0}, {9, 4, 11, 5}, {100, 7, 33, 0}, {200, 128, 20, 3}}
+// fusedShapes lists rows, inputs, outputs and gap.
+var fusedShapes = [][4]int{
+	{0, 3, 4, 0}, {1, 1, 1, 0}, {6, 5, 7, 0}, {9, 4, 11, 5},
+	// larger than a block of rows, and large enough that weights are copied before use
+	{100, 7, 33, 0}, {200, 128, 20, 3},
+	// wider than a block of columns
+	{2, 8, publishedWidth, 0}, {2, publishedWidth, 8, 0},
+}
 
 var fusedDrops = []device.Dropout{{}, {Key: 77, Rate: .25}}
 

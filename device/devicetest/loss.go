@@ -103,6 +103,41 @@ func (p *problem) lossOf(users, items []float64, invTau float64) (total float64)
 	return total
 }
 
+// gradientsOf returns the gradients of lossOf. TestLossGradients compares them with finite
+// differences.
+//
+//go:norace
+func (p *problem) gradientsOf(users, items []float64, invTau float64) (dUsers, dItems []float64) {
+	dUsers, dItems = make([]float64, len(users)), make([]float64, len(items))
+	row := func(x []float64, r int) []float64 { return x[r*p.dim : (r+1)*p.dim] }
+	addScore := func(m, n int, dscore float64) {
+		addScaled(row(dUsers, m), invTau*dscore, row(items, n))
+		addScaled(row(dItems, n), invTau*dscore, row(users, m))
+	}
+	for s := range p.segments {
+		for m := int(p.offsets[s]); m < int(p.offsets[s+1]); m++ {
+			var pool, dpool float64 // the sum of the negatives' terms, and the loss's derivative by it
+			terms := make([]float64, p.pool)
+			for n := range terms {
+				if !p.isMasked(s, n) {
+					terms[n] = math.Exp(invTau*dotProduct(row(users, m), row(items, n)) + float64(p.poolBias[n]))
+					pool += terms[n]
+				}
+			}
+			for j := p.lo[m]; j < p.hi[m]; j++ {
+				own := math.Exp(invTau*dotProduct(row(users, m), row(items, int(p.positive[j]))) + float64(p.posBias[j]))
+				share := float64(p.weight[m]) / (own + pool)
+				addScore(m, int(p.positive[j]), -share*pool)
+				dpool += share
+			}
+			for n, term := range terms {
+				addScore(m, n, dpool*term)
+			}
+		}
+	}
+	return dUsers, dItems
+}
+
 // upload copies the problem to the device.
 func (p *problem) upload(e *env, gap int) *device.AllAction {
 	return &device.AllAction{
@@ -120,42 +155,34 @@ func (p *problem) runLoss(e *env, gap int) (out []float64, dUsers, dItems []floa
 	return readBuf(e, o), e.readMat(du), e.readMat(di)
 }
 
-// checkLoss compares the loss, its gradients and its derivative by log tau with the definition. If
-// some is not 0, it compares only that many random elements of the gradients.
-func (p *problem) checkLoss(e *env, gap, some int) {
+// checkLoss compares the loss, its gradients and its derivative by log tau with the definition.
+func (p *problem) checkLoss(e *env, gap int) {
 	e.Helper()
 	name := fmt.Sprintf("segments %v, positives %v, pool %d of %d: ", p.segments, p.positives, p.pool, p.shape.items)
 	out, du, di := p.runLoss(e, gap)
 	u, v, invTau := toFloat64(p.users.v), toFloat64(p.items.v), float64(p.invTau)
-	loss := func() float64 { return p.lossOf(u, v, invTau) }
-	e.wantNear(name+"loss", []float32{float32(out[0] - 3.5)}, func() []float64 { return []float64{loss()} })
+	e.wantNear(name+"loss", []float32{float32(out[0] - 3.5)}, func() []float64 { return []float64{p.lossOf(u, v, invTau)} })
 	e.wantNear(name+"dlog tau", []float32{float32(out[1] + 2)}, func() []float64 {
 		theta := -math.Log(invTau)
 		return []float64{derivative(func() float64 { return p.lossOf(u, v, math.Exp(-theta)) }, &theta)}
 	})
-	if some == 0 {
-		e.wantNear(name+"dUsers", du, func() []float64 { return numericGradient(loss, u) })
-		e.wantNear(name+"dItems", di, func() []float64 { return numericGradient(loss, v) })
-		return
-	}
-	su, si := e.newSample(some, len(u)), e.newSample(some, len(v))
-	e.wantNear(name+"dUsers", su.pickFrom(du), func() []float64 { return su.numericGradient(loss, u) })
-	e.wantNear(name+"dItems", si.pickFrom(di), func() []float64 { return si.numericGradient(loss, v) })
+	e.wantNear(name+"dUsers", du, func() []float64 { du, _ := p.gradientsOf(u, v, invTau); return du })
+	e.wantNear(name+"dItems", di, func() []float64 { _, di := p.gradientsOf(u, v, invTau); return di })
 }
 
 func testDenseAllAction(e *env) {
 	for range 6 {
-		e.newProblem(shape{segments: []int{4, 0, 1, 7}, positives: []int{5, 2, 1, 9}, dim: 3, pool: 9, items: 14}).checkLoss(e, 0, 0)
-		e.newProblem(shape{segments: []int{6, 3}, positives: []int{20, 0}, dim: 5, pool: 1, items: 4}).checkLoss(e, 3, 0)
+		e.newProblem(shape{segments: []int{4, 0, 1, 7}, positives: []int{5, 2, 1, 9}, dim: 3, pool: 9, items: 14}).checkLoss(e, 0)
+		e.newProblem(shape{segments: []int{6, 3}, positives: []int{20, 0}, dim: 5, pool: 1, items: 4}).checkLoss(e, 3)
 	}
-	e.newProblem(shape{segments: []int{3, 5}, positives: []int{4, 6}, dim: 4, pool: 65, items: 65}).checkLoss(e, 0, 0)
+	e.newProblem(shape{segments: []int{3, 5}, positives: []int{4, 6}, dim: 4, pool: 65, items: 65}).checkLoss(e, 0)
 }
 
 // testDenseAllActionLarge uses more tokens, positives and pool items than any block has, and then
 // more tokens than a GPU takes at a time.
 func testDenseAllActionLarge(e *env) {
-	e.newProblem(shape{segments: []int{150, 30, 1, 40}, positives: []int{900, 10, 3, 0}, dim: 8, pool: 300, items: 400}).checkLoss(e, 0, 12)
-	e.newProblem(shape{segments: slices.Repeat([]int{100}, 16), positives: slices.Repeat([]int{70}, 16), dim: 3, pool: 20, items: 30}).checkLoss(e, 0, 6)
+	e.newProblem(shape{segments: []int{150, 30, 1, 40}, positives: []int{900, 10, 3, 0}, dim: 8, pool: 300, items: 400}).checkLoss(e, 0)
+	e.newProblem(shape{segments: slices.Repeat([]int{100}, 16), positives: slices.Repeat([]int{70}, 16), dim: 3, pool: 20, items: 30}).checkLoss(e, 0)
 }
 
 // testDenseAllActionMasked checks that loss and gradients are 0 if the whole pool is masked.
@@ -169,7 +196,7 @@ func testDenseAllActionMasked(e *env) {
 			e.Fatalf("dItems: element %d is %v, want 0", i, v)
 		}
 	}
-	e.newProblem(shape{segments: []int{4, 6}, positives: []int{6, 5}, dim: 4, pool: 33, items: 40, maskAll: true}).checkLoss(e, 0, 0)
+	e.newProblem(shape{segments: []int{4, 6}, positives: []int{6, 5}, dim: 4, pool: 33, items: 40, maskAll: true}).checkLoss(e, 0)
 }
 
 // testDenseAllActionEmpty tests shards without positives and shards without tokens.

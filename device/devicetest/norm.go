@@ -8,7 +8,7 @@ import (
 )
 
 func testLayerNorm(e *env) {
-	for _, s := range [][3]int{{0, 4, 0}, {1, 2, 0}, {6, 9, 0}, {6, 9, 4}, {3, 77, 3}, {300, 5, 0}} {
+	for _, s := range [][3]int{{0, 4, 0}, {1, 2, 0}, {6, 9, 0}, {6, 9, 4}, {3, 77, 3}, {300, 5, 0}, {2, publishedWidth, 0}} {
 		e.checkLayerNorm(s[0], s[1], s[2])
 	}
 }
@@ -54,7 +54,7 @@ func layerNormOf(x, gamma, beta []float64, rows, cols int) []float64 {
 }
 
 func testL2Norm(e *env) {
-	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {6, 9, 0}, {6, 9, 4}, {3, 77, 3}} {
+	for _, s := range [][3]int{{0, 4, 0}, {1, 1, 0}, {6, 9, 0}, {6, 9, 4}, {3, 77, 3}, {2, publishedDim, 0}} {
 		rows, cols, gap := s[0], s[1], s[2]
 		x, dy := e.normalGrid(rows, cols), e.normalGrid(rows, cols)
 		xf := toFloat64(x.v)

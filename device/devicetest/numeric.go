@@ -50,30 +50,11 @@ func numericGradient(f func() float64, x []float64) []float64 {
 	return g
 }
 
-// sample is a random selection of elements, for gradients that are too large for finite differences
-// of all elements.
-type sample []int
-
-func (e *env) newSample(n, of int) sample {
-	s := make(sample, n)
-	for i := range s {
-		s[i] = e.rng.IntN(of)
+// addScaled adds factor*x to sum.
+//
+//go:norace
+func addScaled(sum []float64, factor float64, x []float64) {
+	for i, v := range x {
+		sum[i] += factor * v
 	}
-	return s
-}
-
-func (s sample) pickFrom(x []float32) []float32 {
-	y := make([]float32, len(s))
-	for i, at := range s {
-		y[i] = x[at]
-	}
-	return y
-}
-
-func (s sample) numericGradient(f func() float64, x []float64) []float64 {
-	g := make([]float64, len(s))
-	for i, at := range s {
-		g[i] = derivative(f, &x[at])
-	}
-	return g
 }

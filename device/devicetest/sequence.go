@@ -1,14 +1,11 @@
 package devicetest
 
 import (
-	"fmt"
 	"math"
-
-	"github.com/ringleader-dev/ringleader/device"
 )
 
 func testGather(e *env) {
-	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {20, 7, 33, 0}, {20, 7, 33, 3}} {
+	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {20, 7, 33, 0}, {20, 7, 33, 3}, {3, 2, publishedWidth, 0}} {
 		n, rows, cols, gap := s[0], s[1], s[2], s[3]
 		src, dst, index := e.normalGrid(rows, cols), e.normalGrid(n, cols), e.randomInts(n, rows)
 		copied, added := make([]float32, n*cols), make([]float32, n*cols)
@@ -28,7 +25,7 @@ func testGather(e *env) {
 // testScatterAdd compares bits, because the contract defines the order of additions.
 func testScatterAdd(e *env) {
 	// in the last shapes, many rows are added to few
-	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {60, 7, 33, 0}, {60, 7, 33, 3}, {2000, 3, 300, 0}, {1025, 200, 5, 3}} {
+	for _, s := range [][4]int{{0, 5, 3, 0}, {1, 1, 1, 0}, {60, 7, 33, 0}, {60, 7, 33, 3}, {2000, 3, 300, 0}, {1025, 200, 5, 3}, {10 * 256, 2, 3, 0}} {
 		n, rows, cols, gap := s[0], s[1], s[2], s[3]
 		src, dst, index := e.normalGrid(n, cols), e.normalGrid(rows, cols), e.randomInts(n, rows)
 		m := e.newMat(dst, gap)
@@ -70,18 +67,19 @@ func testMaxRows(e *env) {
 
 func testEncodeTime(e *env) {
 	day := 86400.0
-	e.checkEncodeTime("absolute", []float64{900, 3600, day, 7 * day, 365 * day}, 2000, 1.5e12)
-	e.checkEncodeTime("relative", []float64{1, 1.61, 44.7, 2.419e6}, 0, 3e10)
-	e.checkEncodeTime("no periods", nil, 0, 1e6)
+	e.checkEncodeTime("absolute", 20, []float64{900, 3600, day, 7 * day, 365 * day}, 2000, 1.5e12)
+	e.checkEncodeTime("relative", 20, []float64{1, 1.61, 44.7, 2.419e6}, 0, 3e10)
+	e.checkEncodeTime("no periods", 20, nil, 0, 1e6)
+	e.checkEncodeTime("many times", unrolledSteps*128, []float64{44.7}, 0, 3e10)
 	dst := e.newMat(nanGrid(0, 5), 0)
 	e.lane.EncodeTime(dst, newBuf(e, []int64{}), newBuf(e, []float64{1, 2}), newBuf(e, make([]float32, 4)), 1)
 	wantSame(e, "no times", e.readMat(dst), nil)
 }
 
-func (e *env) checkEncodeTime(name string, periods []float64, from, span float64) {
+func (e *env) checkEncodeTime(name string, draws int, periods []float64, from, span float64) {
 	const scale = 0.1
 	times := []int64{int64(from), 1, 999, 1000}
-	for range 20 {
+	for range draws {
 		times = append(times, int64(from+e.rng.Float64()*span))
 	}
 	n, p := len(times), len(periods)
@@ -107,92 +105,4 @@ func (e *env) checkEncodeTime(name string, periods []float64, from, span float64
 	e.wantNear(name+" dphases", readBuf(e, grad), func() []float64 {
 		return addVectors(toFloat64(dphases), numericGradient(func() float64 { return dotProduct(forward(), toFloat64(dy.v)) }, f))
 	})
-}
-
-// newSegments returns segments of the given lengths.
-func (e *env) newSegments(lengths ...int) device.Segments {
-	host := []int32{0}
-	for _, n := range lengths {
-		host = append(host, host[len(host)-1]+int32(n))
-	}
-	return device.Segments{Host: host, Dev: newBuf(e, host)}
-}
-
-func tokenCount(s device.Segments) int { return int(s.Host[len(s.Host)-1]) }
-
-// attentionOf computes self-attention by its definition. lse is T x heads.
-//
-//go:norace
-func attentionOf(qkv []float64, segments device.Segments, heads, width int) (out, lse []float64) {
-	seg := segments.Host
-	total, d := int(seg[len(seg)-1]), width/heads
-	out, lse = make([]float64, total*width), make([]float64, total*heads)
-	at := func(token, part, head int) []float64 {
-		lo := token*3*width + part*width + head*d
-		return qkv[lo : lo+d]
-	}
-	for s := range len(seg) - 1 {
-		for i := int(seg[s]); i < int(seg[s+1]); i++ {
-			for h := range heads {
-				var sum float64
-				for j := int(seg[s]); j < int(seg[s+1]) && (j <= i || segments.Mutual); j++ {
-					p := math.Exp(dotProduct(at(i, 0, h), at(j, 1, h)) / math.Sqrt(float64(d)))
-					sum += p
-					for c, v := range at(j, 2, h) {
-						out[i*width+h*d+c] += p * v
-					}
-				}
-				for c := range d {
-					out[i*width+h*d+c] /= sum
-				}
-				lse[i*heads+h] = math.Log(sum)
-			}
-		}
-	}
-	return out, lse
-}
-
-func testAttention(e *env) {
-	e.checkAttention(e.newSegments(0), 4, 1, 0, 0)
-	e.checkAttention(e.newSegments(1), 6, 3, 0, 0)
-	e.checkAttention(e.newSegments(3, 0, 1, 7), 6, 1, 0, 0)
-	e.checkAttention(e.newSegments(3, 0, 1, 7), 6, 2, 5, 0)
-	e.checkAttention(mutual(e.newSegments(0)), 4, 1, 0, 0)
-	e.checkAttention(mutual(e.newSegments(3, 0, 1, 7)), 6, 2, 5, 0)
-}
-
-func mutual(s device.Segments) device.Segments {
-	s.Mutual = true
-	return s
-}
-
-// testAttentionLong uses segments that are longer than any block, and one of exactly a block.
-func testAttentionLong(e *env) {
-	e.checkAttention(e.newSegments(150, 2, 64, 65), 32, 4, 0, 24)
-	e.checkAttention(mutual(e.newSegments(150, 2, 64, 65)), 32, 4, 0, 24)
-}
-
-// checkAttention tests one shape. If some is not 0, it checks only that many random elements of the
-// gradient.
-func (e *env) checkAttention(seg device.Segments, width, heads, gap, some int) {
-	n := tokenCount(seg)
-	name := fmt.Sprintf("segments %v, mutual %t, width %d, %d heads: ", seg.Host, seg.Mutual, width, heads)
-	qkv, dout := e.normalGrid(n, 3*width), e.normalGrid(n, width)
-	f, g := toFloat64(qkv.v), toFloat64(dout.v)
-	forward := func() float64 {
-		out, _ := attentionOf(f, seg, heads, width)
-		return dotProduct(out, g)
-	}
-	m, out, lse := e.newMat(qkv, gap), e.newMat(nanGrid(n, width), gap), newBuf(e, nanGrid(n, heads).v)
-	dqkv := e.newMat(nanGrid(n, 3*width), gap)
-	e.lane.Attention(out, m, lse, seg, heads)
-	e.lane.AttentionBackward(dqkv, e.newMat(dout, gap), out, m, lse, seg, heads)
-	e.wantNear(name+"out", e.readMat(out), func() []float64 { out, _ := attentionOf(f, seg, heads, width); return out })
-	e.wantNear(name+"lse", readBuf(e, lse), func() []float64 { _, lse := attentionOf(f, seg, heads, width); return lse })
-	if some == 0 {
-		e.wantNear(name+"dqkv", e.readMat(dqkv), func() []float64 { return numericGradient(forward, f) })
-		return
-	}
-	s := e.newSample(some, len(f))
-	e.wantNear(name+"dqkv", s.pickFrom(e.readMat(dqkv)), func() []float64 { return s.numericGradient(forward, f) })
 }

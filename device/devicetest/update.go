@@ -23,6 +23,17 @@ func (e *env) edgeFloats(n int) []float32 {
 	})
 }
 
+// longLength returns the length of a vector that has more elements than a launch on a GPU has
+// threads, so that each thread runs its unrolled loop. Placements that keep all results in memory
+// get a shorter one.
+func (e *env) longLength() int {
+	const threads = 1 << 18
+	if e.unchecked {
+		return threads + 5
+	}
+	return unrolledSteps*threads + 5
+}
+
 func testFixed(e *env) {
 	for _, n := range []int{0, 1, 7, 64, 1003} {
 		for _, shards := range []int{1, 3, 24, exact.MaxShards} {
@@ -64,8 +75,7 @@ func (e *env) checkFixed(n int, limit float32) {
 }
 
 func testSumWords(e *env) {
-	for _, n := range []int{0, 1, 33, 1000, 1<<18 + 5} {
-		// the largest size exceeds the number of threads of a launch
+	for _, n := range []int{0, 1, 33, 1000, e.longLength()} {
 		checkWordSum[int16](e, n)
 		checkWordSum[int32](e, n)
 		checkWordSum[int64](e, n)
@@ -92,8 +102,7 @@ func testSquaredNorm(e *env) {
 }
 
 func testHash(e *env) {
-	for _, n := range []int{0, 1, 13, 16, 1000, 1<<18 + 5} {
-		// the largest size exceeds the number of threads of a launch
+	for _, n := range []int{0, 1, 13, 16, 1000, e.longLength()} {
 		x, first := e.edgeFloats(n), e.rng.Uint64()
 		got := e.lane.Hash(newBuf(e, x), first)
 		e.words = append(e.words, got)
@@ -104,7 +113,7 @@ func testHash(e *env) {
 func testAdamW(e *env) {
 	a := device.AdamW{LR: 1.5e-3, Beta1: 0.9, Beta2: 0.98, Eps: 1e-8, Decay: 0.01, Correction1: 0.271, Correction2: 0.0588, Scale: 0.731}
 	const size = 1 << 30 // the state has more words than the buffers
-	for _, n := range []int{0, 1, 9, 15, 16, 255, 512, 1001, 1<<18 + 5} {
+	for _, n := range []int{0, 1, 9, 15, 16, 255, 512, 1001, e.longLength()} {
 		p, m, v, g := e.normalFloats(n, 1), e.normalFloats(n, 0.1), e.normalFloats(n, 0.1), e.edgeFloats(n)
 		for i := range v {
 			v[i] *= v[i]
@@ -146,7 +155,7 @@ func testMomentum(e *env) {
 		Direction: device.Blend{Moment: 0.81, Gradient: 1.9}, Next: device.Blend{Moment: 0.99, Gradient: 0.3},
 	}
 	const size = 1 << 30 // the state has more words than the buffers
-	for _, n := range []int{0, 1, 9, 15, 16, 255, 1001, 1<<18 + 5} {
+	for _, n := range []int{0, 1, 9, 15, 16, 255, 1001, e.longLength()} {
 		for _, a.Sign = range []bool{false, true} {
 			p, m, g := e.normalFloats(n, 1), e.normalFloats(n, 0.1), e.edgeFloats(n)
 			for i := 3; i < n; i += 5 {
