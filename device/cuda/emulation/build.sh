@@ -2,6 +2,7 @@
 # Builds the emulated device into a folder: libcuda.so.1, with the kernels of ../kernels, libcublasLt.so.13 and libplanted.so.
 #
 #   build.sh TOOLKIT FOLDER
+#   build.sh TOOLKIT FOLDER LIBRARY.so KERNELS.cu...    only a library of other kernels for the device in FOLDER; paths are absolute
 set -euo pipefail
 toolkit=$1
 mkdir -p "$2"
@@ -9,6 +10,18 @@ out=$(realpath "$2")
 cd "$(dirname "$0")"
 here=$PWD
 flags=(-std=c++17 -O2 -fPIC -ffp-contract=off -fno-strict-aliasing -Wall -Wextra -Werror -Wno-unknown-pragmas -I"$here/../include" -I"$toolkit/include" -I"$here")
+
+# library LIBRARY.so KERNELS.cu...: its symbols are hidden, because its kernels may have the names of the device's.
+library() {
+  local to=$1 file
+  shift
+  mkdir -p "$to.parts"
+  for file; do ./register.sh "$file" >"$to.parts/$(basename "$file" .cu).cpp"; done
+  (cd "$to.parts" && printf '%s\0' ./*.cpp | xargs -0 -P 0 -n 1 g++ "${flags[@]}" -fvisibility=hidden -DRINGLEADER_EMULATED -c)
+  g++ -shared "$to.parts"/*.o -o "$to" -L"$out" -lcuda
+  rm -r "$to.parts"
+}
+[ $# -le 2 ] || { library "${@:3}"; exit; }
 
 # newer TARGET: something of the source is newer than it.
 newer() { [ ! -e "$1" ] || [ -n "$(find . ../kernels ../include ../blaslt -newer "$1" \( -name '*.cu' -o -name '*.cuh' -o -name '*.h' -o -name '*.cpp' -o -name '*.sh' \))" ]; }
@@ -24,5 +37,4 @@ g++ -shared -Wl,-soname,libcuda.so.1 -o "$out/libcuda.so.1" "$out"/*.o -ldl -lpt
 ln -sf libcuda.so.1 "$out/libcuda.so"
 g++ "${flags[@]}" -shared -Wl,-soname,libcublasLt.so.13 blaslt/blaslt.cpp -o "$out/libcublasLt.so.13" -L"$out" -lcuda
 [ ! -e "$toolkit/include/cublasLt.h" ] || g++ -std=c++17 -fsyntax-only -I"$toolkit/include" ../blaslt/header_check.cpp
-./register.sh planted/planted.cu >"$out/planted.cpp"
-g++ "${flags[@]}" -DRINGLEADER_EMULATED -shared "$out/planted.cpp" -o "$out/libplanted.so" -L"$out" -lcuda
+library "$out/libplanted.so" planted/planted.cu
