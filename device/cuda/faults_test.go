@@ -40,7 +40,7 @@ var faults = []fault{
 	{"late steps of an update", "AdamW", "update.cu", "__fmul_rn(beta1, m[i])", "__fmul_rn(beta1, m[i % (1 << 20)])"},
 }
 
-// faultVariable selects a fault by its index. All faults are in one library, which is compiled once.
+// faultVariable selects a fault by its index. One library has all faults.
 const faultVariable = "RINGLEADER_KERNEL_FAULT"
 
 // TestPlantedFaults checks that the conformance suite finds each fault by a wrong value.

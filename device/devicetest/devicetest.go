@@ -7,8 +7,8 @@
 //
 // The suite compares values with plain float64 definitions, gradients with finite differences of
 // these definitions or with formulas that are tested against them, and exact results with the
-// definitions of package exact, bit for bit. It then repeats all operators on another lane, at other
-// addresses and beside a busy lane, and requires the same bits.
+// definitions of package exact, bit for bit. It then repeats all operators on another lane, at
+// other addresses and beside a busy lane, and requires the same bits.
 //
 // The definitions have the directive go:norace, because the race detector makes them ten times as
 // slow. They use only memory of the goroutine that calls them.

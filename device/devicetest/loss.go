@@ -116,7 +116,7 @@ func (p *problem) gradientsOf(users, items []float64, invTau float64) (dUsers, d
 	}
 	for s := range p.segments {
 		for m := int(p.offsets[s]); m < int(p.offsets[s+1]); m++ {
-			var pool, dpool float64 // the sum of the negatives' terms, and the loss's derivative by it
+			var pool, dpool float64 // the sum of terms, and the loss's derivative by it
 			terms := make([]float64, p.pool)
 			for n := range terms {
 				if !p.isMasked(s, n) {
