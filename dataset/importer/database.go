@@ -36,6 +36,8 @@ type database struct {
 
 	hasTexts, hasVectors bool // the tables described and vectors exist
 
+	keepsOrder bool // the rowids of the table actions follow the sources
+
 	options stored // of an import
 	adding  bool   // the sources are added to a data set
 
@@ -53,21 +55,19 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 	}
 	db := &database{pool: pool, conn: conn, dir: dir, headers: map[string]string{}, timeFormat: o.TimeFormat, skipBad: o.SkipBad}
 	db.csv, _ = parseArguments(o.CSV) // checkTexts has refused other texts
+	db.keepsOrder = o.Split == SplitLeaveOneOut
 	settings := []string{
 		"SET autoinstall_known_extensions = false", // an import must not fetch code
 		"SET autoload_known_extensions = false",
 		"SET TimeZone = 'UTC'", // the machine's time zone must not matter
 		"SET temp_directory = " + quoteText(dir),
-		"SET preserve_insertion_order = false", // queries sort where the order matters
-	}
-	if o.Split == SplitLeaveOneOut { // the table actions keeps the order of the sources
-		settings = append(settings, "SET preserve_insertion_order = true")
+		fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder), // else queries sort where the order matters
 	}
 	if o.Memory != "" {
 		settings = append(settings, "SET memory_limit = "+quoteText(o.Memory))
 	}
-	if o.Split == SplitLeaveOneOut && o.SQL != "" {
-		settings = append(settings, "SET threads = 1") // the rows of a join come in the same order
+	if db.keepsOrder {
+		settings = append(settings, "SET threads = 1") // also the rows of a join come in one order
 	} else if o.Threads > 0 {
 		settings = append(settings, fmt.Sprintf("SET threads = %d", o.Threads))
 	}

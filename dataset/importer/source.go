@@ -252,7 +252,7 @@ func (db *database) inFileOrder(ctx context.Context, f func() error) error {
 	if err := db.exec(ctx, "SET preserve_insertion_order = true"); err != nil {
 		return err
 	}
-	defer db.exec(ctx, "SET preserve_insertion_order = false")
+	defer db.exec(ctx, fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder))
 	return f()
 }
 
