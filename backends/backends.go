@@ -46,6 +46,8 @@ type Opener struct {
 	// Relayed is a store that this machine reaches only through others, such as coordinators. It
 	// stands for the store at its URL, and its Close must do nothing. It may be nil.
 	Relayed checkpoints.Store
+	// MoreRelayed has further stores like Relayed.
+	MoreRelayed []checkpoints.Store
 }
 
 // OpenStore opens the store at a path, at file:///PATH or at s3://BUCKET/PREFIX.
@@ -53,8 +55,8 @@ func (o Opener) OpenStore(ctx context.Context, storeURL string) (checkpoints.Sto
 	if storeURL == "" {
 		return nil, exitcode.With(exitcode.Usage, fmt.Errorf("store URL is empty; allowed: %s", storeURLs))
 	}
-	if o.isRelayed(storeURL) {
-		return o.Relayed, nil
+	if relayed := o.findRelayed(storeURL); relayed != nil {
+		return relayed, nil
 	}
 	limit, err := o.findAllowed(storeURL)
 	if err != nil {
@@ -74,8 +76,16 @@ func (o Opener) OpenStore(ctx context.Context, storeURL string) (checkpoints.Sto
 	return store, nil
 }
 
-func (o Opener) isRelayed(storeURL string) bool {
-	return o.Relayed != nil && o.Relayed.URL() == storeURL
+func (o Opener) isRelayed(storeURL string) bool { return o.findRelayed(storeURL) != nil }
+
+// findRelayed returns the relayed store with a URL, or nil.
+func (o Opener) findRelayed(storeURL string) checkpoints.Store {
+	for _, store := range append([]checkpoints.Store{o.Relayed}, o.MoreRelayed...) {
+		if store != nil && store.URL() == storeURL {
+			return store
+		}
+	}
+	return nil
 }
 
 // findAllowed returns the allowed directory that contains a store, which symbolic links must not

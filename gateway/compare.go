@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"maps"
 	"net/http"
 	"net/url"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 )
@@ -129,7 +129,7 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		for i := range jobs {
 			row.Values = append(row.Values, value(i))
 		}
-		row.Differs = differs && differ(row.Values)
+		row.Differs = differs && jobdiff.Differ(row.Values)
 		rows = append(rows, row)
 	}
 	add("state", false, func(i int) string { return jobs[i].State })
@@ -149,15 +149,14 @@ func compareJobs(jobs []api.Job) []comparedRow {
 		}
 		return "–"
 	})
-	for name, values := range findDifferences(jobs) {
-		add(name, strings.HasPrefix(name, "what."), func(i int) string { return printable.Abbreviate(values[i]) })
+	for _, f := range findDifferences(jobs) {
+		add(f.Name, strings.HasPrefix(f.Name, "what."), func(i int) string { return printable.Abbreviate(f.Values[i]) })
 	}
 	return rows
 }
 
-// findDifferences yields the fields in which the specs of jobs differ, by name, each with the
-// values of all jobs.
-func findDifferences(jobs []api.Job) iter.Seq2[string, []string] {
+// findDifferences returns the fields of their specs that tell jobs apart.
+func findDifferences(jobs []api.Job) []jobdiff.Field {
 	byName := map[string][]string{}
 	for i, j := range jobs {
 		fields := map[string]string{}
@@ -170,17 +169,7 @@ func findDifferences(jobs []api.Job) iter.Seq2[string, []string] {
 		}
 	}
 	delete(byName, "") // of a job that ended long ago, and has no spec
-	return func(yield func(string, []string) bool) {
-		for _, name := range slices.Sorted(maps.Keys(byName)) {
-			if values := byName[name]; differ(values) && !yield(name, values) {
-				return
-			}
-		}
-	}
-}
-
-func differ(values []string) bool {
-	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
+	return jobdiff.Select(byName)
 }
 
 // flattenJSON adds the values of an object under their paths: what.optimizer.lr.

@@ -119,28 +119,15 @@ func listColumns(jobs []api.Job) []column {
 			columns[i].cells = append(columns[i].cells, c)
 		}
 	}
-	var filled []column
-	for name, values := range findDifferences(jobs) {
-		switch {
-		case slices.Contains(incidentalFields, name):
-		case !slices.Contains(filledFields, name):
-			columns = append(columns, newFieldColumn(name, values, maxShown))
-		case differ(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" || v == "0" })):
-			filled = append(filled, newFieldColumn(name, values, 10))
+	for _, f := range findDifferences(jobs) {
+		width := maxShown
+		if f.Filled {
+			width = 10
 		}
+		columns = append(columns, newFieldColumn(f.Name, f.Values, width))
 	}
-	return append(columns, filled...)
+	return columns
 }
-
-var (
-	// incidentalFields differ between all jobs, and get no column.
-	incidentalFields = []string{"how.store", "what.program.numerics", "what.program.data_sample"}
-	// filledFields are empty until a job is opened, and mostly hashes. They get the last columns.
-	filledFields = []string{
-		"what.data_digest", "what.start.state", "what.program.examples", "what.program.shuffle",
-		"what.program.files", "what.program.packages",
-	}
-)
 
 // newFieldColumn returns the column of a field of the specs. A cell shows width characters.
 func newFieldColumn(name string, values []string, width int) column {

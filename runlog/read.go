@@ -113,8 +113,29 @@ func parseLine(text []byte) (l Line, ok bool) {
 
 // String returns the line for people, without control characters of a terminal.
 func (l Line) String() string {
+	return l.format(fmt.Sprintf("%s %s %-5s", l.Time.UTC().Format("2006-01-02 15:04:05.000"), l.Worker, l.Level))
+}
+
+// Brief is like String, but leaves out the date, the level INFO, and the fields of most lines.
+func (l Line) Brief() string {
+	head := l.Time.UTC().Format(time.TimeOnly) + " " + string(l.Worker)
+	if l.Level != "INFO" {
+		head += " " + l.Level
+	}
+	common := []string{"job", "generation"}
+	if l.Fields["from"] == "program" {
+		common = append(common, "from", "step")
+	}
+	l.Fields = maps.Clone(l.Fields)
+	for _, name := range common {
+		delete(l.Fields, name)
+	}
+	return l.format(head)
+}
+
+func (l Line) format(head string) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s %s %-5s %s", l.Time.UTC().Format("2006-01-02 15:04:05.000"), printable.Escape(string(l.Worker)), l.Level, printable.Escape(l.Message))
+	text.WriteString(printable.Escape(head + " " + l.Message))
 	for _, name := range slices.SortedFunc(maps.Keys(l.Fields), compareFields) {
 		fmt.Fprintf(&text, " %s=%s", printable.Escape(name), printable.Escape(fmt.Sprint(l.Fields[name])))
 	}

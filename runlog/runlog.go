@@ -21,8 +21,10 @@ import (
 const Dir = "logs"
 
 const (
-	maxBytes = 1 << 20          // of one worker's log
-	storeGap = 10 * time.Second // between two writes of a log that grows
+	maxBytes = 1 << 20 // of one worker's log
+	// The time between two writes of a log that grows. Each write sends the whole log, so the time
+	// grows with its size.
+	minStoreGap, maxStoreGap = 2 * time.Second, 10 * time.Second
 )
 
 // Target is where a log is stored.
@@ -111,12 +113,13 @@ func (l *Log) run() {
 	defer close(l.done)
 	found := false // the lines of an earlier process are known
 	var due <-chan time.Time
+	gap := minStoreGap
 	for ended := false; !ended; {
 		var tried chan struct{}
 		select {
 		case <-l.grown:
 			if due == nil {
-				due = time.After(storeGap)
+				due = time.After(gap)
 			}
 			continue
 		case <-due:
@@ -125,7 +128,12 @@ func (l *Log) run() {
 			ended = true
 		}
 		due = nil
-		if err := l.store(&found); err != nil {
+		err := l.store(&found)
+		l.mu.Lock()
+		gap = max(minStoreGap, maxStoreGap*time.Duration(len(l.lines))/maxBytes)
+		l.mu.Unlock()
+		if err != nil {
+			gap = maxStoreGap
 			l.to.Log.Warn("store log", "error", err)
 			l.wake()
 		}

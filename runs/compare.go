@@ -7,10 +7,12 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/internal/jobdiff"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -56,31 +58,52 @@ func (c *Comparison) Reduce(n int) *Comparison {
 // lossRows is the number of steps at which Print shows the loss.
 const lossRows = 10
 
+// cellWidth is the number of characters that Rows keeps of a field's value: those of a digest.
+const cellWidth = 16
+
 // Print writes the comparison for people: a column for each run.
 func (c *Comparison) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	row := func(name string, cell func(*Summary) string) {
-		fmt.Fprint(t, printable.Escape(name))
-		for _, s := range c.Runs {
-			fmt.Fprint(t, "\t", cell(s))
-		}
-		fmt.Fprintln(t)
+	for _, row := range c.Rows() {
+		fmt.Fprintln(t, strings.Join(row, "\t"))
 	}
-	row("run", func(s *Summary) string { return printable.Escape(s.Run) })
+	return t.Flush()
+}
+
+// Rows returns the table that Print writes. A row has its name, and a cell for each run.
+func (c *Comparison) Rows() (rows [][]string) {
+	addRow := func(name string, cells []string) {
+		row := []string{printable.Escape(name)}
+		for _, cell := range cells {
+			row = append(row, cmp.Or(printable.Escape(cell), "-"))
+		}
+		rows = append(rows, row)
+	}
+	row := func(name string, cell func(*Summary) string) { addRow(name, c.listCells(cell)) }
+	row("run", func(s *Summary) string { return s.Run })
 	row("job digest", func(s *Summary) string { return cmp.Or(s.JobDigest, "-") })
 	row("state digest", func(s *Summary) string { return cmp.Or(s.StateDigest, "-") })
 	row("steps", func(s *Summary) string { return fmt.Sprint(s.Steps) })
 	row("worker hours", func(s *Summary) string { return formatFigure(s.WorkerHours, s.WorkerHours > 0) })
 	for _, name := range c.scores() {
-		row(name, func(s *Summary) string { return s.formatScore(name) })
+		score := func(format func(Estimate) string) []string {
+			return c.listCells(func(s *Summary) string {
+				if e, ok := s.Scores[name]; ok {
+					return format(e)
+				}
+				return ""
+			})
+		}
+		addRow(name, score(func(e Estimate) string { return fmt.Sprintf("%.4f at %d", e.Value, e.Step) }))
+		if intervals := score(Estimate.formatInterval); strings.Join(intervals, "") != "" {
+			addRow("  95 % interval", intervals)
+		}
 	}
-	for _, name := range c.Different {
-		row(name, func(s *Summary) string {
-			if v, ok := s.What[name]; ok {
-				return printable.Escape(printable.Abbreviate(fmt.Sprint(v)))
-			}
-			return "-"
-		})
+	for _, f := range jobdiff.Select(c.listValues()) {
+		for i, v := range f.Values {
+			f.Values[i] = printable.Abbreviate(v)
+		}
+		addRow(f.Name, f.Shorten(cellWidth))
 	}
 	last := ringleader.Step(0)
 	for _, s := range c.Runs {
@@ -90,7 +113,28 @@ func (c *Comparison) Print(w io.Writer) error {
 		step := max(1, (i+1)*last/min(lossRows, last))
 		row(fmt.Sprintf("loss at %d", step), func(s *Summary) string { return formatFigure(lossNear(s.Curve(curves.Loss), step, last)) })
 	}
-	return t.Flush()
+	return rows
+}
+
+func (c *Comparison) listCells(cell func(*Summary) string) (cells []string) {
+	for _, s := range c.Runs {
+		cells = append(cells, cell(s))
+	}
+	return cells
+}
+
+// listValues returns the values of all runs for each field of "what".
+func (c *Comparison) listValues() map[string][]string {
+	values := map[string][]string{}
+	for i, s := range c.Runs {
+		for name, v := range s.What {
+			if values[name] == nil {
+				values[name] = make([]string, len(c.Runs))
+			}
+			values[name][i] = fmt.Sprint(v)
+		}
+	}
+	return values
 }
 
 // scores returns the names of all scores.
@@ -104,15 +148,11 @@ func (c *Comparison) scores() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-func (s *Summary) formatScore(name string) string {
-	e, ok := s.Scores[name]
-	switch {
-	case !ok:
-		return "-"
-	case e.High == 0:
-		return fmt.Sprintf("%.4f at %d", e.Value, e.Step)
+func (e Estimate) formatInterval() string {
+	if e.High == 0 {
+		return ""
 	}
-	return fmt.Sprintf("%.4f (%.4f-%.4f) at %d", e.Value, e.Low, e.High, e.Step)
+	return fmt.Sprintf("%.4f-%.4f", e.Low, e.High)
 }
 
 // lossNear returns the mean loss of the hundredth of the run that ends with a step. Single steps

@@ -29,7 +29,7 @@ func TestCompare(t *testing.T) {
 	}
 	var text bytes.Buffer
 	noError(t, c.Print(&text))
-	for _, want := range []string{`b\x1b[2J`, "recall@10", "0.2500 (0.2000-0.3000) at 2", "0.001", "loss at 1", "loss at 2"} {
+	for _, want := range []string{`b\x1b[2J`, "recall@10", "0.2500 at 2", "0.2000-0.3000", "0.001", "loss at 1", "loss at 2"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("no %q in\n%s", want, text.String())
 		}

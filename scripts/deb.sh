@@ -9,9 +9,9 @@ SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # dpkg-deb gives no file a later ti
 export SOURCE_DATE_EPOCH
 command -v dpkg-shlibdeps >/dev/null || { echo "deb.sh: dpkg-shlibdeps is missing: install dpkg-dev" >&2; exit 1; }
 
-# A version of a Debian package begins with a digit. A commit without a tag sorts before all releases.
-version=${version#v}
-[[ $version == [0-9]*.* ]] || version=0~$(git log -1 --format=%cd --date=format:%Y%m%d%H%M%S).$version
+# The commits of a number sort by date, after earlier numbers and before its tag. Versions 0.1 to 0.4 were 0~DATE.COMMIT.
+number=$(<cmd/ringleader/VERSION) version=${version#v}
+[[ $version == "$number" || $version == "$number"[.+-]* ]] || version=$number~$(git log -1 --format=%cd --date=format:%Y%m%d%H%M%S).$version
 version=${version//-/+} # a hyphen would begin Debian's own revision
 
 work=$(mktemp -d)

@@ -6,7 +6,8 @@ set -euo pipefail
 program=$(realpath "$1") version=$2 out=$(realpath "$3")
 cd "$(dirname "$0")/.."
 
-name=ringleader_${version#v}_linux_$(dpkg --print-architecture)
+number=$("$program" version | awk 'NR == 1 { print $2 }')
+name=ringleader_${number}_linux_$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 install -D -m 755 "$program" "$work/$name/ringleader"

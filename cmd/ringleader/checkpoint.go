@@ -17,13 +17,7 @@ import (
 )
 
 func newCheckpoint() *cobra.Command {
-	return newGroup("checkpoint", "List, check, export and import checkpoints", `
-URL names a run or one of its checkpoints. A run is the directory of "ringleader
-local", or the store of a job: a path, file:///PATH, or s3://BUCKET/PREFIX. The id or
-key of a job stands for its store, also in ID/step-00000300-1234abcd. If this machine
-cannot read the store of your job, the coordinators read it for you.
-
-For a run, the commands use the newest good checkpoint.`,
+	return newGroup("checkpoint", "List, check, export and import checkpoints", aboutRuns,
 		"  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint verify s3://bucket/run",
 		checkpointList(), checkpointChooseTerms(), checkpointShow(), checkpointVerify(), checkpointDigest(), checkpointExport(),
 		checkpointImport())
@@ -32,7 +26,7 @@ For a run, the commands use the newest good checkpoint.`,
 func checkpointList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "list URL", Short: "List the checkpoints of a run",
+		Use: "list RUN", Short: "List the checkpoints of a run",
 		Example: "  ringleader checkpoint list demo-run/faulted\n  ringleader checkpoint list s3://bucket/run --json",
 	}
 	addRunE(cmd, func(cmd *cobra.Command, run foundRun) error {
@@ -58,10 +52,11 @@ func checkpointList() *cobra.Command {
 func addRunE(cmd *cobra.Command, do func(*cobra.Command, foundRun) error) *cobra.Command {
 	var cluster clusterFlags
 	cluster.registerFlags(cmd)
+	cmd.ValidArgsFunction = completeRun(&cluster)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		coordinators := cluster.connect()
 		defer coordinators.close()
-		run, err := coordinators.findRun(cmd.Context(), args[0])
+		run, err := coordinators.findExistingRun(cmd.Context(), args[0])
 		if err != nil {
 			return err
 		}
@@ -83,7 +78,7 @@ func withNewest(do func(*cobra.Command, foundRun) error) func(*cobra.Command, fo
 
 func checkpointShow() *cobra.Command {
 	return addRunE(&cobra.Command{
-		Use: "show URL", Short: "Show the state, the files and the tensors of a checkpoint",
+		Use: "show RUN", Short: "Show the state, the files and the tensors of a checkpoint",
 		Example: "  ringleader checkpoint show demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.LoadCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
@@ -122,7 +117,7 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 func checkpointVerify() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "verify URL", Short: "Read a checkpoint, and compare each file with the manifest's hash",
+		Use: "verify RUN", Short: "Read a checkpoint, and compare each file with the manifest's hash",
 		Long: "If a checkpoint is damaged, the exit code is 3.",
 		Example: "  ringleader checkpoint verify s3://bucket/run/step-00000300-1234abcd\n" +
 			"  ringleader checkpoint verify s3://bucket/run --all",
@@ -141,7 +136,7 @@ func checkpointVerify() *cobra.Command {
 
 func checkpointDigest() *cobra.Command {
 	return addRunE(&cobra.Command{
-		Use: "digest URL", Short: "Compute and print the state digest of a checkpoint",
+		Use: "digest RUN", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
@@ -156,7 +151,7 @@ func checkpointDigest() *cobra.Command {
 func checkpointExport() *cobra.Command {
 	var out, dir string
 	cmd := &cobra.Command{
-		Use: "export URL", Short: "Write the model of a checkpoint to a safetensors file or a directory",
+		Use: "export RUN", Short: "Write the model of a checkpoint to a safetensors file or a directory",
 		Long: `
 The file has all tensors of the model under their names, the frozen ones too.
 
@@ -206,7 +201,7 @@ lists them. It may also have the other tensors of a program's model.
 
 The checkpoint is at step 0. A job that resumes from it trains all of its steps.`,
 		Example: "  ringleader checkpoint import model.safetensors --job job.yaml --out s3://bucket/start\n" +
-			"  ringleader local --job job.yaml --dir run --resume s3://bucket/start",
+			"  ringleader local job.yaml --dir run --resume s3://bucket/start",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec, m, err := opener.LoadJob(cmd.Context(), jobFile, set)
 			if err != nil {

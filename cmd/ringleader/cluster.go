@@ -33,7 +33,10 @@ func (f *clusterFlags) registerFlags(cmd *cobra.Command) {
 	if set := trimList(strings.Split(os.Getenv("RINGLEADER_COORDINATORS"), ",")); len(set) > 0 {
 		addresses = set
 	}
-	cmd.Flags().StringSliceVar(&f.coordinators, "coordinators", addresses, "HOST:PORT,...: coordinators; $RINGLEADER_COORDINATORS sets the default")
+	f.coordinators = addresses
+	if cmd.Flags().Lookup("coordinators") == nil { // that of local is a count
+		cmd.Flags().StringSliceVar(&f.coordinators, "coordinators", addresses, "HOST:PORT,...: coordinators; $RINGLEADER_COORDINATORS sets the default")
+	}
 	f.registerToken(cmd)
 }
 
@@ -154,6 +157,16 @@ func completeID(cluster *clusterFlags, list listFunc) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return ids, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// completeRun completes an argument with the ids of jobs, or else with paths.
+func completeRun(cluster *clusterFlags) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if strings.HasPrefix(begun, "job-") {
+			return completeID(cluster, listJobIDs)(cmd, args, begun)
+		}
+		return nil, cobra.ShellCompDirectiveDefault
 	}
 }
 

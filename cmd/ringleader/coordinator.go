@@ -65,7 +65,7 @@ func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	f.StringVar(&c.Bind, "bind", c.Bind, "HOST:PORT: address to listen on")
 	f.StringVar(&c.Advertise, "advertise", "", "HOST:PORT: address at which others reach this coordinator (default: --bind)")
 	f.StringSliceVar(&c.Peers, "peers", nil, "HOST:PORT,...: all coordinators of a new cluster, including this one (default: this one alone)")
-	f.StringVar(&c.Stores, "stores", "", "URL: place for the stores of jobs without how.store, as in s3://bucket/jobs; choose the same for all coordinators")
+	f.StringVar(&c.Stores, "stores", "", "URL: place for the stores of jobs without how.store, as in s3://bucket/jobs; the same for all coordinators. It is a security boundary: only below it are jobs kept from reading the stores of other people")
 	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; choose the same for all coordinators (default: never)")
 	f.BoolVar(&c.join, "join", false, "join a running cluster; --peers names some of its members")
 	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: silence of the leader after which the others elect a new one; choose more for slow networks")

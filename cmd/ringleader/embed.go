@@ -26,9 +26,9 @@ embeddings.json in --out to name that directory. Readers begin with this file.
 Users without a new action keep their earlier embedding, so that a daily run is
 fast. An interrupted run continues when the same command runs again. In both cases
 the files have the same bytes as after an uninterrupted run with --full.`,
-		Example: "  ringleader embed --checkpoint run --data shop --out vectors\n" +
-			"  ringleader embed --checkpoint run --data shop --out s3://bucket/vectors --as-of 2026-03-01\n" +
-			"  ringleader embed --checkpoint new-run --data shop --out vectors --full",
+		Example: "  ringleader embed run --data shop --out vectors\n" +
+			"  ringleader embed run --data shop --out s3://bucket/vectors --as-of 2026-03-01\n" +
+			"  ringleader embed new-run --data shop --out vectors --full",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			show := newDisplay(cmd.ErrOrStderr())
 			report, err := runs.Embed(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,6 +73,8 @@ type foundRun struct {
 	url    string
 	opener backends.Opener // reads it, if need be through the coordinators
 	job    *rpcpb.JobInfo  // nil unless the argument names a job
+	// missing is an error if the name is neither a job's nor that of a path on this machine.
+	missing error
 }
 
 // findNewest returns the URL that stands for the run's newest checkpoint. That of a job is the one
@@ -91,20 +94,28 @@ func (r foundRun) findNewest() (string, error) {
 // isRelayed reports whether this machine reads the run through the coordinators.
 func (r foundRun) isRelayed() bool { return r.opener.Relayed != nil }
 
-var jobID = regexp.MustCompile(`^job-[a-z0-9]+$`)
+var (
+	jobID     = regexp.MustCompile(`^job-[a-z0-9]+$`)
+	fullJobID = regexp.MustCompile(`^job-[a-z0-9]{10}$`) // as the coordinators make it
+)
 
-// keyLimit bounds the search for a job whose key could also be a directory that does not exist.
-const keyLimit = 3 * time.Second
+// How long a command looks for a job whose key could also be a directory: if the directory does not
+// exist, and if it does. Commands on local runs wait that long while the coordinators are away.
+const (
+	keyLimit    = 3 * time.Second
+	shadowLimit = 300 * time.Millisecond
+)
 
-// findRun finds the store of a job if name is its id or key, which the directory of a checkpoint
-// may follow. A directory of that name comes first.
+// findRun finds the run with a name. That is a URL, a path, or the id or key of a job, which the
+// directory of a checkpoint may follow. A path comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
 	run := foundRun{url: name, opener: opener}
-	if _, missing := os.Stat(name); missing == nil || name == "" || place.IsAbsolute(name) {
+	if name == "" || place.IsAbsolute(name) {
 		return run, nil
 	}
 	name, dir := client.SplitName(name)
 	if _, missing := os.Stat(name); missing == nil {
+		c.noteShadowedJob(ctx, name)
 		return run, nil
 	}
 	search := ctx
@@ -116,16 +127,39 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	j, err := c.getJob(search, name)
 	ambiguous := status.Code(err) == codes.InvalidArgument // several people have the key
 	if err != nil && !jobID.MatchString(name) && !ambiguous {
-		if status.Code(err) != codes.NotFound && !errors.Is(err, fs.ErrNotExist) { // no token
+		asked := "no job has this id or key"
+		if errors.Is(err, fs.ErrNotExist) {
+			asked = "no token is there to ask for a job (--token-file)"
+		} else if status.Code(err) != codes.NotFound {
+			asked = "the coordinators cannot be asked for a job"
 			printNotes(stderr, []string{printable.Escape(fmt.Sprintf("%s may be the key of a job, and the coordinators cannot be asked: %v", name, err))})
 		}
-		return run, nil // the caller reports the missing directory
+		run.missing = exitcode.With(exitcode.Input, fmt.Errorf("run %s: %s, and no folder has this name", name, asked))
+		return run, nil // a worker may have the directory
 	} else if err != nil {
 		return run, err
 	}
 	run, err = c.reachStore(ctx, j)
 	run.url += dir
 	return run, err
+}
+
+// findExistingRun is findRun for a command that reads the run on this machine.
+func (c *connection) findExistingRun(ctx context.Context, name string) (foundRun, error) {
+	run, err := c.findRun(ctx, name)
+	return run, cmp.Or(err, run.missing)
+}
+
+// noteShadowedJob says so if a job has the name of a directory. A name with a slash is a path.
+func (c *connection) noteShadowedJob(ctx context.Context, name string) {
+	if strings.Contains(name, "/") || name == "." {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shadowLimit)
+	defer cancel()
+	if j, err := c.getJob(ctx, name); err == nil {
+		printNotes(stderr, []string{printable.Escape(fmt.Sprintf("using the folder ./%s; the job with this key is %s", name, j.Id))})
+	}
 }
 
 // findJobRun is findRun for the id of a job. It looks for no directory of that name.

@@ -12,18 +12,14 @@ func addSetFlag(cmd *cobra.Command, set *[]string) {
 	cmd.Flags().StringArrayVar(set, "set", nil, "FIELD=VALUE: change a field of the job, for example what.optimizer.lr=0.001 (repeatable)")
 }
 
-func addJSONFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVar(file, "json", "", "FILE: write the report as JSON to this file; - is standard output")
-}
-
 func addResumeFlags(cmd *cobra.Command, resume *string, fork *bool) {
-	cmd.Flags().StringVar(resume, "resume", "", "URL: continue from this checkpoint, or from the newest good checkpoint of this run")
+	cmd.Flags().StringVar(resume, "resume", "", "RUN: continue from this run or checkpoint")
 	cmd.Flags().BoolVar(fork, "fork", false, "allow --resume from a job with another \"what\"")
 }
 
 func addCheckpointFlags(cmd *cobra.Command, checkpoint, data *string) {
-	cmd.Flags().StringVar(checkpoint, "checkpoint", "", "URL: a checkpoint, or a run, whose newest good checkpoint is used (required)")
 	cmd.Flags().StringVar(data, "data", "", "URL: data set (required)")
+	addArgumentFlag(cmd, checkpoint, runValue, "checkpoint")
 }
 
 // addDeviceFlags adds the flags that select a device.

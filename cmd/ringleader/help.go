@@ -1,15 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/ringleader-dev/ringleader/lab/chaos"
 )
@@ -29,16 +28,23 @@ func faultsTopic() *cobra.Command {
 	return &cobra.Command{
 		Use: "faults", Short: "Faults that local and demo inject",
 		Long:    "Each --fault is one of these:\n\n" + chaos.Help(),
-		Example: "  ringleader local --job job.yaml --dir run --workers 3 --fault kill:worker:1@20",
+		Example: "  ringleader local job.yaml --dir run --workers 3 --fault kill:worker:1@20",
 	}
 }
 
 // printHelp prints the help of a command. Unlike cobra's help, it wraps the descriptions of flags.
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%s.\n", cmd.Short)
-	if cmd.Long != "" {
-		fmt.Fprintf(w, "\n%s\n", strings.TrimSpace(cmd.Long))
+	fmt.Fprintln(w, wrapText(cmd.Short+".", helpWidth(w), ""))
+	paragraphs := splitParagraphs(cmd.Long)
+	if takesRuns(cmd) && !slices.Contains(paragraphs, aboutRuns) {
+		paragraphs = append(paragraphs, aboutRuns)
+	}
+	for _, p := range paragraphs {
+		if !isPreformatted(p) {
+			p = wrapText(p, helpWidth(w), "")
+		}
+		fmt.Fprintf(w, "\n%s\n", p)
 	}
 	if cmd.Runnable() { // and no topic
 		fmt.Fprint(w, "\nUsage:\n")
@@ -115,7 +121,7 @@ func printCommands(w io.Writer, cmd *cobra.Command) {
 		title := "\n" + group.Title + ":\n"
 		for _, sub := range cmd.Commands() {
 			if sub.IsAvailableCommand() && sub.GroupID == group.ID {
-				fmt.Fprintf(w, "%s  %-12s %s\n", title, sub.Name(), sub.Short)
+				fmt.Fprintf(w, "%s  %-12s %s\n", title, sub.Name(), wrapText(sub.Short, helpWidth(w), strings.Repeat(" ", 15)))
 				title = ""
 			}
 		}
@@ -128,6 +134,9 @@ func printCommands(w io.Writer, cmd *cobra.Command) {
 func prepareFlags(flags *pflag.FlagSet) {
 	flags.SortFlags = false
 	flags.VisitAll(func(f *pflag.Flag) {
+		if _, done := f.Value.(*namedValue); done {
+			return
+		}
 		if strings.Contains(f.Usage, "(required)") {
 			f.Annotations = map[string][]string{cobra.BashCompOneRequiredFlag: {"true"}}
 		}
@@ -179,10 +188,29 @@ const maxHelpWidth = 100
 
 // helpWidth returns the width of the terminal, at most maxHelpWidth.
 func helpWidth(w io.Writer) int {
-	if f, ok := w.(*os.File); ok {
-		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
-			return min(width, maxHelpWidth)
+	return min(cmp.Or(terminalWidth(w), maxHelpWidth), maxHelpWidth)
+}
+
+// splitParagraphs returns the paragraphs of a command's description.
+func splitParagraphs(text string) []string {
+	if text = strings.Trim(text, "\n"); text == "" {
+		return nil
+	}
+	return strings.Split(text, "\n\n")
+}
+
+// isPreformatted reports whether a paragraph has an indented line, as lists and tables do.
+func isPreformatted(paragraph string) bool { return strings.Contains("\n"+paragraph, "\n ") }
+
+// wrapText breaks a text into lines. The caller has written as much as indent into the first one.
+func wrapText(text string, width int, indent string) string {
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(indent+lines[last]+word) < width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
 		}
 	}
-	return maxHelpWidth
+	return strings.Join(lines, "\n"+indent)
 }

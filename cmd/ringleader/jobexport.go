@@ -24,8 +24,7 @@ func jobExport() *cobra.Command {
 	var points int
 	cmd := &cobra.Command{
 		Use: "export RUN", Short: "Copy the curves and settings of a run to a tracking server of MLflow",
-		Long: aboutRuns + `
-
+		Long: `
 The command can be repeated, also after an error: it continues with the same run of
 the server. $MLFLOW_TRACKING_TOKEN, or $MLFLOW_TRACKING_USERNAME and
 $MLFLOW_TRACKING_PASSWORD, are sent to the server.`,

@@ -2,32 +2,37 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
 )
 
 func jobLogs() *cobra.Command {
 	var cluster clusterFlags
 	var only string
-	var follow bool
+	var follow, asJSON bool
 	cmd := &cobra.Command{
 		Use: "logs RUN", Short: "Show what the workers of a job have logged",
-		Long: aboutRuns + `
-
-Each worker keeps its newest MiB in the store of the job, and adds new lines within
-10 seconds.`,
+		Long: `
+Each worker keeps its newest MiB in the store of the job. It adds new lines within 2
+seconds, or within 10 once its log is large. A terminal gets short lines, without date,
+job and generation. With --follow, the job's step and loss go to standard error.`,
 		Example: "  ringleader job logs job-abcdefghij --follow\n  ringleader job logs s3://bucket/run --worker w-1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			coordinators := cluster.connect()
 			defer coordinators.close()
-			run, err := coordinators.findRun(cmd.Context(), args[0])
+			run, err := coordinators.findExistingRun(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -38,13 +43,14 @@ Each worker keeps its newest MiB in the store of the job, and adds new lines wit
 			defer store.Close()
 			var hasEnded func() (bool, error)
 			if follow {
-				hasEnded = func() (bool, error) { return run.job != nil && coordinators.hasEnded(cmd.Context(), run.job.Id), nil }
+				hasEnded = coordinators.followJob(cmd.Context(), run.job, cmd.ErrOrStderr())
 			}
+			printLine := chooseLineFormat(cmd.OutOrStdout(), asJSON)
 			reader := runlog.Reader{Only: ringleader.WorkerID(only)}
 			readNew := func() ([]runlog.Line, error) { return reader.ReadNew(cmd.Context(), store) }
 			err = runlog.Follow(cmd.Context(), readNew, hasEnded, func(lines []runlog.Line) error {
 				for _, l := range lines {
-					if _, err := fmt.Fprintln(cmd.OutOrStdout(), l); err != nil {
+					if err := printLine(l); err != nil {
 						return err
 					}
 				}
@@ -61,13 +67,47 @@ Each worker keeps its newest MiB in the store of the job, and adds new lines wit
 	}
 	cmd.Flags().StringVar(&only, "worker", "", "NAME: lines of this worker only")
 	cmd.Flags().BoolVar(&follow, "follow", false, "show new lines until the job ends, or until Ctrl-C if RUN is no job")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print each line as JSON")
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd
 }
 
-// hasEnded reports whether the coordinators say that the job has ended.
-func (c *connection) hasEnded(ctx context.Context, id string) bool {
-	j, err := c.getJob(ctx, id)
-	return err == nil && j.EndedMs != 0 // without coordinators, the next look tries again
+// chooseLineFormat returns a function that prints a line of a log.
+func chooseLineFormat(w io.Writer, asJSON bool) func(runlog.Line) error {
+	format := runlog.Line.String
+	if terminalWidth(w) > 0 {
+		format = runlog.Line.Brief
+	}
+	return func(l runlog.Line) error {
+		if asJSON {
+			return json.NewEncoder(w).Encode(map[string]any{"time": l.Time.UTC(), "worker": l.Worker, "level": l.Level, "message": l.Message, "fields": l.Fields})
+		}
+		_, err := fmt.Fprintln(w, format(l))
+		return err
+	}
+}
+
+// progressGap is the least time between two lines with the progress of a followed job.
+const progressGap = 5 * time.Second
+
+// followJob returns a function that reports whether a job has ended, and writes its progress to w.
+// The job is nil for a run without one, which never ends.
+func (c *connection) followJob(ctx context.Context, followed *rpcpb.JobInfo, w io.Writer) func() (bool, error) {
+	var shownStep int64
+	var shownAt time.Time
+	return func() (bool, error) {
+		if followed == nil {
+			return false, nil
+		}
+		j, err := c.getJob(ctx, followed.Id)
+		if err != nil {
+			return false, nil // without coordinators, the next look tries again
+		}
+		if p := j.Progress; p != nil && p.Step != shownStep && (j.EndedMs != 0 || time.Since(shownAt) >= progressGap) {
+			shownStep, shownAt = p.Step, time.Now()
+			fmt.Fprintf(w, "step %s, loss %.4g\n", formatStep(api.DescribeJob(j), " of "), p.Loss)
+		}
+		return j.EndedMs != 0, nil
+	}
 }

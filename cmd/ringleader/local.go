@@ -17,7 +17,7 @@ type localFlags struct {
 	cluster.Options
 	jobFile string
 	set     []string
-	start   []string
+	start   string
 	faults  []string
 	stopAt  int64
 	json    string
@@ -29,7 +29,7 @@ func newLocal() *cobra.Command {
 		Use:   "local",
 		Short: "Run a job on coordinators and workers that the command starts",
 		Long: `
-All processes run on this machine and end with the job. The directory of the run
+FILE is the job file. All processes run on this machine and end with the job. The directory of the run
 then has:
 
   store/        checkpoints, and curves for TensorBoard, unless the job has a
@@ -40,12 +40,14 @@ then has:
   state         running, succeeded, failed or cancelled
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
-"ringleader help faults" lists the faults.`,
-		Example: "  ringleader local --job examples/retail.yaml --dir run --workers 3\n" +
-			"  ringleader local --job examples/retail.yaml --dir run --workers 3 --fault kill:worker:1@20\n" +
-			"  ringleader local --job examples/retail.yaml --dir half --workers 3 --stop-at 30\n" +
-			"  ringleader local --job examples/retail.yaml --dir rest --workers 2 --resume half\n" +
-			"  ringleader local --job daily.yaml --dir run-0302 --set what.data=shop-0302 --start-from run-0301",
+"ringleader help faults" lists the faults.
+
+If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
+		Example: "  ringleader local examples/retail.yaml --dir run --workers 3\n" +
+			"  ringleader local examples/retail.yaml --dir run --workers 3 --fault kill:worker:1@20\n" +
+			"  ringleader local examples/retail.yaml --dir half --workers 3 --stop-at 30\n" +
+			"  ringleader local examples/retail.yaml --dir rest --workers 2 --resume half\n" +
+			"  ringleader local daily.yaml --dir run-0302 --set what.data=shop-0302 --start-from run-0301",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := l.runJob(cmd.Context(), newDisplay(cmd.ErrOrStderr()))
 			if err == nil && l.json != "-" {
@@ -55,17 +57,17 @@ then has:
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&l.jobFile, "job", "", "FILE: job file (required)")
 	f.StringVar(&l.Dir, "dir", "", "DIR: directory of the run (required): a new or empty one, or the one that --resume names")
 	f.IntVar(&l.Workers, "workers", 1, "N: workers to start")
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
 	addSetFlag(cmd, &l.set)
-	addStartFlag(cmd, &l.start)
+	f.StringVar(&l.start, "start-from", "", startUsage)
 	f.Int64Var(&l.stopAt, "stop-at", 0, "STEP: stop after this step, with a checkpoint")
 	addResumeFlags(cmd, &l.Resume, &l.Fork)
 	f.StringArrayVar(&l.faults, "fault", nil, "FAULT: inject a fault, such as kill:worker:1@20 (repeatable)")
 	addJSONFlag(cmd, &l.json)
+	addArgumentFlag(cmd, &l.jobFile, "FILE", "job")
 	return cmd
 }
 
@@ -73,9 +75,18 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt < 0 {
 		return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--stop-at %d: allowed: at least 1", l.stopAt))
 	}
+	if len(opener.MoreRelayed) > 0 {
+		return cluster.NewReport(), exitcode.With(exitcode.Input, fmt.Errorf(
+			"the workers of this machine cannot read %s; want access to that store, or `ringleader job submit`", opener.MoreRelayed[0].URL()))
+	}
+	if l.start != "" {
+		if err := appendStart(&l.set, l.start); err != nil {
+			return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--start-from: %w", err))
+		}
+	}
 	resuming := opener
 	resuming.Resumed = l.Resume
-	spec, m, err := resuming.LoadJob(ctx, l.jobFile, append(l.set, l.start...))
+	spec, m, err := resuming.LoadJob(ctx, l.jobFile, l.set)
 	if err != nil {
 		return cluster.NewReport(), err
 	}

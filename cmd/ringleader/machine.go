@@ -1,9 +1,12 @@
 package main
 
 import (
+	_ "embed"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,18 +14,31 @@ import (
 	"github.com/ringleader-dev/ringleader/device/cuda"
 )
 
-// version is set by the linker, or else by main from the build's information.
+// versionNumber is the only source of the number, also for packages.
+//
+//go:embed VERSION
+var versionNumber string
+
+// version names this build. The linker may set it to what git describes, and main completes it.
 var version = unknownVersion
 
 const unknownVersion = "dev"
 
-// chooseVersion returns the linker's version if there is one. go install MODULE@VERSION sets none,
-// and records the version of the module instead.
+// pseudoVersion matches the beginning of the version that Go gives to a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`^.*[-.]\d{14}-`)
+
+// chooseVersion returns the number of the version, and after a plus the commit, unless that has the
+// number as its tag. Two builds must differ here: the leader checks workers of another version.
+// go install MODULE@VERSION sets nothing in the linker, and records the module's version instead.
 func chooseVersion(linked string, build *debug.BuildInfo) string {
-	if linked != unknownVersion || build == nil || build.Main.Version == "" || build.Main.Version == "(devel)" {
-		return linked
+	if linked == unknownVersion && build != nil && build.Main.Version != "" && build.Main.Version != "(devel)" {
+		linked = pseudoVersion.ReplaceAllString(build.Main.Version, "")
 	}
-	return build.Main.Version
+	number, tag := strings.TrimSpace(versionNumber), strings.TrimPrefix(linked, "v")
+	if rest, ok := strings.CutPrefix(tag, number); ok && (rest == "" || strings.ContainsAny(rest[:1], ".+-")) {
+		return tag
+	}
+	return number + "+" + linked
 }
 
 func newVersion() *cobra.Command {
@@ -30,6 +46,8 @@ func newVersion() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version and the CPU's numerics class",
 		Long: `
+The version is a number, and after a plus the commit of the build.
+
 Jobs give the same bits on all machines of one numerics class. "ringleader
 worker --isa" puts different CPUs into one class.`,
 		Example: "  ringleader version",

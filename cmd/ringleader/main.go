@@ -47,7 +47,7 @@ func run(args []string) int {
 	// No text of a user or of another machine may give orders to the terminal.
 	root.SetOut(&printable.Writer{To: os.Stdout})
 	root.SetErr(&printable.Writer{To: stderr})
-	root.SetArgs(args)
+	root.SetArgs(joinJSONFile(root, args))
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return exitcode.OK
@@ -118,7 +118,7 @@ func newRoot() *cobra.Command {
 	root := newGroup("ringleader", "Train neural networks on an elastic gang of workers", `
 The bits of the result depend on the job, never on the cluster: they are the same
 on any number of workers, through failures, joins and restarts.`,
-		"  ringleader demo\n  ringleader local --job job.yaml --dir run --workers 2\n  ringleader job submit job.yaml --wait")
+		"  ringleader demo\n  ringleader local job.yaml --dir run --workers 2\n  ringleader job submit job.yaml --wait")
 	cobra.EnableCommandSorting = false // the help lists commands in the order of their definition
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetHelpFunc(printHelp)
@@ -144,10 +144,13 @@ on any number of workers, through failures, joins and restarts.`,
 }
 
 // prepareCommands applies the rules of all commands: the usage says how many arguments a command
-// takes, wrong arguments exit like wrong flags, and the help explains the values of flags.
+// takes, wrong arguments exit like wrong flags, the help explains the values of flags, and --json
+// and RUN mean the same everywhere.
 func prepareCommands(cmd *cobra.Command) {
-	cmd.Flags().BoolP("help", "h", false, "show this help")
 	prepareFlags(cmd.Flags())
+	prepareJSON(cmd)
+	prepareRuns(cmd)
+	cmd.Flags().BoolP("help", "h", false, "show this help")
 	cmd.DisableFlagsInUseLine = !hasFlags(cmd)
 	check := cmd.Args
 	if check == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,7 +25,13 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// With the user's token, a command that looks for a run would call the user's cluster.
+	if err := os.Setenv("RINGLEADER_TOKEN_FILE", "/nonexistent/token"); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -38,7 +45,7 @@ func command(t *testing.T, args ...string) (output string, err error) {
 	t.Helper()
 	var out strings.Builder
 	root := newRoot()
-	root.SetArgs(args)
+	root.SetArgs(joinJSONFile(root, args))
 	root.SetOut(&out)
 	root.SetErr(&out)
 	err = root.ExecuteContext(t.Context())

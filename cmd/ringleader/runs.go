@@ -3,19 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/gateway"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/runs"
 )
-
-// aboutRuns explains the argument RUN.
-const aboutRuns = `
-RUN is the directory of "ringleader local", the store of a job (a path, file:///PATH
-or s3://BUCKET/PREFIX), or the id or key of a job. If this machine cannot read the
-store of your job, the coordinators read it for you.`
 
 func newRuns() *cobra.Command {
 	return newGroup("runs", "Compare runs", aboutRuns, "  ringleader runs compare run-a run-b", runsCompare())
@@ -23,21 +20,38 @@ func newRuns() *cobra.Command {
 
 func runsCompare() *cobra.Command {
 	var cluster clusterFlags
-	var jsonFile string
+	var jsonFile, sweep, owner string
 	var points int
 	cmd := &cobra.Command{
-		Use: "compare RUN...", Short: "Show the curves, the scores, the cost and the differences of runs side by side",
-		Long: aboutRuns + `
+		Use: "compare RUN...", Short: "Show runs side by side, or rank the jobs of a sweep",
+		Long: `
+The columns have the scores, the cost, the settings that differ, and the loss. Worker
+hours are the time of all steps, each times its workers. The loss is a mean over a
+hundredth of the run. The JSON also has the curves.
 
-Worker hours are the time of all steps, each times its workers. The loss is a mean
-over a hundredth of the run.`,
-		Example: "  ringleader runs compare run-a run-b\n  ringleader runs compare s3://bucket/run job-abcdefghij --json -",
+With --sweep, each job is a row. The best value of the jobs' metric ranks them, or
+else the loss of their last step.`,
+		Example: "  ringleader runs compare run-a run-b\n  ringleader runs compare s3://bucket/run job-abcdefghij --json\n" +
+			"  ringleader runs compare --sweep tune",
+		Args: func(_ *cobra.Command, args []string) error {
+			if (len(args) == 0) == (sweep == "") || owner != "" && sweep == "" {
+				return errors.New("want either runs, or --sweep and perhaps --owner")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPoints(points); err != nil {
 				return err
 			}
 			coordinators := cluster.connect()
 			defer coordinators.close()
+			if sweep != "" {
+				jobs, err := coordinators.getSweep(cmd.Context(), sweep, owner)
+				if err != nil {
+					return err
+				}
+				return writeResult(cmd, jsonFile, gateway.RankJobs(api.DescribeJobs(jobs)), func(w io.Writer) error { return printSweep(w, jobs) })
+			}
 			var list []*runs.Summary
 			for _, arg := range args {
 				s, err := summarizeRun(cmd, coordinators, arg)
@@ -47,9 +61,11 @@ over a hundredth of the run.`,
 				list = append(list, s)
 			}
 			c := runs.Compare(list)
-			return writeResult(cmd, jsonFile, c.Reduce(points), c.Print)
+			return writeResult(cmd, jsonFile, c.Reduce(points), func(w io.Writer) error { return printFolded(w, c.Rows(), terminalWidth(w)) })
 		},
 	}
+	cmd.Flags().StringVar(&sweep, "sweep", "", "KEY: rank the jobs of the sweep with this key, in the place of RUNs")
+	cmd.Flags().StringVar(&owner, "owner", "", "NAME: whose sweep it is, if several people have its key")
 	addJSONFlag(cmd, &jsonFile)
 	addPointsFlag(cmd, &points, 1000)
 	cluster.registerFlags(cmd)
@@ -69,7 +85,7 @@ func checkPoints(points int) error {
 
 // summarizeRun reads the run that an argument names.
 func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*runs.Summary, error) {
-	found, err := coordinators.findRun(cmd.Context(), run)
+	found, err := coordinators.findExistingRun(cmd.Context(), run)
 	if err != nil {
 		return nil, err
 	}

@@ -15,30 +15,30 @@ func newServe() *cobra.Command {
 		Use:   "serve",
 		Short: "Recommend items over HTTP and gRPC, with a page to try the model",
 		Long: `
-The server embeds a user's actions when a request comes in, and ranks all items. It
+With the model of RUN, the server embeds a user's actions when a request comes in, and ranks all items. It
 reads the past of users from --data. A request can add newer actions.
 
 With --ranker, a ranking model sorts the items that the first model finds, or the
-candidates of the request. Without --checkpoint, each request must have candidates.
+candidates of the request. Without RUN, each request must have candidates.
 
-When a run has a newer checkpoint, the server switches to it. --data, --checkpoint and
+When a run has a newer checkpoint, the server switches to it. --data, RUN and
 --ranker may be symbolic links, or files with a path or URL: when they change, the
 server switches data and models together. No request is lost.
 
 Other machines can reach the server only with --tls-cert, --tls-key and
 --password-file.`,
-		Example: "  ringleader serve --checkpoint demo-run/faulted --data demo-run/data\n" +
+		Example: "  ringleader serve demo-run/faulted --data demo-run/data\n" +
 			`  curl -d '{"user": "1", "count": 5, "explain": true}' http://127.0.0.1:7700/v1/recommend` + "\n" +
 			"  ringleader serve --ranker ranking-run --data shop   # sorts the candidates of requests",
+		Annotations: map[string]string{followsRuns: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ready := func(url string) { fmt.Fprintf(cmd.OutOrStdout(), "The server is ready. Open %s in a browser.\n", url) }
 			return runs.Serve(cmd.Context(), opener, o, newDaemonLog(), ready, cmd.ErrOrStderr())
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Checkpoint, "checkpoint", "", "URL: a checkpoint, or a run, whose newest good checkpoint is used; it finds the items")
 	f.StringVar(&o.Data, "data", "", "URL: data set (required)")
-	f.StringVar(&o.Ranker, "ranker", "", "URL: checkpoint or run of a ranking model (what.task: rank), which sorts the found items")
+	f.StringVar(&o.Ranker, "ranker", "", "RUN: a ranking model (what.task: rank), which sorts the found items")
 	f.StringVar(&o.RankBy, "rank-by", "", "LABEL=WEIGHT,...: the ranker's score is the sum of the labels' probabilities with these weights (default: the first label of the data set)")
 	f.StringVar(&o.Listen, "listen", "127.0.0.1:7700", "HOST:PORT: address of the server")
 	f.StringVar(&o.AsOf, "as-of", "end", "TIME: use actions of --data up to this time: end (of the data set), cut, a date, or a time (UTC, RFC 3339 or unix seconds)")
@@ -53,6 +53,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Password, "password-file", "", "FILE: a password that clients must send (HTTP basic authentication)")
 	addDeviceFlags(cmd, &o.Device)
 	addLogFormat(cmd)
+	addArgumentFlag(cmd, &o.Checkpoint, "[RUN]", "checkpoint")
 	f.StringVar(&o.Placement, "placement", "device", "PART: part of a user's embedding that the CPU computes beside a GPU: device (nothing), lookup, projection, mixed (all but the transformer and the towers)")
 	f.IntVar(&o.Device.Lanes, "lanes", 0,
 		"N: groups of requests to answer at the same time (default: one for each CPU; 1 on a GPU)")

@@ -18,8 +18,8 @@ func checkpointChooseTerms() *cobra.Command {
 		Long: `
 A model that was trained up to the last action has seen all days on which the weights
 could be chosen, and trends would get too little weight. So the previous model scores
-the days after its own training, for all users. With the days that were stored with
-that model, up to 14 days choose the weights.
+the days after its own training, for all users. The weights are fitted on the last 14 days,
+including those that were stored with that model.
 
 embed, serve and evaluate use the stored weights.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",
@@ -33,7 +33,7 @@ embed, serve and evaluate use the stored weights.`,
 		},
 	}
 	cmd.Flags().StringVar(&o.Data, "data", "", "URL: data set (required)")
-	cmd.Flags().StringVar(&o.Previous, "previous", "", "URL: the model before RUN (default: the one from which RUN started, or else RUN itself)")
+	cmd.Flags().StringVar(&o.Previous, "previous", "", "RUN: the model before RUN (default: the one from which RUN started, or else RUN itself)")
 	addProgramsFlag(cmd)
 	return cmd
 }

@@ -15,7 +15,7 @@ func waiting(cause, text string) Line { return Line{Detail{Kind: KindWaiting, Ca
 
 // WaitsForData says that a worker completes the job.
 func WaitsForData(worker string) Line {
-	l := waiting(CauseData, "worker "+worker+" reads the data set, whose digest was not submitted")
+	l := waiting(CauseData, "worker "+worker+" opens the job: it installs any packages, and reads the data")
 	l.Worker = worker
 	return l
 }

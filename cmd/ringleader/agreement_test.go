@@ -1,0 +1,178 @@
+package main
+
+import (
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+)
+
+var update = flag.Bool("update", false, "write the reference pages, and add new flags to testdata/flags.txt")
+
+// listCommands returns a command and all commands below it.
+func listCommands(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, sub := range cmd.Commands() {
+		all = append(all, listCommands(sub)...)
+	}
+	return all
+}
+
+func wordsOf(cmd *cobra.Command) []string { return strings.Fields(cmd.CommandPath())[1:] }
+
+// TestReferenceOfFlags holds the list of commands and flags. Scripts use them, so none may go.
+func TestReferenceOfFlags(t *testing.T) {
+	const file = "testdata/flags.txt"
+	var now []string
+	for _, cmd := range listCommands(newRoot()) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			now = append(now, strings.TrimSuffix(cmd.CommandPath()+" --"+f.Name, " --help")+"\n")
+		})
+	}
+	slices.Sort(now)
+	text, err := os.ReadFile(file)
+	noError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if !slices.Contains(now, line) {
+			t.Fatalf("%q is gone; every form must keep working", line)
+		}
+	}
+	checkGenerated(t, file, strings.Join(now, ""))
+}
+
+// TestJSONForms parses each form of --json in each command that has the flag.
+func TestJSONForms(t *testing.T) {
+	for _, c := range listCommands(newRoot()) {
+		if jsonOf(c) == nil {
+			continue
+		}
+		forms := map[string]string{"--json": "-", "--json -": "-", "--json --help": "-", "--json=a.json": "a.json", "--json=false": ""}
+		if !jsonOf(c).isSwitch() {
+			forms["--json a.json"] = "a.json"
+		}
+		for form, want := range forms {
+			words := wordsOf(c)
+			if strings.Contains(c.Use, " ") && !strings.Contains(c.Use, "[") {
+				words = append(words, "all")
+			}
+			root := newRoot()
+			cmd, args, err := root.Find(joinJSONFile(root, append(words, strings.Fields(form)...)))
+			noError(t, err)
+			noError(t, cmd.ParseFlags(args))
+			if got := jsonOf(cmd).file; got != want || cmd.Flags().NArg() != len(words)-len(wordsOf(c)) {
+				t.Errorf("%s %s: file %q, arguments %q; want %q", c.CommandPath(), form, got, cmd.Flags().Args(), want)
+			}
+		}
+	}
+}
+
+func TestWordAfterJSON(t *testing.T) {
+	writeFiles(t, map[string]string{"run/state": ""})
+	for args, want := range map[string]string{
+		"job show --json first":                    "",
+		"runs compare --json run other":            "",
+		"runs compare --json job-abcdefghij other": "",
+		"local --json job.yaml --dir new":          "",
+		"evaluate --json first --data shop":        "",
+		"evaluate first --data --json -":           "",
+		"runs compare -- --json a b":               "",
+		"runs compare --json out a b":              "runs compare --json=out a b",
+		"evaluate --json out --checkpoint first":   "evaluate --json=out --checkpoint first",
+		"local --json out --job job.yaml":          "local --json=out --job job.yaml",
+	} {
+		if got := strings.Join(joinJSONFile(newRoot(), strings.Fields(args)), " "); got != want && (want != "" || got != args) {
+			t.Errorf("%s: %s", args, got)
+		}
+	}
+}
+
+// TestSwitchWritesFile: a command that only prints JSON writes a file too, and a failure keeps it.
+func TestSwitchWritesFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, failure := range []error{nil, os.ErrInvalid} {
+		var asJSON bool
+		cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(cmd *cobra.Command, _ []string) error {
+			if failure != nil {
+				return failure
+			}
+			return printList(cmd.OutOrStdout(), asJSON, []int{}, "N", nil)
+		}}
+		cmd.Flags().BoolVar(&asJSON, "json", false, "")
+		prepareJSON(cmd)
+		cmd.SetArgs([]string{"--json=list.json"})
+		err := cmd.Execute()
+		if text, _ := os.ReadFile("list.json"); err != failure || string(text) != "[]\n" {
+			t.Errorf("file %q, %v; want an empty list, %v", text, err, failure)
+		}
+	}
+}
+
+// TestEachRunMayBeAJob gives the id of a job to each argument and flag that names a run. The
+// command must turn to the coordinators, for which it lacks the token.
+func TestEachRunMayBeAJob(t *testing.T) {
+	writeFiles(t, map[string]string{"run/state": ""})
+	const id = "job-abcdefghij"
+	tried := 0
+	for _, cmd := range listCommands(newRoot()) {
+		words := wordsOf(cmd)
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Annotations[cobra.BashCompOneRequiredFlag] != nil {
+				words = append(words, "--"+f.Name, map[bool]string{false: "run", true: "http://127.0.0.1"}[f.Name == "mlflow"])
+			}
+			isRun := slices.Contains([]string{"checkpoint", "resume", "start-from", "previous", "ranker"}, f.Name)
+			if isRun && f.Value.Type() != runValue {
+				t.Errorf("%s --%s: its value is %s; want %s", cmd.CommandPath(), f.Name, f.Value.Type(), runValue)
+			}
+		})
+		var lines [][]string
+		if strings.Contains(cmd.Use, runValue) {
+			lines = append(lines, slices.Concat(words, []string{id}))
+		}
+		for _, f := range listRunFlags(cmd) {
+			line := slices.Concat(words, []string{"--" + f.Name, id})
+			if strings.Contains(cmd.Use, " ") && cmd.Annotations[argumentFlag] != f.Name {
+				line = append(line, "run")
+			}
+			lines = append(lines, line)
+		}
+		for _, line := range lines {
+			tried++
+			if _, err := command(t, line...); err == nil || !strings.Contains(err.Error(), "read token file") {
+				t.Errorf("%q: %v; want it to ask for the job", line, err)
+			}
+		}
+	}
+	if tried < 20 {
+		t.Errorf("only %d arguments and flags name runs", tried)
+	}
+}
+
+func TestUnknownRun(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, args := range []string{"job logs x", "checkpoint digest x", "runs compare x", "evaluate x --data d", "data audit x"} {
+		_, err := command(t, strings.Fields(args)...)
+		if err == nil || !strings.Contains(err.Error(), "ask for a job") || exitCode(t.Context(), err) != exitcode.Input {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
+
+func TestFoldedTable(t *testing.T) {
+	rows := [][]string{{"run", "aaaa", "bbbb", "cccc"}, {"loss", "1", "2", "3"}}
+	for width, want := range map[int]string{
+		0:  "run   aaaa  bbbb  cccc\nloss  1     2     3\n",
+		16: "run   aaaa  bbbb\nloss  1     2\n\nrun   cccc\nloss  3\n",
+		1:  "run   aaaa\nloss  1\n\nrun   bbbb\nloss  2\n\nrun   cccc\nloss  3\n",
+	} {
+		var got strings.Builder
+		if noError(t, printFolded(&got, rows, width)); got.String() != want {
+			t.Errorf("width %d:\n%s", width, got.String())
+		}
+	}
+}
