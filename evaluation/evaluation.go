@@ -89,7 +89,7 @@ type Options struct {
 	OpenTowers func(ctx context.Context) (model.Towers, error)
 
 	Protocol   Protocol // empty means Window, or LastItem with a leave-one-out split
-	MinHistory int      // fewest actions before the targets; 0 means 5, or 1 with a leave-one-out split
+	MinHistory int      // fewest actions before the targets; 0 means 5, or 1 with leave-one-out
 	Threads    int      // threads that rank; 0 means one for each CPU
 	// SkipBaselines leaves the baselines out. They do not depend on the step of a job.
 	SkipBaselines bool

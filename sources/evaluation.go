@@ -31,7 +31,8 @@ func (d *dataSet) measureRecall(ctx context.Context, o evaluation.Options) (e tr
 	defer func() { err = errors.Join(err, o.Data.Close()) }()
 	o.Job, o.Threads, o.SkipBaselines, o.TowersOnly = d.what, 1, true, true
 	if m := o.Data.Meta(); m.HasLeaveOneOut() {
-		o.Protocol = evaluation.SecondLastItem // curves choose settings and checkpoints, so they must not see the test
+		// Curves choose settings and checkpoints, so they must not see the test.
+		o.Protocol = evaluation.SecondLastItem
 	}
 	r, err := evaluation.Run(ctx, o)
 	if err != nil {

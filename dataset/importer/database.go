@@ -61,7 +61,8 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 		"SET autoload_known_extensions = false",
 		"SET TimeZone = 'UTC'", // the machine's time zone must not matter
 		"SET temp_directory = " + quoteText(dir),
-		fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder), // else queries sort where the order matters
+		// Without this setting, queries sort where the order matters.
+		fmt.Sprint("SET preserve_insertion_order = ", db.keepsOrder),
 	}
 	if o.Memory != "" {
 		settings = append(settings, "SET memory_limit = "+quoteText(o.Memory))
