@@ -64,7 +64,7 @@ func (o *output) Write(text []byte) (int, error) {
 
 func (o *output) takeLine() string {
 	line := o.redactor.Hide(string(o.line))
-	if o.redactor != nil && len(o.line) == maxLineBytes { // the cut may have left the start of a secret
+	if o.redactor != nil && len(o.line) == maxLineBytes { // the cut may be within a secret
 		line = line[:max(0, len(line)-printable.Window)]
 	}
 	o.line = o.line[:0]

@@ -64,7 +64,7 @@ func readSecretValue(ctx context.Context, cmd *cobra.Command, name string) (_ []
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = term.Restore(int(f.Fd()), before) }() // after Ctrl-C the echo is still off
+		defer func() { _ = term.Restore(int(f.Fd()), before) }() // Ctrl-C leaves the echo off
 		defer fmt.Fprintln(cmd.ErrOrStderr())
 		fmt.Fprintf(cmd.ErrOrStderr(), "Value of %s: ", name)
 		read = func() ([]byte, error) { return term.ReadPassword(int(f.Fd())) }

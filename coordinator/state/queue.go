@@ -50,7 +50,7 @@ func (s *State) changeQueue(c *logpb.QueueChanged) (Result, error) {
 			}
 		}
 		s.view.queues = s.view.queues.without(q.Name)
-		for _, key := range s.view.listSecretKeys("", q.Name) { // a later queue of the name gets none
+		for _, key := range s.view.listSecretKeys("", q.Name) { // a later queue inherits none
 			s.view.secrets = s.view.secrets.without(key)
 		}
 		return Result{}, nil

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// Window is the length from which any part of a secret is recognized. So a secret is hidden also
-	// if it is cut, wrapped, or mixed with the output of another process.
+	// Window is the length from which any part of a secret is recognized. So a secret is hidden
+	// also if it is cut, wrapped, or mixed with the output of another process.
 	Window = 12
 	// shortest is the length below which a secret would match too much other text.
 	shortest = 4
@@ -41,8 +41,8 @@ func NewRedactor(entries []string) *Redactor {
 		for _, form := range []string{value, quoted[1 : len(quoted)-1], url.QueryEscape(value), hex.EncodeToString([]byte(value))} {
 			r.addForm(form)
 		}
-		// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64. The
-		// characters that also depend on its neighbours are left out.
+		// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64.
+		// The characters that also depend on its neighbours are left out.
 		for before := range 3 {
 			text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), value...))
 			r.addForm(text[(8*before+5)/6 : 8*(before+len(value))/6])

@@ -1,0 +1,48 @@
+package printable
+
+import (
+	"encoding/base64"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+func TestRedactor(t *testing.T) {
+	const token = "hf_Zq8vN3kLw7RtY2mXc5BdJ9sGp4"
+	r := NewRedactor([]string{"A=" + token, "B={\n  key1\r\n  Kd83hSm2Qp7Xw\n}", "C=p@ss/w\\d", "D=1"})
+	for text, want := range map[string]string{
+		"step 1 {}":                  "step 1 {}",
+		"a " + token + token + " b":  "a **** b",
+		token[:20] + "...":           "****...",
+		"key1;Kd83hSm2Qp7Xw":         "****;****",
+		`'p@ss/w\\d' p%40ss%2Fw%5Cd`: "'****' ****",
+		fmt.Sprintf("<%x>", token):   "<****>",
+	} {
+		if got := r.Hide(text); got != want {
+			t.Errorf("%q became %q, want %q", text, got, want)
+		}
+	}
+	for _, user := range []string{"a:", "ab:", "abc:"} {
+		if got := r.Hide(base64.StdEncoding.EncodeToString([]byte(user + token))); len(got) > 14 {
+			t.Errorf("the login of %s in base64 became %q", user, got)
+		}
+	}
+}
+
+// TestRedactorHidesEachLongPart puts random parts of random secrets between other characters.
+func TestRedactorHidesEachLongPart(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		secret := make([]byte, Window+random.IntN(60))
+		for i := range secret {
+			secret[i] = byte('a' + random.IntN(26))
+		}
+		from := random.IntN(len(secret) - Window + 1)
+		part := string(secret[from : from+Window+random.IntN(len(secret)-from-Window+1)])
+		before, after := strings.Repeat("<", random.IntN(3)), strings.Repeat(">", random.IntN(3))
+		if got := NewRedactor([]string{"X=" + string(secret)}).Hide(before + part + after); got != before+Hidden+after {
+			t.Fatalf("the part %s of %s became %q", part, secret, got)
+		}
+	}
+}
