@@ -46,7 +46,7 @@ if __name__ == "__main__":
 `
 
 // uvProjects are made with uv's own commands. The default index has versions 1 and 2 of "slope".
-// The index $TEAM has another package of that name.
+// The indexes $TEAM and $CORP have other packages of that name. $CORP needs a login.
 var uvProjects = []struct{ name, script, run, fields, has string }{
 	{"application", `uv init --no-package; uv add numerics 'slope<2'; uv add --dev checker`, "--exact --no-dev", "environment: uv.lock", "slope:1"},
 	{"library", `uv init --package; uv add numerics slope; echo 7 >src/study/data.txt
@@ -66,6 +66,8 @@ var uvProjects = []struct{ name, script, run, fields, has string }{
 	{"git dependency", `uv init --lib ../remote; commit() { echo VALUE = $1 >../remote/src/remote/__init__.py; git -C ../remote add .; git -C ../remote commit -qm $1; }
 		commit 1; uv init --no-package; uv add numerics git+file://$(dirname $PWD)/remote; commit 2`, "", "environment: uv.lock", "remote:1"},
 	{"private index", `uv init --no-package; uv add numerics slope --index team=$TEAM`, "", "environment: uv.lock", "slope:team"},
+	{"private index with a login", `export UV_INDEX_CORP_USERNAME=reader UV_INDEX_CORP_PASSWORD=` + indexPassword + `
+		uv init --no-package; uv add numerics slope --index corp=$CORP`, "", "environment: uv.lock, env: {UV_INDEX_CORP_USERNAME: reader}", "slope:corp"},
 	{"private index in uv.toml", `printf '[[index]]\nurl = "%s"\n' $TEAM >uv.toml; uv init --no-package; uv add --frozen numerics slope`,
 		"--isolated", "environment: pyproject.toml", "slope:team"},
 	{"extras and groups", `uv init --no-package; uv add numerics; uv add --optional fast tensors; uv add --optional other slope; uv add --dev checker`,
@@ -78,6 +80,9 @@ func TestJobGetsWhatUVRunGives(t *testing.T) {
 	team := pythontest.StartIndex(t)
 	team.Publish("slope", "2", "slope.py", "VALUE = 'team'")
 	team.Publish("kernels", "1", "kernels.py", "VALUE = 'local'")
+	corp := pythontest.StartIndex(t)
+	corp.Publish("slope", "2", "slope.py", "VALUE = 'corp'")
+	corp.RequireLogin("reader", indexPassword)
 	index := pythontest.StartIndex(t)
 	for _, release := range [][2]string{{"slope", "1"}, {"slope", "2"}, {"tensors", "1"}, {"checker", "1"}} {
 		index.Publish(release[0], release[1], release[0]+".py", "VALUE = "+release[1])
@@ -90,6 +95,7 @@ func TestJobGetsWhatUVRunGives(t *testing.T) {
 	willing.flags = append(d.flags[:4:4], "--allow-programs", "--program-user", who.Username, "--lanes", "1")
 	willing.startWorker("first", "cpu")
 	willing.startWorker("second", "cpu")
+	setSecret(t, "UV_INDEX_CORP_PASSWORD", indexPassword, d.flags...)
 
 	for _, p := range uvProjects {
 		t.Run(p.name, func(t *testing.T) {
@@ -100,13 +106,16 @@ func TestJobGetsWhatUVRunGives(t *testing.T) {
 			var complaint strings.Builder
 			cmd.Dir, cmd.Stderr = dir, &complaint
 			cmd.Env = append(cmd.Environ(), "TEAM="+team.URL+"/simple", "WHEEL="+team.URL+"/wheels/kernels-1-py3-none-any.whl", "GIT_CONFIG_GLOBAL=/dev/null",
-				"GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@example.com", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@example.com")
+				"CORP="+corp.URL+"/simple", "GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@example.com", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@example.com")
 			out, err := cmd.Output()
 			if err != nil || !strings.Contains(string(out), p.has) {
 				t.Fatalf("uv run imports %q, want %q among them: %v\n%s", out, p.has, err, &complaint)
 			}
 			job := fmt.Sprintf("what:\n  program: {file: train.py, project: ., %s, config: {want: %q}}\n  shards: 2\n  examples_per_shard: 1\n  steps: 2\n"+
 				"how:\n  workers: {min: 2}\n  deadlines: {hang: 2m, assemble: 2m}\n", p.fields, strings.TrimSpace(string(out)))
+			if strings.Contains(p.script, "$CORP") {
+				job += "  secrets: [UV_INDEX_CORP_PASSWORD]\n"
+			}
 			noError(t, os.WriteFile(dir+"/job.yaml", []byte(job), 0o644))
 			mustRun(t, append([]string{"job", "submit", dir + "/job.yaml", "--wait"}, d.flags...)...)
 		})
