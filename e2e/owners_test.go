@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -106,8 +107,10 @@ func testWaysIn(t *testing.T, file, stores string) {
 			retried[later] = id
 		}
 	}
+	who, err := user.Current()
+	noError(t, err)
 	willing := *d
-	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--sandbox", "off")
+	willing.flags = append(slices.Clone(d.flags), "--allow-programs", "--program-user", who.Username)
 	willing.startWorker("w0", "cpu")
 	hers := stores + "/ada/study"
 	noError(t, ada.awaitSuccess(ada.leaveToWorker(newAttempt(len(uses)-1, hers))))
