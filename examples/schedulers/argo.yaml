@@ -33,7 +33,7 @@ spec:
       - name: add
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.1.0
+          image: ringleader:0.5.0
           command: [ringleader]
           args:
             - data
@@ -47,7 +47,7 @@ spec:
       - name: train
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.1.0 # the image of the chart
+          image: ringleader:0.5.0 # the image of the chart
           command: [ringleader]
           args:
             - job
@@ -73,7 +73,7 @@ spec:
       - name: terms
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.1.0
+          image: ringleader:0.5.0
           command: [ringleader]
           args:
             - checkpoint
@@ -84,7 +84,7 @@ spec:
       - name: embed
         retryStrategy: {limit: 3, retryPolicy: Always, backoff: {duration: 5m}}
         container:
-          image: ringleader:0.1.0
+          image: ringleader:0.5.0
           command: [ringleader]
           args:
             - embed
