@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/job"
@@ -56,6 +57,9 @@ func (s *service) ChangeJob(ctx context.Context, req *rpcpb.ChangeJobRequest) (*
 			if err := s.c.checkSecrets(j.Owner, change.Demand); err != nil {
 				return nil, err
 			}
+		}
+		if d := change.Demand; d.Admission != nil && (d.Queue != j.Demand.Queue || d.Priority != j.Demand.Priority) {
+			d.Admission.Round = schedule.ChooseRound(s.c.fsm.View(), j.Owner, d)
 		}
 		change.Person = identity.CallerOf(ctx).Name
 		r, err := s.c.proposeOne(&logpb.Command{Command: &logpb.Command_JobChanged{JobChanged: change}})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
@@ -73,7 +74,7 @@ func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spe
 	if err != nil {
 		return err
 	}
-	a := &logpb.Admission{Limited: guard.Limited, Guest: verdict.Guest}
+	a := &logpb.Admission{Limited: guard.Limited, Guest: verdict.Guest, Round: schedule.ChooseRound(n.view, c.Owner, c.Demand)}
 	if t := n.caller.Token; t != nil {
 		a.TokenQueue = t.Queue
 	}
