@@ -49,6 +49,7 @@ func (w *waitFlags) waitForSweep(cmd *cobra.Command, cl *client.Client, jobs []*
 	err := followSweep(ctx, cl, jobs, w.newSweepDisplay(cmd, jobs))
 	switch left := len(jobs) - countJobs(jobs, hasEnded); {
 	case err == nil:
+		w.showRanking(cmd, jobs)
 		printNotes(cmd.ErrOrStderr(), noteIdleFields(jobs))
 		return judgeSweep(jobs)
 	case cmd.Context().Err() != nil:
@@ -135,6 +136,18 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*cluster.SweepJob
 			countJobs(jobs, hasEnded), len(jobs), d.ID, j.Key, d.State, outcome)
 		return err
 	}
+}
+
+// showRanking prints the ranked table of a sweep that has ended, for people.
+func (w *waitFlags) showRanking(cmd *cobra.Command, jobs []*cluster.SweepJob) {
+	if w.asJSON {
+		return
+	}
+	var ended []*rpcpb.JobInfo
+	for _, j := range jobs {
+		ended = append(ended, j.Sent.JobInfo)
+	}
+	_ = printSweep(cmd.ErrOrStderr(), ended) // the exit code is that of the jobs
 }
 
 // noteIdleFields names the swept fields of "what" that seem to change nothing.
