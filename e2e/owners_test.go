@@ -170,3 +170,36 @@ func testWaysIn(t *testing.T, file, stores string) {
 		}
 	}
 }
+
+// TestColleagueDoesNotWaitForASweep: one worker serves three jobs of ada, and a later one of bo.
+// Another job of bo joins them from a lower priority, and takes the turn after his first.
+func TestColleagueDoesNotWaitForASweep(t *testing.T) {
+	slowtest.Mark(t)
+	d, file := startCoordinator(t, "--stores", t.TempDir()), writeJob(t, 1)
+	ada, bo := d.newMember("ada", "", "--role", "submitter"), d.newMember("bo", "", "--role", "submitter")
+	var ids []string
+	submit := func(m *member, set ...string) {
+		id, err := m.leaveToWorker(attempt{file: file, set: set})
+		noError(t, err)
+		ids = append(ids, id)
+	}
+	submit(ada)
+	submit(ada)
+	submit(ada)
+	submit(bo)
+	submit(bo, "how.priority=-1")
+	_, err := bo.Change(t.Context(), ids[4], "how.priority=0")
+	noError(t, err)
+	d.startWorker("w0", "cpu")
+	endedMs, order := map[int]int64{}, []int{0, 1, 2, 3, 4}
+	for i, id := range ids {
+		noError(t, ada.awaitSuccess(id, nil))
+		j, err := ada.Get(t.Context(), id)
+		noError(t, err)
+		endedMs[i] = j.EndedMs
+	}
+	slices.SortFunc(order, func(a, b int) int { return int(endedMs[a] - endedMs[b]) })
+	if want := []int{0, 3, 1, 4, 2}; !slices.Equal(order, want) {
+		t.Errorf("the jobs ended in the order %v, want %v", order, want)
+	}
+}
