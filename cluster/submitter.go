@@ -81,7 +81,7 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	if err := s.chooseSources(ctx, key, s.Resume, spec.What.Start.From); err != nil {
 		return nil, err
 	}
-	onWorker := s.OpenOnWorker || program.HasProject() || program.Environment != ""
+	onWorker := s.OpenOnWorker || program.HasProject() || program.Environment != "" || spec.How.Secrets != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {
 		request, err = s.openHere(ctx, file, spec)
