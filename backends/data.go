@@ -172,7 +172,7 @@ func (o Opener) pinDataSet(ctx context.Context, spec *job.Spec) (model.Trainable
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.data_digest %s: the data set at %s has %s", d, spec.What.Data, meta.Digest))
 	}
 	spec.What.DataDigest = meta.Digest
-	if every := spec.How.Evaluate.Every; every > 0 && meta.Holdout == 0 && spec.What.Task != job.TaskRank {
+	if every := spec.How.Evaluate.Every; every > 0 && meta.Holdout == 0 && !meta.HasLeaveOneOut() && spec.What.Task != job.TaskRank {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: the data set was imported with --holdout 0 and has no users to evaluate; want 0", every))
 	}
 	m, err := model.NewTrainable(spec.What, meta)
