@@ -16,47 +16,126 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// TestManual runs the commands of the README and of the first steps, each page in one shell and in
-// a folder that looks like a clone. Only the host 127.0.0.1 is replaced, by another one of the
-// loopback, so that the commands cannot reach a cluster that runs on this machine.
+// manualPage is a page whose commands TestManual runs.
+type manualPage struct {
+	path    string
+	python  func(*testing.T) string
+	project string   // a folder that gets a lock file for an index on the loopback
+	intro   bool     // only the commands before the first subheading
+	before  string   // commands that make what the page expects its reader to have
+	after   string   // commands that check the result
+	want    []string // patterns of the output
+}
+
+// What pages expect of their readers.
+const (
+	// A cluster with two workers, and a submitter's token for commands and for curl.
+	haveCluster = `(umask 077; ringleader token new > cluster.key)
+export RINGLEADER_COORDINATORS=127.0.0.1:7600 RINGLEADER_TOKEN_FILE=$PWD/cluster.key URL=http://127.0.0.1:7680
+ringleader coordinator --bind 127.0.0.1:7600 --http 127.0.0.1:7680 --data-dir c --stores "$PWD/jobs" 2> c.log &
+for w in w1 w2; do ringleader worker --id $w --dir $w --allow-programs 2> $w.log & done
+ringleader worker list
+(umask 077; ringleader token issue --role submitter --name ada > ada.token)
+export RINGLEADER_TOKEN_FILE=$PWD/ada.token TOKEN=$(cat ada.token)
+`
+	haveJob = `cp examples/programs/regression.py train.py
+echo '{"what": {"program": {"file": "train.py", "config": {"inputs": 4, "width": 4}}, "shards": 1, "steps": 50}}' > job.yaml
+jq --rawfile source train.py '.what.program.source = $source' job.yaml > job.json
+`
+	// The page itself has study/job.yaml, and the test writes the lock file.
+	haveProject = `mkdir study/net study/configs
+touch study/net/__init__.py
+echo '{}' > study/configs/small.json
+sed 's/config\["[a-z]*"\]/4/g' examples/programs/regression.py > study/train.py
+cd study
+git init -q && git add . && git -c user.name=Ada -c user.email=ada@example.com commit -qm study
+`
+	haveDays = `grep -v 2024-03-29 log.csv > history.csv
+grep -e customer -e 2024-03-29 log.csv > day.csv
+echo 'what: {steps: 4, shards: 2, model: {window: 8}}' > job.yaml
+echo 'what: {steps: 2, shards: 2, model: {window: 8}}' > daily.yaml
+`
+	curlServer = `curl -sS --fail-with-body --retry 100 --retry-delay 1 --retry-connrefused -d '{"user": "c1"}' http://127.0.0.1:7700/v1/recommend
+`
+)
+
+var manualPages = []manualPage{
+	{path: "README.md", python: pythontest.Torch},
+	{
+		path: "docs/tutorial.md", python: pythontest.Torch,
+		before: `mktemp() { command mktemp "$@" -p "$PWD"; }` + "\n",
+		after:  `test "$(ringleader checkpoint digest jobs/job-*)" = "$(ringleader checkpoint digest alone)"` + "\n",
+		want:   []string{`worker w3 lost.*resumed at step \d+ on w1, w2`, `accuracy on the training data: (0\.9|1\.0)`},
+	},
+	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy},
+	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
+	{path: "docs/guides/trainer/resuming.md", python: pythontest.NumPy},
+	{
+		path: "docs/guides/trainer/jobs.md", python: pythontest.NumPy,
+		before: haveCluster + haveJob, after: "test -s model.safetensors\n",
+	},
+	{
+		path: "docs/guides/trainer/sweeps.md", python: pythontest.NumPy,
+		before: haveCluster + haveJob, want: []string{`(?m)^grid:lr=0\.003:seed=2\t`},
+	},
+	{
+		path: "docs/guides/trainer/projects.md", python: pythontest.NumPy, project: "study",
+		before: haveCluster + haveProject, after: "test -s model.safetensors\ncmp train.py first/train.py\n",
+	},
+	{path: "docs/guides/recommender/data.md", python: pythontest.NumPy, intro: true},
+	{
+		path: "docs/guides/recommender/daily.md", python: pythontest.NumPy,
+		before: haveDays, after: curlServer, want: []string{`"items": ?\[`},
+	},
+}
+
+// TestManual runs the commands of pages as they are written, each page in one shell and in a folder
+// that looks like a clone. The host 127.0.0.1 is replaced by another one of the loopback, so that
+// the commands cannot reach a cluster that runs on this machine.
 func TestManual(t *testing.T) {
 	slowtest.Mark(t)
-	for _, page := range []struct {
-		path   string
-		python func(*testing.T) string
-		whole  bool // false: up to the first subheading
-	}{
-		{"README.md", pythontest.Torch, true},
-		{"docs/guides/cluster/cluster.md", pythontest.NumPy, true},
-		{"docs/guides/trainer/resuming.md", pythontest.NumPy, true},
-		{"docs/guides/recommender/data.md", pythontest.NumPy, false},
-		{"docs/guides/trainer/programs.md", pythontest.Torch, false},
-	} {
-		t.Run(filepath.Base(page.path), func(t *testing.T) {
-			python := page.python(t)
-			content, err := os.ReadFile("../" + page.path)
-			noError(t, err)
-			text := string(content)
-			if !page.whole {
-				text, _, _ = strings.Cut(text, "\n## ")
-			}
-			dir := makeClone(t, python)
-			script := extractScript(t, text, dir)
-			if script == "" {
-				t.Fatal("the page has no commands")
-			}
-			host, _, err := net.SplitHostPort(findFreeAddress(t))
-			noError(t, err)
-			if out, err := runScript(t, strings.ReplaceAll(script, "127.0.0.1", host), dir, python); err != nil {
-				t.Errorf("a command of %s fails (CONTRIBUTING.md says how to mark blocks that are no commands): %v\n%s", page.path, err, out)
-			}
-		})
+	for _, page := range manualPages {
+		t.Run(filepath.Base(page.path), page.run)
+	}
+}
+
+func (page manualPage) run(t *testing.T) {
+	python := page.python(t)
+	content, err := os.ReadFile("../" + page.path)
+	noError(t, err)
+	text := string(content)
+	if page.intro {
+		text, _, _ = strings.Cut(text, "\n## ")
+	}
+	dir := makeClone(t)
+	script := extractScript(t, text, dir)
+	if script == "" {
+		t.Fatal("the page has no commands")
+	}
+	if page.project != "" {
+		pythontest.StartIndex(t).Lock(t, filepath.Join(dir, page.project), "numerics")
+	}
+	host, _, err := net.SplitHostPort(findFreeAddress(t))
+	noError(t, err)
+	script = strings.NewReplacer(
+		"127.0.0.1", host,
+		// A worker that is root runs programs as nobody, who may be unable to run the test's Python.
+		" --allow-programs 2>", ` --allow-programs --program-user "$(id -un)" 2>`,
+	).Replace(page.before + script + page.after)
+	out, err := runScript(t, script, dir, python)
+	if err != nil {
+		t.Fatalf("a command of %s fails (CONTRIBUTING.md says how to mark blocks that are no commands): %v\n%s", page.path, err, out)
+	}
+	for _, pattern := range page.want {
+		if !regexp.MustCompile(pattern).Match(out) {
+			t.Errorf("the output of %s does not match %s:\n%s", page.path, pattern, out)
+		}
 	}
 }
 
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^(<!-- not run: [^\n]+ -->\n)?```(\\w*)\n(.*?)^```$")
-	fileHeading = regexp.MustCompile(`^# (\w+\.\w+)\n`)
+	fileHeading = regexp.MustCompile(`^# ([\w/]+\.\w+)\n`)
 )
 
 // extractScript returns the blocks of a page that are tagged sh or not at all. It writes other
@@ -70,22 +149,21 @@ func extractScript(t *testing.T, page, dir string) (script string) {
 		case language == "" || language == "sh":
 			script += code
 		case name != nil:
-			noError(t, os.WriteFile(filepath.Join(dir, name[1]), []byte(code), 0o644))
+			file := filepath.Join(dir, name[1])
+			noError(t, os.MkdirAll(filepath.Dir(file), 0o755))
+			noError(t, os.WriteFile(file, []byte(code), 0o644))
 		}
 	}
 	return script
 }
 
-// makeClone returns a folder with the binary, the examples, and what the pages expect of a reader:
-// a Python in .venv, and a log.csv.
-func makeClone(t *testing.T, python string) (dir string) {
+// makeClone returns a folder with the binary, the examples and a log.csv.
+func makeClone(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	examples, err := filepath.Abs("../examples")
 	noError(t, err)
-	for name, target := range map[string]string{
-		"bin": filepath.Dir(program), "examples": examples, ".venv": filepath.Dir(filepath.Dir(python)),
-	} {
+	for name, target := range map[string]string{"bin": filepath.Dir(program), "examples": examples} {
 		noError(t, os.Symlink(target, filepath.Join(dir, name)))
 	}
 	var log strings.Builder
