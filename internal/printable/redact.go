@@ -3,9 +3,12 @@ package printable
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"net/url"
-	"strconv"
+	"slices"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 const (
@@ -37,8 +40,7 @@ func NewRedactor(entries []string) *Redactor {
 		for _, line := range strings.FieldsFunc(value, func(c rune) bool { return c == '\n' || c == '\r' }) {
 			r.addForm(strings.TrimSpace(line))
 		}
-		quoted := strconv.Quote(value)
-		for _, form := range []string{value, quoted[1 : len(quoted)-1], url.QueryEscape(value), hex.EncodeToString([]byte(value))} {
+		for _, form := range slices.Concat(listEscaped(value), listInURL(value), []string{value, hex.EncodeToString([]byte(value))}) {
 			r.addForm(form)
 		}
 		// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64.
@@ -49,6 +51,38 @@ func NewRedactor(entries []string) *Redactor {
 		}
 	}
 	return r
+}
+
+// listEscaped returns a value as it stands between quotes: in JSON, and in Python's repr of a text
+// and of bytes. These differ in the quote that they escape, and in characters beyond ASCII.
+func listEscaped(value string) (forms []string) {
+	var asUnits, asBytes strings.Builder
+	plain := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`).Replace(value)
+	for _, unit := range utf16.Encode([]rune(plain)) {
+		if unit < utf8.RuneSelf {
+			asUnits.WriteByte(byte(unit))
+		} else {
+			fmt.Fprintf(&asUnits, `\u%04x`, unit)
+		}
+	}
+	for _, b := range []byte(plain) {
+		if b < utf8.RuneSelf {
+			asBytes.WriteByte(b)
+		} else {
+			fmt.Fprintf(&asBytes, `\x%02x`, b)
+		}
+	}
+	for _, text := range []string{plain, asUnits.String(), asBytes.String()} {
+		forms = append(forms, strings.ReplaceAll(text, `"`, `\"`), strings.ReplaceAll(text, "'", `\'`))
+	}
+	return forms
+}
+
+// listInURL returns a value as Python's quote_plus and quote write it, with and without slashes.
+func listInURL(value string) []string {
+	query := url.QueryEscape(value)
+	part := strings.ReplaceAll(query, "+", "%20")
+	return []string{query, part, strings.ReplaceAll(part, "%2F", "/")}
 }
 
 func (r *Redactor) addForm(form string) {

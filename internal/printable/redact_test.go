@@ -30,6 +30,19 @@ func TestRedactor(t *testing.T) {
 	}
 }
 
+// TestRedactorKnowsPythonsForms has what Python prints of short secrets, which no window covers.
+func TestRedactorKnowsPythonsForms(t *testing.T) {
+	r := NewRedactor([]string{`A=zü"Q\m4`, `B=it's "k"`, "C=a b/c😀"})
+	for _, form := range []string{
+		`zü"Q\\m4`, `z\u00fc\"Q\\m4`, `zü\"Q\\m4`, `z\xc3\xbc"Q\\m4`, `it\'s "k"`, `it's \"k\"`,
+		`a b/c\ud83d\ude00`, "a%20b/c%F0%9F%98%80", "a+b%2Fc%F0%9F%98%80",
+	} {
+		if got := r.Hide("<" + form + ">"); got != "<"+Hidden+">" {
+			t.Errorf("%s became %s", form, got)
+		}
+	}
+}
+
 // TestRedactorHidesEachLongPart puts random parts of random secrets between other characters.
 func TestRedactorHidesEachLongPart(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
