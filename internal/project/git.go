@@ -2,11 +2,13 @@ package project
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/scratch"
@@ -28,16 +30,17 @@ func (l *ignoreList) has(name string) bool {
 // submodule or a nested clone, so each needs its own call.
 func (l *ignoreList) readRepository(folder string) error {
 	dir := filepath.Join(l.dir, folder)
+	top := findClone(dir)
 	if _, err := exec.LookPath("git"); err != nil {
-		if _, err := os.Stat(filepath.Join(dir, ".gitignore")); err == nil && folder == "." {
+		if _, err := os.Stat(filepath.Join(dir, ".gitignore")); (err == nil || top != "") && folder == "." {
 			l.notes = append(l.notes, "this machine has no git, so Python files that .gitignore names travel too")
 		}
 		return nil
 	}
 	var options []string
-	// check-ignore exits with 1 in a repository that does not ignore dir itself. Elsewhere only the
-	// .gitignore files below dir count, which git reads for an empty repository.
-	if check := exec.Command("git", "-C", dir, "check-ignore", "-q", "."); check.Run() == nil || check.ProcessState.ExitCode() != 1 {
+	if !seesFolder(dir) {
+		// git reads the .gitignore files for an empty repository: those of the whole clone if git
+		// distrusts its owner, and else only those below dir.
 		empty, err := scratch.CreateTemp("ringleader-git-")
 		if err != nil {
 			return err
@@ -46,7 +49,10 @@ func (l *ignoreList) readRepository(folder string) error {
 		if _, err := runGit(empty.Path, "init", "-q", "--bare"); err != nil {
 			return err
 		}
-		options = []string{"--git-dir", empty.Path, "--work-tree", "."}
+		options = []string{"--git-dir", empty.Path, "--work-tree", top}
+		if _, err := runGit(dir, "rev-parse"); err == nil || top == "" || !seesFolder(dir, options...) {
+			options[3] = "."
+		}
 	}
 	list, err := runGit(dir, append(options, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")...)
 	for name := range strings.SplitSeq(list, "\x00") {
@@ -55,8 +61,36 @@ func (l *ignoreList) readRepository(folder string) error {
 	return err
 }
 
+// findClone returns the nearest folder at or above dir that has a .git, or "".
+func findClone(dir string) string {
+	dir, err := filepath.Abs(dir)
+	if err == nil {
+		dir, err = filepath.EvalSymlinks(dir)
+	}
+	for ; err == nil; dir = filepath.Dir(dir) {
+		if _, err := os.Lstat(filepath.Join(dir, ".git")); err == nil {
+			return dir
+		} else if dir == filepath.Dir(dir) {
+			break
+		}
+	}
+	return ""
+}
+
+// seesFolder tells whether git finds a repository that does not ignore dir itself.
+func seesFolder(dir string, options ...string) bool {
+	_, err := runGit(dir, append(options, "check-ignore", "-q", ".")...)
+	exit, ended := errors.AsType[*exec.ExitError](err)
+	return ended && exit.ExitCode() == 1
+}
+
+// runGit runs git without the variables by which a hook names the repository of another folder.
 func runGit(dir string, args ...string) (string, error) {
 	cmd := exec.Command("git", append([]string{"-C", dir}, args...)...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return name == "GIT_DIR" || name == "GIT_WORK_TREE" || name == "GIT_INDEX_FILE"
+	})
 	var complaint bytes.Buffer
 	cmd.Stderr = &complaint
 	out, err := cmd.Output()

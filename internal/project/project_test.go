@@ -237,3 +237,20 @@ func TestEditsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// TestIgnoredInAnyClone: git distrusts the clone of another user, as in a container's volume, and a
+// hook's variables name the repository from another folder.
+func TestIgnoredInAnyClone(t *testing.T) {
+	for name, value := range map[string]string{"GIT_TEST_ASSUME_DIFFERENT_OWNER": "1", "GIT_DIR": ".git"} {
+		t.Run(name, func(t *testing.T) {
+			program := writeFolder(t, "keys.py", "net.py", "runs/1/code.py")
+			parent := filepath.Dir(program.Project)
+			run(t, parent, "git", "init", "-q")
+			noError(t, os.WriteFile(parent+"/.gitignore", []byte("keys.py\nruns/\n"), 0o644))
+			t.Setenv(name, value)
+			wantFiles(t, program, "net.py train.py")
+			t.Setenv("PATH", "")
+			wantNotes(t, wantFiles(t, program, "keys.py net.py runs/1/code.py train.py"), "this machine has no git")
+		})
+	}
+}
