@@ -50,6 +50,10 @@ const (
 	ConstantsName = "model-constants.safetensors"
 )
 
+// TermsFolder is the folder of a store with the weights that were chosen for its checkpoints'
+// terms.
+const TermsFolder = "terms"
+
 // Bytes returns the size of the elements.
 func (c Constant) Bytes() int64 {
 	n := int64(c.Type.Size())

@@ -70,12 +70,15 @@ func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb
 	return j, nil
 }
 
-// isJobFile reports whether workers write a file of this name into a job's store. All these files
-// are exactly one folder deep, so a store shows none of a store above or below it.
+// jobFolders are the folders of a job's store besides its checkpoints.
+var jobFolders = []string{checkpoints.SharedFolder, checkpoints.TermsFolder, storedcurves.Dir, runlog.Dir, outputs.Dir}
+
+// isJobFile reports whether Ringleader writes a file of this name into a job's store. All these
+// files are exactly one folder deep, so a store shows none of a store above or below it.
 func isJobFile(name string) bool {
 	folder, file, found := strings.Cut(name, "/")
 	return found && !strings.Contains(file, "/") &&
-		(checkpoints.IsDir(folder) || slices.Contains([]string{checkpoints.SharedFolder, storedcurves.Dir, runlog.Dir, outputs.Dir}, folder))
+		(checkpoints.IsDir(folder) || slices.Contains(jobFolders, folder))
 }
 
 // ListFiles implements the service.

@@ -67,7 +67,7 @@ func TestOwnerReadsFiles(t *testing.T) {
 		}
 		content := make([]byte, 2*bytesInMessage+1)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(content)
-		shown := map[string]int{"constants/a": 0, "logs/w.jsonl": 1, "metrics/events": bytesInMessage, "outputs/a%2Fb": 2, storedStep + "/model": len(content)}
+		shown := map[string]int{"constants/a": 0, "logs/w.jsonl": 1, "metrics/events": bytesInMessage, "outputs/a%2Fb": 2, "terms/a.json": 3, storedStep + "/model": len(content)}
 		for name, size := range shown {
 			writeStored(t, filepath.Join(stores, id, name), content[:size])
 		}

@@ -28,7 +28,9 @@ type StoredTerms struct {
 // maxTerms is the size of the largest file of terms that is read, in bytes.
 const maxTerms = 16 << 20
 
-func termsName(c *backends.Checkpoint) string { return "terms/" + c.Manifest.State.String() + ".json" }
+func termsName(c *backends.Checkpoint) string {
+	return checkpoints.TermsFolder + "/" + c.Manifest.State.String() + ".json"
+}
 
 // readTerms returns the stored terms of a checkpoint, which are empty if it has none.
 func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoint) (t StoredTerms, err error) {
