@@ -204,14 +204,14 @@ func TestParseRefusesDocuments(t *testing.T) {
 		{"tab", "what:\n\tdata: x", "line 2 has a tab"},
 		{"no-break space", "what:\n  data:\u00a0x\n  steps: 3", "line 2 has a tab or a no-break space"},
 		{"long", strings.Repeat("# comment\n", 200_000), "want at most 1048576"},
-		{"password", strings.Replace(minimal, "store: s", "store: 's3://me:secret@h/b'", 1), "how.store has a user or password"},
+		{"password", strings.Replace(minimal, "store: s", "store: 's3://me:hunter2@h/b'", 1), "how.store has a user or password"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := job.Parse([]byte(c.doc), "/jobs")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v\nwant %s", err, c.want)
 			}
-			if err != nil && strings.Contains(err.Error(), "secret") {
+			if err != nil && strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("the error shows a password: %v", err)
 			}
 		})
