@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/job"
@@ -25,6 +28,7 @@ type SweepJob struct {
 
 	set      []string // all its assignments
 	prepared *preparedJob
+	refusal  error // of this machine, or of the leader
 }
 
 // blame adds the job's values to an error.
@@ -42,7 +46,7 @@ func (s *Submitter) PlanSweep(ctx context.Context, file, key string, axes []stri
 	if err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
-	defer func(warn io.Writer) { s.Warn = warn }(s.Warn)
+	defer func(warn io.Writer, onWorker bool) { s.Warn, s.OpenOnWorker = warn, onWorker }(s.Warn, s.OpenOnWorker)
 	s.Warn = &onceWriter{s.Warn, map[string]bool{}}
 	if err := s.checkSweep(ctx, file, jobs); err != nil {
 		return nil, fmt.Errorf("%w\nnothing was submitted", err)
@@ -77,6 +81,9 @@ func (s *Submitter) listGrid(key string, texts []string) (jobs []*SweepJob, _ er
 // openingPause is the time between two lines about the progress of checking a sweep.
 const openingPause = 10 * time.Second
 
+// maxChecks is the number of jobs that the leader is asked about at once.
+const maxChecks = 4
+
 // checkSweep makes the request of each job, and finds what the coordinators would refuse. The quick
 // checks of all jobs come first, since opening a program takes seconds.
 func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJob) error {
@@ -89,6 +96,9 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 	if err != nil {
 		return err
 	}
+	// The leader checks a job while this machine prepares the next ones.
+	checks, checking := errgroup.WithContext(ctx)
+	checks.SetLimit(maxChecks)
 	told := time.Now()
 	for i, j := range jobs {
 		if time.Since(told) > openingPause {
@@ -96,19 +106,32 @@ func (s *Submitter) checkSweep(ctx context.Context, file string, jobs []*SweepJo
 			fmt.Fprintf(s.Warn, "checked %d of %d jobs\n", i, len(jobs))
 		}
 		if j.prepared, err = s.prepareJob(ctx, file, j.set, j.Key); err != nil {
-			return j.blame(err)
+			j.refusal = err
+			break
 		}
 		s.OpenOnWorker = jobs[0].prepared.onWorker // a failing attempt here may take seconds
-		old, err := cl.Check(ctx, j.prepared.SubmitJobRequest)
-		if err != nil {
-			return j.blame(exitcode.WithStatus(err))
-		}
-		// A job that no worker could open leaves its key to the new one.
-		if j.Existed = old != nil && (old.State != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(old)); j.Existed {
-			j.Sent = &Submitted{JobInfo: old}
+		if checks.Go(func() error { return j.askLeader(ctx, cl) }); checking.Err() != nil {
+			break
 		}
 	}
-	return nil
+	_ = checks.Wait() // the error is that of the first job, not of the first answer
+	for _, j := range jobs {
+		if j.refusal != nil {
+			return j.blame(j.refusal)
+		}
+	}
+	return ctx.Err()
+}
+
+// askLeader finds out whether the coordinators would refuse a job, or have it already.
+func (j *SweepJob) askLeader(ctx context.Context, cl *client.Client) error {
+	old, err := cl.Check(ctx, j.prepared.SubmitJobRequest)
+	// A job that no worker could open leaves its key to the new one.
+	if j.Existed = old != nil && (old.State != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(old)); j.Existed {
+		j.Sent = &Submitted{JobInfo: old}
+	}
+	j.refusal = exitcode.WithStatus(err)
+	return j.refusal
 }
 
 // readFile checks the fields of a job, and gives it a store of its own below how.store.
