@@ -22,7 +22,7 @@ func drawParts(data any, names ...string) ([]part, error) {
 	var drawn []part
 	for _, name := range names {
 		var text bytes.Buffer
-		if err := templates.ExecuteTemplate(&text, name, data); err != nil {
+		if err := templates().ExecuteTemplate(&text, name, data); err != nil {
 			return nil, err
 		}
 		line, err := json.Marshal(text.String())

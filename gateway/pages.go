@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/gateway/api"
@@ -20,7 +21,10 @@ var staticFiles embed.FS
 //go:embed templates
 var templateFiles embed.FS
 
-var templates = template.Must(template.New("").Funcs(formats).ParseFS(templateFiles, "templates/*.html"))
+// templates are parsed at their first use, which most commands never make.
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(formats).ParseFS(templateFiles, "templates/*.html"))
+})
 
 // addPages adds the pages for people. Each also works without scripts.
 func (g *Gateway) addPages(m *http.ServeMux) {
@@ -74,7 +78,7 @@ func (g *Gateway) newFrame(s *session, title, tab string) frame {
 
 func writePage(w http.ResponseWriter, status int, name string, data any) error {
 	var page bytes.Buffer
-	if err := templates.ExecuteTemplate(&page, name, data); err != nil {
+	if err := templates().ExecuteTemplate(&page, name, data); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

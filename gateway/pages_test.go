@@ -88,7 +88,7 @@ func TestLargeJobPage(t *testing.T) {
 	began := time.Now()
 	v := newJobView(j, curves, time.Now())
 	var page strings.Builder
-	noError(t, templates.ExecuteTemplate(&page, "job", v))
+	noError(t, templates().ExecuteTemplate(&page, "job", v))
 	if took := time.Since(began); took > time.Second || page.Len() > 2<<20 {
 		t.Errorf("%v for a page of %d bytes", took, page.Len())
 	}
@@ -156,7 +156,7 @@ func TestPageMarksWorkersInClear(t *testing.T) {
 	for setting, want := range map[string]bool{"on": false, "off": true} {
 		v := clusterView{Workers: []workerRow{{Worker: api.Worker{ID: "w-1", RingEncryption: setting}}}}
 		var page strings.Builder
-		noError(t, templates.ExecuteTemplate(&page, "workers", v))
+		noError(t, templates().ExecuteTemplate(&page, "workers", v))
 		if got := strings.Contains(page.String(), "not encrypted"); got != want {
 			t.Errorf("encryption %s: marked %t, want %t", setting, got, want)
 		}

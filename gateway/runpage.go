@@ -32,7 +32,7 @@ func (r *Run) WritePage(w io.Writer) error {
 		Notes  []string
 	}{newJobView(r.Job, r.Curves, time.Now()), r.Faults, r.Notes}
 	v.Inline, v.Style = true, template.CSS(style)
-	if err := templates.ExecuteTemplate(w, "run", v); err != nil {
+	if err := templates().ExecuteTemplate(w, "run", v); err != nil {
 		return fmt.Errorf("write page of a run: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -18,12 +19,14 @@ import (
 // fill in the other fields.
 type pattern struct {
 	kind, cause string
-	*regexp.Regexp
+	compile     func() *regexp.Regexp // at the first use, so that commands start sooner
 }
 
 func newPattern(kind, cause, expression string) pattern {
-	groups := strings.NewReplacer("WORKER", `(?P<worker>[^ ]+?)`, "JOB", `(?P<job>[^ ;,]+)`, "STEP", `(?P<step>\d+)`)
-	return pattern{kind, cause, regexp.MustCompile("^" + groups.Replace(expression))}
+	return pattern{kind, cause, sync.OnceValue(func() *regexp.Regexp {
+		groups := strings.NewReplacer("WORKER", `(?P<worker>[^ ]+?)`, "JOB", `(?P<job>[^ ;,]+)`, "STEP", `(?P<step>\d+)`)
+		return regexp.MustCompile("^" + groups.Replace(expression))
+	})}
 }
 
 // The first pattern that matches counts.
@@ -89,12 +92,12 @@ var (
 
 func matchFirst(patterns []pattern, text string) (d Detail, found bool) {
 	for _, p := range patterns {
-		match := p.FindStringSubmatch(text)
+		match := p.compile().FindStringSubmatch(text)
 		if match == nil {
 			continue
 		}
 		group := func(name string) string {
-			if i := p.SubexpIndex(name); i >= 0 {
+			if i := p.compile().SubexpIndex(name); i >= 0 {
 				return match[i]
 			}
 			return ""
