@@ -46,7 +46,7 @@ The paths in the job file start at the working directory, so save it there.`,
 				}
 				printNotes(cmd.ErrOrStderr(), p.listNotes())
 			} else if project != "" {
-				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init train.py --project ."))
+				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init --project . train.py"))
 			}
 			_, err := cmd.OutOrStdout().Write(text)
 			return err
