@@ -119,7 +119,7 @@ func (page manualPage) run(t *testing.T) {
 	noError(t, err)
 	script = strings.NewReplacer(
 		"127.0.0.1", host,
-		// A worker that is root runs programs as nobody, who may be unable to run the test's Python.
+		// A root worker runs programs as nobody, who may be unable to run the test's Python.
 		" --allow-programs 2>", ` --allow-programs --program-user "$(id -un)" 2>`,
 	).Replace(page.before + script + page.after)
 	out, err := runScript(t, script, dir, python)
