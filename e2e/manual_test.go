@@ -53,7 +53,6 @@ git init -q && git add . && git -c user.name=Ada -c user.email=ada@example.com c
 	haveDays = `grep -v 2024-03-29 log.csv > history.csv
 grep -e customer -e 2024-03-29 log.csv > day.csv
 echo 'what: {steps: 4, shards: 2, model: {window: 8}}' > job.yaml
-echo 'what: {steps: 2, shards: 2, model: {window: 8}}' > daily.yaml
 `
 	curlServer = `curl -sS --fail-with-body --retry 100 --retry-delay 1 --retry-connrefused -d '{"user": "c1"}' http://127.0.0.1:7700/v1/recommend
 `

@@ -12,8 +12,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// TestExamplesOfSchedulers runs the commands of examples/schedulers for two nights: one of cron and
-// one of Argo. A person cancels each job while it waits. The next attempt trains it.
+// TestExamplesOfSchedulers runs the commands of examples/schedulers for cron and for Argo: a night
+// that trains, and one that only adds a day. A person cancels each job while it waits. The next
+// attempt trains it.
 func TestExamplesOfSchedulers(t *testing.T) {
 	slowtest.Mark(t)
 	d, s := startCoordinator(t), newShop(t)
@@ -40,53 +41,77 @@ func TestExamplesOfSchedulers(t *testing.T) {
 		}
 		mustRun(t, append([]string{"job", "cancel", key}, d.flags...)...)
 	}
-	argo := func(template string) []string {
-		return argoArguments(t, template, shopDay(0), strings.NewReplacer("/jobs/shop.yaml", s.job, "/logs", s.path("logs"),
-			"s3://runs/shop", s.path("runs"), "s3://data/shop", s.path("argo"), "s3://vectors/shop", s.path("argo-vectors"),
-			"{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}", shopDay(1)))
+	argo := func(template string, day int) []string {
+		return argoArguments(t, template, day, strings.NewReplacer("/jobs/shop.yaml", s.job, "/logs", s.path("logs"),
+			"s3://runs/shop", s.path("runs"), "s3://data/shop", s.path("argo"), "s3://vectors/shop", s.path("argo-vectors")))
 	}
-	s.writeLog(1, "")
-	s.writeLog(2, "")
+	const monday, week = 3, 7
+	for day := 1; day <= week+1; day++ {
+		s.writeLog(day, "")
+	}
 	noError(t, os.Mkdir(s.path("argo"), 0o777))
-	noError(t, os.Symlink(s.data(0), s.path("argo", shopDay(0))))
+	noError(t, os.Symlink(s.data(0), s.path("argo", shopDay(monday-1))))
+	noError(t, os.Symlink(s.run(0), s.run(monday-week)))
 
-	// The night of day 1 has failed for cron, so it adds two days.
-	cron := start("../examples/schedulers/nightly.sh", s.job, shopDay(2))
-	cancelJob("nightly-" + shopDay(2))
-	mustRun(t, argo("add")...)
-	attempt := start(program, argo("train")...)
-	cancelJob("nightly-" + shopDay(1))
+	// The model of cron is due on day 7. The nights before have failed, so it adds all their days.
+	cron := start("../examples/schedulers/nightly.sh", s.job, shopDay(week))
+	cancelJob("nightly-" + shopDay(week))
+	mustRun(t, argo("add", monday)...)
+	attempt := start(program, argo("train", monday)...)
+	cancelJob("weekly-" + shopDay(monday))
 	if err := <-attempt; err == nil {
 		t.Error("the attempt whose job was cancelled has succeeded")
 	}
 	d.startWorker("w0", "cpu")
 	for _, template := range []string{"train", "terms", "embed"} {
-		noError(t, <-start(program, argo(template)...))
+		noError(t, <-start(program, argo(template, monday)...))
 	}
 	noError(t, <-cron)
-	for _, day := range []string{shopDay(1), shopDay(2)} {
-		if text := show("nightly-" + day); !strings.Contains(text, "cancelled") || !strings.Contains(text, "retried") {
-			t.Errorf("the job of %s was not retried:\n%s", day, text)
+	for _, key := range []string{"weekly-" + shopDay(monday), "nightly-" + shopDay(week)} {
+		if text := show(key); !strings.Contains(text, "cancelled") || !strings.Contains(text, "retried") {
+			t.Errorf("job %s was not retried:\n%s", key, text)
 		}
 	}
-	noError(t, <-start("../examples/schedulers/nightly.sh", s.job, shopDay(2))) // has nothing to do
-	if got, want := openData(t, s.path("current-data")).Meta().Actions, int64((shopDays+2)*shopActions); got != want {
+	for _, template := range []string{"add", "train", "terms", "embed"} {
+		noError(t, <-start(program, argo(template, monday+1)...))
+	}
+	for _, day := range []int{week + 1, week} { // the second call has nothing to do
+		noError(t, <-start("../examples/schedulers/nightly.sh", s.job, shopDay(day)))
+	}
+	list := mustRun(t, append([]string{"job", "list", "--json"}, d.flags...)...)
+	if n := strings.Count(list, `"key"`); n != 2 {
+		t.Errorf("%d jobs, want one for each scheduler:\n%s", n, list)
+	}
+	if got, want := openData(t, s.path("current-data")).Meta().Actions, int64((shopDays+week+1)*shopActions); got != want {
 		t.Errorf("the published data set has %d actions, want %d", got, want)
 	}
-	for vectors, run := range map[string]string{"vectors": s.path("current"), "argo-vectors": s.run(1)} {
-		if text := readFile(t, s.path(vectors, "embeddings.json")); !containsAll(text, []string{digestOf(t, run), `"terms"`}) {
-			t.Errorf("%s are not those of %s:\n%s", vectors, run, text)
+	if digestOf(t, s.path("current")) != digestOf(t, s.run(week)) {
+		t.Error("the week's model is not published")
+	}
+	for vectors, day := range map[string]int{"vectors": week, "argo-vectors": monday} {
+		want := []string{digestOf(t, s.run(day)), `"terms"`, "as-of-" + shopTime(day+1).Format("20060102")}
+		if text := readFile(t, s.path(vectors, "embeddings.json")); !containsAll(text, want) {
+			t.Errorf("%s lack one of %q:\n%s", vectors, want, text)
 		}
 	}
 }
 
 // argoArguments returns the arguments of a template in examples/schedulers/argo.yaml, with the
-// values that Argo and the cluster put in. The only expression there is the day before.
-func argoArguments(t *testing.T, template, before string, values *strings.Replacer) []string {
+// values that Argo and the cluster put in on a day.
+func argoArguments(t *testing.T, template string, day int, values *strings.Replacer) []string {
 	t.Helper()
 	_, text, _ := strings.Cut(readFile(t, "../examples/schedulers/argo.yaml"), "- name: "+template+"\n")
 	text = text[strings.Index(text, "args:"):strings.Index(text, "  env")]
-	text = regexp.MustCompile(`\{\{=.*\}\}`).ReplaceAllString(text, before)
+	text = regexp.MustCompile(`\{\{.*\}\}`).ReplaceAllStringFunc(text, func(expression string) string {
+		date := shopTime(day)
+		if strings.Contains(expression, "dateModify('-24h'") {
+			date = shopTime(day - 1)
+		}
+		if strings.Contains(expression, "Truncate(duration('168h'))") {
+			date = date.Truncate(168 * time.Hour)
+		}
+		return date.Format(time.DateOnly)
+	})
 	var args []string
 	for _, m := range regexp.MustCompile(`(?m)^ +- "?([^"\n]+)"?$`).FindAllStringSubmatch(text, -1) {
 		args = append(args, values.Replace(m[1]))

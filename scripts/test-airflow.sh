@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the DAG in examples/schedulers with Airflow. The job of the first attempt is cancelled while it
 # waits for a worker. The second attempt trains it, and the other tasks publish the day. Then a
-# run without a logical date publishes yesterday.
+# run without a logical date publishes yesterday, with the same model.
 #
 #   scripts/test-airflow.sh bin/ringleader
 set -euo pipefail
@@ -20,7 +20,7 @@ export RINGLEADER_COORDINATORS=127.0.0.1:${PORT:-17600} RINGLEADER_TOKEN_FILE=$d
 
 awk 'BEGIN { print "user,time,item"; for (i = 0; i < 3600; i++) printf "u%d,%d,i%d\n", i % 300, 1700000000 + 7000 * i, i * i % 83 }' >"$dir/log.csv"
 ago() { date -u -d "$1 days ago" +%F; }
-first_day=$(ago 4) day=$(ago 3) logical_date=$(ago 2)
+first_day=$(ago 10) day=$(ago 3) logical_date=$(ago 2)
 mkdir -p "$SHOP/logs"
 head -n 3000 "$dir/log.csv" >"$dir/first.csv"
 sed '2,3000d; 3301,$d' "$dir/log.csv" >"$SHOP/logs/$day.csv"
@@ -53,8 +53,8 @@ for step in terms embed publish; do attempt $step; done
 echo "the second attempt has trained the job, and the day is published"
 
 # "airflow tasks test" makes a run for each task, so the check does not count if midnight passes.
-logical_date='' day=$(ago 1)
+logical_date='' model=$day day=$(ago 1)
 for step in add train terms embed publish; do attempt $step; done
-[[ $(readlink "$SHOP/current") == "runs/$day" || $day != "$(ago 1)" ]] ||
-  { echo "a run without a logical date has not published $day" >&2; tail -n 30 "$dir/attempt.log" >&2; exit 1; }
+[[ $(readlink "$SHOP/current-data" "$SHOP/current" | xargs) == "data/$day runs/$model" || $day != "$(ago 1)" ]] ||
+  { echo "a run without a logical date has not published $day with the model of $model" >&2; tail -n 30 "$dir/attempt.log" >&2; exit 1; }
 echo "a run without a logical date has published yesterday"

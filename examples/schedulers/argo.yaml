@@ -1,11 +1,13 @@
 # The daily loop of docs/guides/recommender/daily.md with Argo Workflows: kubectl apply -f argo.yaml
 #
-# Each night adds /logs/DATE.csv to the data set of the night before, trains on from its model, chooses
-# the terms of the score, and embeds. Readers of s3://vectors/shop get the new vectors when they are
-# complete. You make the first data set and the first model.
+# Each night adds /logs/DATE.csv to the data set of the night before, chooses the terms of the score,
+# and embeds. Mondays train a model from scratch. Readers of s3://vectors/shop get the new vectors when
+# they are complete. Begin on a Monday, with a data set named after the Sunday and a model named after
+# the Monday before.
 #
-# The date is the key of the job and the name of its store. So a retry continues from the newest
-# checkpoint. A workflow that is stopped, or that runs for too long, cancels its job.
+# The week's Monday (Truncate by 168 hours) is the key of the job and the name of its store. So a retry
+# continues from the newest checkpoint, and the other nights find the job done. A workflow that is
+# stopped, or that runs for too long, cancels its job.
 #
 # The namespace needs a release "ringleader" of the chart in deploy/helm, a Secret "s3-credentials"
 # with the variables of AWS, a PersistentVolumeClaim "shop-logs", and the job file:
@@ -53,10 +55,9 @@ spec:
             - job
             - submit
             - /jobs/shop.yaml
-            - --key=nightly-{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
-            - --set=how.store=s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
-            - --set=what.data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
-            - "--start-from=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)))}}"
+            - "--key=weekly-{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
+            - "--set=how.store=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
+            - "--set=what.data=s3://data/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
             - --retry
             - --wait
             - --cancel-on-exit
@@ -78,7 +79,8 @@ spec:
           args:
             - checkpoint
             - choose-terms
-            - s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - "s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
+            - "--previous=s3://runs/shop/{{=sprig.date('2006-01-02', sprig.dateModify('-24h', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime)).Truncate(duration('168h')))}}"
             - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
           envFrom: [{secretRef: {name: s3-credentials}}]
       - name: embed
@@ -88,7 +90,7 @@ spec:
           command: [ringleader]
           args:
             - embed
-            - --checkpoint=s3://runs/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
+            - "s3://runs/shop/{{=sprig.date('2006-01-02', sprig.toDate('2006-01-02T15:04:05Z07:00', workflow.scheduledTime).Truncate(duration('168h')))}}"
             - --data=s3://data/shop/{{workflow.creationTimestamp.Y}}-{{workflow.creationTimestamp.m}}-{{workflow.creationTimestamp.d}}
             - --out=s3://vectors/shop
             - --full

@@ -1,21 +1,24 @@
 #!/usr/bin/env bash
-# The daily loop of docs/guides/recommender/daily.md: adds the day to the data set, trains on from the last model, chooses
-# the terms of the score, embeds, and publishes. A line for crontab:
+# The daily loop of docs/guides/recommender/daily.md: adds the day to the data set, trains from
+# scratch if the model is a week old, chooses the terms of the score, embeds, and publishes. For cron:
 #
-#   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/daily.yaml
+#   0 3 * * *  SHOP=/srv/shop /srv/ringleader/nightly.sh /srv/shop/job.yaml
 #
 # Usage: nightly.sh JOB [DAY [STEP...]]. DAY is yesterday by default. The workers must reach SHOP, which has:
 #
 #   logs/DAY.csv           the actions of a day, in any format of the import; you write them
-#   data/DAY, runs/DAY     data sets and models; you make the first ones
+#   data/DAY, runs/DAY     data sets and models; you make the first ones, and the link current
 #   current-data, current  links to the newest ones, for ringleader serve
 #   vectors                embeddings
 #
 # The day is the key of the job. So a second call does nothing twice, and "ringleader job cancel
-# nightly-2026-12-24" ends the training. A night that failed is made up for by the next one.
+# nightly-2026-12-24" ends the training. The next night makes up for one that failed.
 set -euo pipefail
 job=$1 day=${2:-$(date -d yesterday +%F)}
-data=$SHOP/data/$day run=$SHOP/runs/$day
+previous=$(basename "$(readlink "$SHOP/current")") published=$(basename "$(readlink "$SHOP/current-data")")
+week_ago=$(date -ud "$day 7 days ago" +%F)
+if [[ $previous > $week_ago ]]; then model=$previous; else model=$day; fi
+data=$SHOP/data/$day run=$SHOP/runs/$model
 
 add() {
   [[ ! -f $data/dataset.json ]] || return 0
@@ -30,21 +33,22 @@ add() {
 }
 
 train() {
-  ringleader job submit "$job" --set "what.data=$data" --set "how.store=$run" --start-from "$SHOP/current" \
+  [[ $model != "$previous" ]] || return 0
+  ringleader job submit "$job" --set "what.data=$data" --set "how.store=$run" \
     --key "nightly-$day" --retry --wait --timeout 20h --cancel-on-exit
 }
 
-terms() { ringleader checkpoint choose-terms "$run" --data "$data"; }
+terms() { ringleader checkpoint choose-terms "$run" --data "$data" --previous "$SHOP/runs/$previous"; }
 
-embed() { ringleader embed --checkpoint "$run" --data "$data" --out "$SHOP/vectors" --full; }
+embed() { ringleader embed "$run" --data "$data" --out "$SHOP/vectors" --full; }
 
-# A rename replaces a link in one step. Yesterday's model can read today's data, so the data come first.
+# A rename replaces a link in one step. The previous model can read today's data, so the data come first.
 publish() {
   ln -sfn "data/$day" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current-data" &&
-    ln -sfn "runs/$day" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current"
+    ln -sfn "runs/$model" "$SHOP/.next" && mv -T "$SHOP/.next" "$SHOP/current"
 }
 
-# attempt STEP tries three times. Exit codes 2 and 3 are wrong flags or input, which no attempt mends.
+# attempt STEP tries three times. Exit codes 2 and 3 are wrong flags or input, so it stops at once.
 attempt() {
   local code pause
   for pause in 60 600 0; do
@@ -55,7 +59,7 @@ attempt() {
   return "$code"
 }
 
-[[ $(basename "$(readlink "$SHOP/current")") < $day ]] || exit 0 # the day is published
+[[ $published < $day || ($published == "$day" && $model != "$previous") ]] || exit 0 # the day is published
 if (($# > 2)); then # a scheduler runs the steps, and repeats them
   for step in "${@:3}"; do "$step"; done
 else

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the training step of examples/schedulers/argo.yaml with Argo Workflows, from nothing. The first
+# Runs the training step of examples/schedulers/argo.yaml with Argo Workflows. The first
 # workflow is stopped. The job of the second is cancelled after a checkpoint, and its retry trains the
 # job to the end.
 # shellcheck source=scripts/deploy/kubernetes/common.sh
@@ -14,17 +14,19 @@ LEADER_ELECTION_DISABLE=true DEFAULT_REQUEUE_TIME=2s start workflow-controller -
 
 kubectl create configmap ringleader-jobs --from-file /run/shop.yaml
 sed 's/"0 3 \* \* \*"/"* * * * *"/; s/duration: 5m/duration: 5s/; s/entrypoint: night/entrypoint: train/
-  /--set=what.data=/d; /--start-from=/d' examples/schedulers/argo.yaml >/run/argo.yaml
+  /--set=what.data=/d' examples/schedulers/argo.yaml >/run/argo.yaml
 cron=cronworkflow/ringleader-nightly
 
-# await_workflow lets the schedule start one workflow, and sets workflow, day and key.
+# await_workflow lets the schedule start one workflow, and sets workflow, monday and key.
 await_workflow() {
+  local day
   kubectl patch $cron --type merge -p '{"spec": {"suspend": false}}' >/dev/null
   await object_has $cron '.status.active | length == 1'
   kubectl patch $cron --type merge -p '{"spec": {"suspend": true}}' >/dev/null
   workflow=workflow/$(kubectl get $cron -o 'jsonpath={.status.active[0].name}')
-  day=$(kubectl get "$workflow" -o 'jsonpath={.metadata.creationTimestamp}' | cut -c -10)
-  key=nightly-$day
+  day=$(kubectl get "$workflow" -o 'jsonpath={.metadata.annotations.workflows\.argoproj\.io/scheduled-time}' | cut -c -10)
+  monday=$(date -ud "$day $(($(date -ud "$day" +%u) - 1)) days ago" +%F)
+  key=weekly-$monday
 }
 
 # check_end PHASES: waits for the end of the workflow, and checks the phases of it and its attempts.
@@ -55,7 +57,7 @@ ringleader job cancel "$key"
 check_end 'Succeeded: Failed Succeeded'
 ringleader job show "$key"
 job_has "$key" '.state == "succeeded" and .generations[-1].first_step > 1' || die "the retry has not continued the job"
-ringleader checkpoint verify "s3://runs/shop/$day"
-check_bits "s3://runs/shop/$day"
+ringleader checkpoint verify "s3://runs/shop/$monday"
+check_bits "s3://runs/shop/$monday"
 ! kubectl logs --selector workflows.argoproj.io/workflow --container main --tail -1 | grep "other users can read" ||
   die "the token file is not private"
