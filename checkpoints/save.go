@@ -1,7 +1,6 @@
 package checkpoints
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,6 +9,8 @@ import (
 	"hash"
 	"io"
 	"path"
+
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // Write writes a whole checkpoint: it plans the files of the state, writes them into a directory
@@ -150,26 +151,13 @@ func readListed(ctx context.Context, store Store, dir string, m *Manifest, name 
 }
 
 // ReadObject reads a whole object into memory. An object of more than most bytes is ErrCorrupt.
-func ReadObject(ctx context.Context, store Store, name string, most int64) (b []byte, err error) {
-	r, err := store.Open(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	b, err = io.ReadAll(io.LimitReader(r, most+1))
-	if err == nil && int64(len(b)) > most {
-		err = fmt.Errorf("%w: more than %d bytes", ErrCorrupt, most)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return b, nil
+func ReadObject(ctx context.Context, store Store, name string, most int64) ([]byte, error) {
+	return object.Read(ctx, store, name, most)
 }
 
 // WriteObject writes an object whose content is in memory; see Store.Put.
 func WriteObject(ctx context.Context, store Store, name string, content []byte, ifAbsent bool) error {
-	sum := sha256.Sum256(content)
-	return store.Put(ctx, name, bytes.NewReader(content), int64(len(content)), sum[:], ifAbsent)
+	return object.Write(ctx, store, name, content, ifAbsent)
 }
 
 func wrongHash(name, want string) error {

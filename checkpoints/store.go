@@ -11,19 +11,21 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // Errors that every store wraps, so that callers can tell failures apart with errors.Is.
 var (
-	ErrNotExist = errors.New("does not exist")
-	ErrExist    = errors.New("exists already")
-	ErrDenied   = errors.New("access denied")
+	ErrNotExist = object.ErrNotExist
+	ErrExist    = object.ErrExist
+	ErrDenied   = object.ErrDenied
 	// ErrRefused means that the store does not support the request. A repetition also fails.
-	ErrRefused     = errors.New("request refused")
-	ErrUnavailable = errors.New("store unavailable")
-	ErrFull        = errors.New("store full")
+	ErrRefused     = object.ErrRefused
+	ErrUnavailable = object.ErrUnavailable
+	ErrFull        = object.ErrFull
 	// ErrCorrupt means that the bytes do not match their hash, size or format.
-	ErrCorrupt = errors.New("corrupt")
+	ErrCorrupt = object.ErrCorrupt
 )
 
 // ErrOtherJob refuses a job a store that has the checkpoints of another job. Stores do not return

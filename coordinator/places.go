@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/identity"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -43,7 +44,7 @@ func findTeam(v state.View, queue string) string {
 
 func (c *Coordinator) newGuard(v state.View, caller identity.Caller) claim.Guard {
 	stores := place.Of(c.cfg.Stores)
-	open := func(ctx context.Context, url string) (checkpoints.Store, error) {
+	open := func(ctx context.Context, url string) (object.Store, error) {
 		if !c.managesStore(place.Of(url)) {
 			return nil, checkpoints.ErrDenied
 		}
@@ -52,7 +53,7 @@ func (c *Coordinator) newGuard(v state.View, caller identity.Caller) claim.Guard
 	known := knownStores{v, stores, stores.Resolve()}
 	return claim.Guard{
 		Person: describePerson(v, caller), Stores: stores, Private: []string{c.cfg.Dir, c.cfg.Keys.Path()},
-		Open: open, Recall: known.recallClaims,
+		Open: open, IsCheckpoint: checkpoints.IsDir, Recall: known.recallClaims,
 	}
 }
 

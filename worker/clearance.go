@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -44,7 +45,8 @@ func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb
 func (a *agent) claimStore(ctx context.Context, id string, spec job.Spec, c *rpcpb.Clearance, opened bool) error {
 	guard := claim.Guard{
 		Person: claim.Person{Name: c.Holder.GetOwner(), Limited: c.Limited, Team: c.Team},
-		Stores: place.Of(c.Stores), Private: a.cfg.Private, Open: a.cfg.OpenStore,
+		Stores: place.Of(c.Stores), Private: a.cfg.Private, IsCheckpoint: checkpoints.IsDir, List: a.listFiles,
+		Open: func(ctx context.Context, url string) (object.Store, error) { return a.cfg.OpenStore(ctx, url) },
 	}
 	named := claim.Places{Store: spec.How.Store}
 	if !c.Stored {
@@ -81,4 +83,18 @@ func (a *agent) claimStore(ctx context.Context, id string, spec job.Spec, c *rpc
 
 func readHolder(h *rpcpb.Holder) claim.Holder {
 	return claim.Holder{Owner: h.GetOwner(), Queue: h.GetQueue()}
+}
+
+// listFiles returns the names of the files below a URL.
+func (a *agent) listFiles(ctx context.Context, url string) (names []string, _ error) {
+	store, err := a.cfg.OpenStore(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	files, err := store.List(ctx, "")
+	for _, f := range files {
+		names = append(names, f.Name)
+	}
+	return names, err
 }

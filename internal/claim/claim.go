@@ -10,7 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // FileName is the name of the claim in the root of a store.
@@ -33,26 +33,26 @@ type Claim struct {
 	Ancestors []Holder `json:"ancestors,omitempty"`
 }
 
-// Read returns the claim of a store. The error wraps checkpoints.ErrNotExist if the store has no
-// claim, and checkpoints.ErrCorrupt if the claim is damaged.
-func Read(ctx context.Context, store checkpoints.Store) (Claim, error) {
-	text, err := checkpoints.ReadObject(ctx, store, FileName, maxSize)
+// Read returns the claim of a store. The error wraps object.ErrNotExist if the store has no
+// claim, and object.ErrCorrupt if the claim is damaged.
+func Read(ctx context.Context, store object.Store) (Claim, error) {
+	text, err := object.Read(ctx, store, FileName, maxSize)
 	if err != nil {
 		return Claim{}, err
 	}
 	var c Claim
 	if err := json.Unmarshal(text, &c); err != nil || c.Job == "" {
-		return Claim{}, fmt.Errorf("read %s: %w: want a JSON object with owner and job", FileName, checkpoints.ErrCorrupt)
+		return Claim{}, fmt.Errorf("read %s: %w: want a JSON object with owner and job", FileName, object.ErrCorrupt)
 	}
 	return c, nil
 }
 
 // Write stores a claim. With ifAbsent, a claim that is there stays, and the error wraps
-// checkpoints.ErrExist.
-func Write(ctx context.Context, store checkpoints.Store, c Claim, ifAbsent bool) error {
+// object.ErrExist.
+func Write(ctx context.Context, store object.Store, c Claim, ifAbsent bool) error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	return checkpoints.WriteObject(ctx, store, FileName, append(text, '\n'), ifAbsent)
+	return object.Write(ctx, store, FileName, append(text, '\n'), ifAbsent)
 }

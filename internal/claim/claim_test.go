@@ -13,12 +13,26 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func openFolder(_ context.Context, url string) (checkpoints.Store, error) { return file.Open(url) }
+func openFolder(_ context.Context, url string) (object.Store, error) { return file.Open(url) }
+
+func listFolder(ctx context.Context, url string) (names []string, _ error) {
+	store, err := file.Open(url)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	files, err := store.List(ctx, "")
+	for _, f := range files {
+		names = append(names, f.Name)
+	}
+	return names, err
+}
 
 func newStore(t *testing.T, dir, claim string) checkpoints.Store {
 	store, err := file.Open(dir)
@@ -57,7 +71,9 @@ func TestWorkerKnowsOnlyClaims(t *testing.T) {
 		if c.resume != "" {
 			named.Resume = top + c.resume
 		}
-		v, err := Guard{Person: c.Person, Stores: place.Of(top + "/stores"), Open: openFolder}.Check(t.Context(), named)
+		v, err := Guard{
+			Person: c.Person, Stores: place.Of(top + "/stores"), Open: openFolder, List: listFolder, IsCheckpoint: checkpoints.IsDir,
+		}.Check(t.Context(), named)
 		if IsRefusal(err) == c.allowed || c.allowed && (err != nil || len(v.Ancestors) != c.ancestors) {
 			t.Errorf("%+v: %+v, %v", c, v, err)
 		}

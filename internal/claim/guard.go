@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
@@ -20,7 +20,11 @@ type Guard struct {
 	// Private are the files and folders of this process: its directory and its secrets. They may be
 	// relative, or empty.
 	Private []string
-	Open    func(ctx context.Context, url string) (checkpoints.Store, error)
+	Open    func(ctx context.Context, url string) (object.Store, error)
+	// IsCheckpoint reports whether a folder's name is that of a checkpoint.
+	IsCheckpoint func(name string) bool
+	// List returns the names of the files below a URL. It is needed only without Recall.
+	List func(ctx context.Context, url string) ([]string, error)
 	// Recall returns what the coordinators remember of the store at a place, or with below of those
 	// below it. A claim file takes precedence. nil: the guard lists the files below a place
 	// instead.
@@ -93,7 +97,7 @@ func (g Guard) checkUse(ctx context.Context, url string, u use, v *Verdict) erro
 		return nil // files elsewhere are shared by all who can name them
 	}
 	for _, p := range spellings {
-		claims, err := g.findClaims(ctx, p, u == writing || u == forking && !checkpoints.IsDir(p.Base()))
+		claims, err := g.findClaims(ctx, p, u == writing || u == forking && !g.IsCheckpoint(p.Base()))
 		if err != nil {
 			return err
 		}
@@ -176,7 +180,7 @@ func (g Guard) findAt(ctx context.Context, p place.Place) ([]Found, error) {
 		defer store.Close()
 		f.Claim, err = Read(ctx, store)
 	}
-	switch f.Damaged = errors.Is(err, checkpoints.ErrCorrupt); {
+	switch f.Damaged = errors.Is(err, object.ErrCorrupt); {
 	case err == nil, f.Damaged:
 		return []Found{f}, nil
 	case g.Recall != nil:
@@ -189,14 +193,9 @@ func (g Guard) findBelow(ctx context.Context, p place.Place) (claims []Found, _ 
 	if g.Recall != nil {
 		return g.Recall(p, true), nil
 	}
-	store, err := g.Open(ctx, p.String())
-	if err != nil {
-		return nil, unlessAbsent(err)
-	}
-	defer store.Close()
-	files, err := store.List(ctx, "")
+	files, err := g.List(ctx, p.String())
 	for _, f := range files {
-		if dir, name := path.Split(f.Name); name == FileName && dir != "" {
+		if dir, name := path.Split(f); name == FileName && dir != "" {
 			found, err := g.findAt(ctx, p.Join(dir))
 			if err != nil {
 				return nil, err
@@ -211,7 +210,7 @@ func (g Guard) findBelow(ctx context.Context, p place.Place) (claims []Found, _ 
 // worker may not read cannot leak through it, and S3 denies a missing object to a caller that may
 // not list.
 func unlessAbsent(err error) error {
-	if errors.Is(err, checkpoints.ErrUnavailable) {
+	if errors.Is(err, object.ErrUnavailable) {
 		return err
 	}
 	return nil

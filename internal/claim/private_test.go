@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
@@ -28,6 +29,7 @@ func TestPrivatePlaces(t *testing.T) {
 			for _, limited := range []bool{true, false} {
 				_, err := Guard{
 					Person: Person{Name: "bo", Limited: limited}, Stores: place.Of(top + "/link/stores"), Open: openFolder,
+					List: listFolder, IsCheckpoint: checkpoints.IsDir,
 					Private: []string{"", "w", top + "/keys/token", "w/stores/cache"},
 				}.Check(t.Context(), named)
 				if (err == nil) != (allowed || !limited) || err != nil && !IsRefusal(err) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
@@ -21,17 +21,17 @@ type Taking struct {
 
 // Take writes the claim of a store, or puts the job into the claim that its owner has. The claim of
 // another person stays. Of several people who take a new store at once, one gets it.
-func (t Taking) Take(ctx context.Context, store checkpoints.Store) error {
+func (t Taking) Take(ctx context.Context, store object.Store) error {
 	err := t.takeOnce(ctx, store)
-	if errors.Is(err, checkpoints.ErrExist) { // another worker came first, maybe for the same job
+	if errors.Is(err, object.ErrExist) { // another worker came first, maybe for the same job
 		err = t.takeOnce(ctx, store)
 	}
 	return err
 }
 
-func (t Taking) takeOnce(ctx context.Context, store checkpoints.Store) error {
+func (t Taking) takeOnce(ctx context.Context, store object.Store) error {
 	old, err := Read(ctx, store)
-	found := Found{old, place.Of(store.URL()), errors.Is(err, checkpoints.ErrCorrupt)}
+	found := Found{old, place.Of(store.URL()), errors.Is(err, object.ErrCorrupt)}
 	exists := err == nil || found.Damaged
 	if exists {
 		err = found.CheckWriting(t.Person)

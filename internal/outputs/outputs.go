@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/object"
 )
 
 // Dir is the folder of the outputs in a store, and in a project.
@@ -38,7 +38,7 @@ type File struct {
 
 // IsName reports whether an output may have this name.
 func IsName(name string) bool {
-	return checkpoints.CheckName(name) == nil && checkpoints.CheckName(nameObject(name)) == nil
+	return object.CheckName(name) == nil && object.CheckName(nameObject(name)) == nil
 }
 
 var escaper = strings.NewReplacer("%", "%25", "/", "%2F")
@@ -53,13 +53,14 @@ func nameObject(name string) string {
 }
 
 // List returns the outputs in a store, sorted by name. The list is not nil.
-func List(ctx context.Context, store checkpoints.Store) ([]File, error) {
+func List[I ~object.Info](ctx context.Context, store object.Lister[I]) ([]File, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, err
 	}
 	files := []File{}
-	for _, o := range objects {
+	for _, info := range objects {
+		o := object.Info(info)
 		name, err := url.PathUnescape(strings.TrimPrefix(o.Name, Dir+"/"))
 		if err == nil && IsName(name) && nameObject(name) == o.Name { // else it is no output
 			files = append(files, File{name, o.Size, o.Modified.UTC()})
@@ -69,25 +70,25 @@ func List(ctx context.Context, store checkpoints.Store) ([]File, error) {
 	return files, nil
 }
 
-// Open reads an output. The error for a name that no output can have is checkpoints.ErrNotExist.
-func Open(ctx context.Context, store checkpoints.Store, name string) (io.ReadCloser, error) {
+// Open reads an output. The error for a name that no output can have is object.ErrNotExist.
+func Open(ctx context.Context, store object.Store, name string) (io.ReadCloser, error) {
 	if !IsName(name) {
-		return nil, fmt.Errorf("open output %.100q: %w", name, checkpoints.ErrNotExist)
+		return nil, fmt.Errorf("open output %.100q: %w", name, object.ErrNotExist)
 	}
 	return store.Open(ctx, nameObject(name))
 }
 
 // Put stores an output, or replaces the one of this name. Trim then restores the limits.
-func Put(ctx context.Context, store checkpoints.Store, name string, body io.ReadSeeker, size int64) error {
+func Put(ctx context.Context, store object.Store, name string, body io.ReadSeeker, size int64) error {
 	if !IsName(name) {
-		return fmt.Errorf("put output %.100q: %w: want %s", name, checkpoints.ErrDenied, NameRule)
+		return fmt.Errorf("put output %.100q: %w: want %s", name, object.ErrDenied, NameRule)
 	}
 	return store.Put(ctx, nameObject(name), body, size, nil, false)
 }
 
 // Sweep removes what dead writers have left. No other writer of outputs may be at work.
-func Sweep(ctx context.Context, store checkpoints.Store) {
-	if s, ok := store.(checkpoints.Sweeper); ok {
+func Sweep(ctx context.Context, store object.Store) {
+	if s, ok := store.(object.Sweeper); ok {
 		// S3 needs a further permission for this, and readers see no unfinished file.
 		_, _ = s.Sweep(ctx, Dir+"/", time.Now())
 	}
@@ -95,7 +96,7 @@ func Sweep(ctx context.Context, store checkpoints.Store) {
 
 // Trim removes the oldest outputs until the others are within the limits, and returns their names.
 // It keeps those that isNew accepts, since the times of a store may be whole seconds.
-func Trim(ctx context.Context, store checkpoints.Store, isNew func(name string) bool) (removed []string, _ error) {
+func Trim[I ~object.Info](ctx context.Context, store object.Lister[I], isNew func(name string) bool) (removed []string, _ error) {
 	files, err := List(ctx, store)
 	if err != nil {
 		return nil, err

@@ -30,8 +30,6 @@ var packageLevels = map[string]int{
 	"device/cuda/blaslt": 1, // a library's calls
 
 	"curves":                   2,
-	"internal/claim":           2, // reads stores
-	"internal/outputs":         2, // reads and writes stores
 	"runlog":                   2,
 	"training":                 2, // the contract between the trainer and its sources
 	"scoring":                  2,
@@ -173,7 +171,7 @@ type importBan struct {
 }
 
 var importBans = []importBan{
-	// The top internal/ has what several parts share. It may use stores, but none of these parts.
+	// The top internal/ has what several parts share. Its tests may use stores, but none of these.
 	{from: "internal", never: []string{
 		"allreduce", "backends", "cluster", "cmd", "coordinator", "dataset", "device", "gateway", "lab", "model", "program", "worker",
 	}},

@@ -70,6 +70,7 @@ func TestRules(t *testing.T) {
 		{"levels", "up", []string{"device/a.go", imports("/model")}, "device/a.go: level 1 imports model of level 3"},
 		{"levels", "sideways", []string{"allreduce/a.go", imports("/checkpoints")}, "level 1 imports checkpoints of level 1"},
 		{"levels", "sideways at the bottom", []string{"job/a.go", imports("/internal/counter")}, ""},
+		{"levels", "up from the top internal", []string{"internal/claim/a.go", imports("/checkpoints")}, "level 0 imports checkpoints of level 1"},
 		{"levels", "root imports the standard library alone", []string{"a.go", imports("fmt", "/job")}, "a.go: level 0 imports job"},
 		{"levels", "behind a build tag", []string{"device/a.go", "//go:build cuda\n\n" + imports("/model")}, "level 1 imports model"},
 		{"levels", "unknown package", []string{"unknown/a.go", imports()}, "unknown: has no level"},
