@@ -11,8 +11,8 @@
 #       --item-text "\"'t' || replace(tag, ',', ' t')\"" --item-text "'a' || author_id" \
 #       --item-text "\"'m' || substr(upload_dt::VARCHAR, 1, 7)\"" --item-text "'d' || floor(log2(1 + video_duration / 1000))" \
 #       --cut '2022-05-05 16:00' --eval-days 3 --holdout 0.25
-#   bin/ringleader local --job examples/kuairand.yaml --dir kuairand-run --workers 2
-#   bin/ringleader evaluate --checkpoint kuairand-run --data examples/kuairand-data
+#   bin/ringleader local examples/kuairand.yaml --dir kuairand-run --workers 2
+#   bin/ringleader evaluate kuairand-run --data examples/kuairand-data
 #
 # The texts are tags, author, month of upload and length. The file's other columns are totals of the whole month, so they
 # contain data from after the cut.

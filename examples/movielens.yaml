@@ -14,8 +14,8 @@
 #
 # Then train, and predict the last film of the users that were held out:
 #
-#   bin/ringleader local --job examples/movielens.yaml --dir movielens-run --workers 2
-#   bin/ringleader evaluate --checkpoint movielens-run --data examples/movielens-data --protocol last-item
+#   bin/ringleader local examples/movielens.yaml --dir movielens-run --workers 2
+#   bin/ringleader evaluate movielens-run --data examples/movielens-data --protocol last-item
 #
 # Compare the columns HR@10 and NDCG@10 with papers that rank the whole catalogue without the films that a user has seen.
 name: movielens

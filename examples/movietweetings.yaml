@@ -8,8 +8,8 @@
 #       --action "CASE WHEN column2 >= 9 THEN 'loved' WHEN column2 >= 7 THEN 'liked' ELSE 'rated' END" \
 #       --items movies.dat --item-id column0 --item-text column2 --item-text column1 --interest column2 \
 #       --cut 2013-10-12 --eval-days 14 --holdout 0.25
-#   bin/ringleader local --job examples/movietweetings.yaml --dir movietweetings-run --workers 2
-#   bin/ringleader evaluate --checkpoint movietweetings-run --data examples/movietweetings-data
+#   bin/ringleader local examples/movietweetings.yaml --dir movietweetings-run --workers 2
+#   bin/ringleader evaluate movietweetings-run --data examples/movietweetings-data
 name: movietweetings
 
 what:

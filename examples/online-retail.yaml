@@ -9,8 +9,8 @@
 #       --action "CASE WHEN InvoiceNo LIKE 'C%' OR Quantity < 0 THEN 'cancel' ELSE 'purchase' END" --positive purchase \
 #       --where "CustomerID IS NOT NULL AND Quantity <> 0 AND regexp_matches(StockCode, '^[0-9]{5}[A-Za-z]{0,2}\$')" \
 #       --item-text Description --cut 2011-11-20 --eval-days 14 --holdout 0.25
-#   bin/ringleader local --job examples/online-retail.yaml --dir online-retail-run --workers 2
-#   bin/ringleader evaluate --checkpoint online-retail-run --data examples/online-retail-data
+#   bin/ringleader local examples/online-retail.yaml --dir online-retail-run --workers 2
+#   bin/ringleader evaluate online-retail-run --data examples/online-retail-data
 #
 # The condition drops lines without a customer, and lines for postage or fees. The quantity is imported as the duration.
 name: online-retail

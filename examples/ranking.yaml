@@ -11,8 +11,8 @@
 #       --item-text department,product_category,product_type,product_type,brand \
 #       --cut 2017-09-01 --holdout 0 --min-item-users 10 \
 #       --requests examples/circular.sql --labels buy --rank-cut 2017-11-15 --rank-until 2018-01-01
-#   bin/ringleader local --job examples/ranking.yaml --dir ranking-run --workers 2
-#   bin/ringleader evaluate --checkpoint ranking-run --data examples/ranking-data
+#   bin/ringleader local examples/ranking.yaml --dir ranking-run --workers 2
+#   bin/ringleader evaluate ranking-run --data examples/ranking-data
 name: ranking
 
 what:

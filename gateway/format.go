@@ -17,6 +17,7 @@ var formats = template.FuncMap{
 	"number": formatNumber,
 	"rate":   func(x float64) string { return formatNumber(float64(int64(x + .5))) },
 	"score":  formatScore,
+	"hours":  formatHours,
 	"bytes":  printable.Bytes,
 	"key":    sweep.ChosenKey,
 	"ago":    func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
@@ -44,6 +45,17 @@ func formatNumber(x float64) string {
 		return strconv.FormatFloat(x, 'e', 2, 64)
 	}
 	return strconv.FormatFloat(x, 'g', 4, 64)
+}
+
+// formatHours writes device hours without an exponent.
+func formatHours(x float64) string {
+	switch {
+	case x < 1:
+		return strconv.FormatFloat(x, 'f', 4, 64)
+	case x >= 1000:
+		return formatCount(int64(math.Round(x)))
+	}
+	return formatNumber(x)
 }
 
 // formatScore writes the value of a metric with four decimals, or with four digits if it is small.

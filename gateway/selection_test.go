@@ -55,3 +55,11 @@ func TestCancelAndDeleteOverHTTP(t *testing.T) {
 	s.want(http.StatusOK, "GET", "/v1/usage?by=person,queue", "")
 	wantPage("/usage", "No job had workers")
 }
+
+func TestFormatHours(t *testing.T) {
+	for hours, want := range map[float64]string{2.42e-4: "0.0002", 12.345678: "12.35", 9999.7: "10\u202f000"} {
+		if got := formatHours(hours); got != want {
+			t.Errorf("%g hours: %q, want %q", hours, got, want)
+		}
+	}
+}

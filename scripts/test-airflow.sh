@@ -27,7 +27,7 @@ sed '2,3000d; 3301,$d' "$dir/log.csv" >"$SHOP/logs/$day.csv"
 sed 2,3300d "$dir/log.csv" >"$SHOP/logs/$logical_date.csv"
 ringleader data import "$dir/first.csv" --out "$SHOP/data/$first_day" --cut end >"$dir/import.log" 2>&1
 printf 'name: shop\nwhat: {data: shop/data/%s, steps: 30, model: {preset: tiny}}\n' "$first_day" >"$JOB"
-ringleader local --job "$JOB" --dir "$SHOP/runs/$first_day" >"$dir/first.log" 2>&1
+ringleader local "$JOB" --dir "$SHOP/runs/$first_day" >"$dir/first.log" 2>&1
 ln -s "runs/$first_day" "$SHOP/current"
 ringleader token new >"$dir/token"
 ringleader coordinator --data-dir "$dir/coordinator" --bind "$RINGLEADER_COORDINATORS" --peers "$RINGLEADER_COORDINATORS" 2>"$dir/coordinator.log" &

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"flag"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ringleader-dev/ringleader/dataset/synth"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
@@ -68,6 +73,50 @@ func TestJSONForms(t *testing.T) {
 			if got := jsonOf(cmd).file; got != want || cmd.Flags().NArg() != len(words)-len(wordsOf(c)) {
 				t.Errorf("%s %s: file %q, arguments %q; want %q", c.CommandPath(), form, got, cmd.Flags().Args(), want)
 			}
+		}
+	}
+}
+
+// TestCommandsWithoutJSON: a command has --json unless it has no result to put into fields.
+func TestCommandsWithoutJSON(t *testing.T) {
+	want := []string{
+		// They run until they are stopped.
+		"coordinator", "worker", "dashboard", "serve", "lab coordinator", "lab worker", "bench allreduce member", "bench schedule coordinator",
+		// They print a file.
+		"job init", "token new", "token issue",
+		// The exit code is their result.
+		"checkpoint verify", "data check", "coordinator backup", "coordinator remove", "coordinator restore", "job download", "job export",
+		"queue delete", "queue set", "secret delete", "secret set", "token admit", "token revoke", "worker drain", "worker undrain",
+	}
+	for _, c := range listCommands(newRoot()) {
+		name := strings.Join(wordsOf(c), " ")
+		if listed := slices.Contains(want, name); c.Runnable() && !c.HasSubCommands() && listed == (jsonOf(c) != nil) {
+			t.Errorf("%s: has --json: %t, and is listed as without: %[2]t", name, listed)
+		}
+	}
+}
+
+// TestResultsAsJSON runs the commands that need no cluster and no trained model.
+func TestResultsAsJSON(t *testing.T) {
+	writeFiles(t, map[string]string{
+		"job.yaml": "what: {data: data, steps: 2, model: {preset: tiny}}", "p.yaml": "what: {program: {file: p.py}, steps: 1}", "p.py": "x = 1",
+	})
+	_, err := synth.Write("data", synth.Options{Users: 400, Items: 30, Dim: 8, Seed: 3, Holdout: -1})
+	noError(t, err)
+	token := issueToken(t, tokenFile(t), "--role", "viewer", "--name", "ci")
+	for args, want := range map[string]string{
+		"version": `"version":"` + version + `"`, "devices": `"name":"cpu"`, "data describe data": `"users":400`,
+		"job validate job.yaml": `"job_digest":"`, "job params job.yaml": `"name":"items.up.weight"`,
+		"job submit p.yaml --dry-run":      `[{"bytes":5,"name":"p.py"}]`,
+		"token show --token-file " + token: `"name":"ci","role":"viewer","valid_until":"2`,
+	} {
+		var out, compact bytes.Buffer
+		root := newRoot()
+		root.SetArgs(append(strings.Fields(args), "--json"))
+		root.SetOut(&out)
+		root.SetErr(io.Discard)
+		if err := errors.Join(root.ExecuteContext(t.Context()), json.Compact(&compact, out.Bytes())); err != nil || !strings.Contains(compact.String(), want) {
+			t.Errorf("%s: %v, %s; want %s", args, err, &out, want)
 		}
 	}
 }

@@ -16,14 +16,14 @@ func benchReplay() *cobra.Command {
 	var jsonFile, plotFile string
 	cmd := &cobra.Command{
 		Use:   "replay JOB...",
-		Short: "Replay the last days of a log, and compare the daily loop with training from nothing",
+		Short: "Replay the last days of a log, and compare the daily loop with training from scratch",
 		Long: `
 JOB is a job file, and its data set has the log. Each evening the command adds the day
 to a data set of its own and trains. The models then rank the catalogue for all users
-of the next day who have 5 earlier actions. Items that nobody had before count as
-targets that are missed.
+of the next day who have 5 earlier actions. A target counts as a miss if its item
+has no earlier action.
 
-  weekly   the job, from nothing, every seventh day
+  weekly   the job, from scratch, every seventh day
   daily    a warm start every day, with a fifth of the job's steps in a week
   frozen   the weekly model of the first day
 
@@ -48,7 +48,7 @@ the data set has others.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&o.Days, "days", 28, "N: days to show")
-	f.IntVar(&o.Earlier, "earlier", 0, "N: end so many days before the end of the log, to choose settings")
+	f.IntVar(&o.Earlier, "earlier", 0, "N: end N days before the end of the log, to choose settings")
 	f.IntVar(&o.Seeds, "seeds", 2, "N: trainings of each model")
 	f.Float64SliceVar(&o.Rates, "rates", []float64{job.StartRate}, "FRACTION,...: learning rates of daily loops, as fractions of the job's")
 	f.StringVar(&plotFile, "plot", "", "FILE: write a plot to this SVG file")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"text/tabwriter"
 	"time"
 
@@ -43,8 +44,7 @@ func checkpointList() *cobra.Command {
 				float64(c.Bytes)/(1<<20), c.Files, c.Written.Format(time.DateTime), c.Directory)
 		})
 	})
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 // addRunE gives a command its RunE, which calls do with the run that the argument names, and the
@@ -77,7 +77,8 @@ func withNewest(do func(*cobra.Command, foundRun) error) func(*cobra.Command, fo
 }
 
 func checkpointShow() *cobra.Command {
-	return addRunE(&cobra.Command{
+	var asJSON bool
+	cmd := addRunE(&cobra.Command{
 		Use: "show RUN", Short: "Show the state, the files and the tensors of a checkpoint",
 		Example: "  ringleader checkpoint show demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
@@ -85,8 +86,35 @@ func checkpointShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if asJSON {
+			return writeJSON(cmd.OutOrStdout(), "-", describeCheckpoint(c))
+		}
 		return printCheckpoint(cmd.OutOrStdout(), c)
 	}))
+	return addJSONSwitch(cmd, &asJSON)
+}
+
+// identifyCheckpoint returns the fields that the JSON of all commands has about a checkpoint.
+func identifyCheckpoint(c *backends.Checkpoint) fields {
+	return fields{"checkpoint": c.URL, "step": c.Manifest.Step, "state_digest": c.Manifest.State.String(), "job_digest": c.Manifest.Job.String()}
+}
+
+// describeCheckpoint returns the JSON for the text of printCheckpoint.
+func describeCheckpoint(c *backends.Checkpoint) fields {
+	files, tensors, parameters := []fields{}, []fields{}, 0
+	for _, f := range c.Manifest.Files {
+		files = append(files, fields{"name": f.Name, "bytes": f.Size, "sha256": f.SHA256})
+	}
+	for _, p := range c.State.ModelTensors() {
+		tensors = append(tensors, fields{"name": p.Name, "shape": append([]int{}, p.Shape...), "dtype": p.Type})
+		parameters += len(p.Data) / p.Type.Size()
+	}
+	d, scalars := identifyCheckpoint(c), c.State.Scalars
+	maps.Copy(d, fields{
+		"numerics_class": c.Manifest.Numerics, "users": scalars.Users, "tokens": scalars.Tokens,
+		"ledger": fmt.Sprintf("%016x", scalars.Ledger), "files": files, "tensors": tensors, "parameters": parameters,
+	})
+	return d
 }
 
 func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
@@ -135,20 +163,23 @@ func checkpointVerify() *cobra.Command {
 }
 
 func checkpointDigest() *cobra.Command {
-	return addRunE(&cobra.Command{
+	var asJSON bool
+	cmd := addRunE(&cobra.Command{
 		Use: "digest RUN", Short: "Compute and print the state digest of a checkpoint",
 		Long:    "Two checkpoints with the same state digest have the same bits.",
 		Example: "  ringleader checkpoint digest demo-run/faulted",
 	}, withNewest(func(cmd *cobra.Command, run foundRun) error {
 		c, err := run.opener.VerifyCheckpoint(cmd.Context(), run.url, cmd.ErrOrStderr())
 		if err == nil {
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), c.Manifest.State)
+			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s\n", c.Manifest.State)
 		}
 		return err
 	}))
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func checkpointExport() *cobra.Command {
+	var asJSON bool
 	var out, dir string
 	cmd := &cobra.Command{
 		Use: "export RUN", Short: "Write the model of a checkpoint to a safetensors file or a directory",
@@ -179,7 +210,7 @@ the model in its own way, for example as an adapter of LoRA.`,
 			written = fmt.Sprintf("%s: %d tensors", out, n)
 		}
 		if err == nil {
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
+			err = printValue(cmd.OutOrStdout(), asJSON, identifyCheckpoint(c), "%s of step %d, from %s\n", written, c.State.Step, c.URL)
 		}
 		return err
 	}))
@@ -187,10 +218,11 @@ the model in its own way, for example as an adapter of LoRA.`,
 	f.StringVar(&out, "out", "", "FILE: new file to write")
 	f.StringVar(&dir, "dir", "", "DIR: new directory for the program's function export")
 	addProgramsFlag(cmd)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func checkpointImport() *cobra.Command {
+	var asJSON bool
 	var jobFile, out string
 	var set []string
 	cmd := &cobra.Command{
@@ -211,14 +243,14 @@ The checkpoint is at step 0. A job that resumes from it trains all of its steps.
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d parameters at step 0 of job %s\n",
+			result := fields{"checkpoint": checkpointURL, "parameters": m.Size(), "job_digest": spec.What.Digest().String()}
+			return printValue(cmd.OutOrStdout(), asJSON, result, "%s: %d parameters at step 0 of job %s\n",
 				checkpointURL, m.Size(), spec.What.Digest())
-			return err
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&jobFile, "job", "", "FILE: job file (required)")
 	f.StringVar(&out, "out", "", "URL: store to write to: a path, file:///PATH, s3://BUCKET/PREFIX (required)")
 	addSetFlag(cmd, &set)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }

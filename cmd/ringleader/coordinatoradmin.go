@@ -31,7 +31,7 @@ a member), away (a member that does not answer) or unknown (an address of
 --coordinators that does not answer and is not a member's).`,
 		Example: "  ringleader coordinator list",
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		list, err := api.ListCoordinators(ctx, cl)
 		if err != nil {
@@ -49,7 +49,7 @@ a member), away (a member that does not answer) or unknown (an address of
 
 func coordinatorRemove() *cobra.Command {
 	return clusterCommand(&cobra.Command{
-		Use: "remove ADDRESS", Short: "Remove a stopped coordinator from its cluster for good",
+		Use: "remove ADDRESS", Short: "Remove a stopped coordinator from its cluster permanently",
 		Long: `
 A stopped coordinator still counts in every majority until it is removed.
 

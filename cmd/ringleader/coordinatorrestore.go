@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -68,7 +69,7 @@ func describeRestore(w io.Writer, v state.View) {
 		revoked = append(revoked, strings.TrimSpace(t.Serial+" "+t.Name))
 	}
 	fmt.Fprintf(w, "The backup has %d jobs; %d of them had not ended. Its newest event (UTC): %s. Its revocations: %s.\n",
-		jobs, unfinished, cmp.Or(formatMillis(newestMS), "none"), cmp.Or(strings.Join(revoked, ", "), "none"))
+		jobs, unfinished, cmp.Or(formatTime(timeOfMillis(newestMS), time.DateTime), "none"), cmp.Or(strings.Join(revoked, ", "), "none"))
 	fmt.Fprint(w, `The restore undoes all that came after the backup:
   * Tokens that were revoked since then work again, and so do names that were locked out.
     Repeat "ringleader token revoke", or change the cluster key before you start the coordinator.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -27,6 +26,7 @@ func newData() *cobra.Command {
 }
 
 func dataImport() *cobra.Command {
+	var asJSON bool
 	var o importer.Options
 	var sqlFile string
 	cmd := &cobra.Command{
@@ -77,7 +77,7 @@ The same files and options always give the same bytes.`,
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
-			return printMeta(cmd, o.Out, meta)
+			return printMeta(cmd, asJSON, o.Out, meta)
 		},
 	}
 	addLogFlags(cmd, &o, &sqlFile)
@@ -91,7 +91,7 @@ The same files and options always give the same bytes.`,
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or a quarter of a log of less than 56 days)")
 	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
 	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose; 0 keeps all items of SOURCE, --items and --vectors")
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 // addLogFlags adds the flags that say how a log is read.
@@ -161,13 +161,14 @@ func writeData(ctx context.Context, out string, write func(folder, name string) 
 	return importer.WriteToStore(ctx, store, func(folder string) (dataset.Meta, error) { return write(folder, path.Base(store.URL())) })
 }
 
-func printMeta(cmd *cobra.Command, data string, m dataset.Meta) error {
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: %d users, %d items, %d actions; content digest %s\n", data, m.Users, m.Items, m.Actions, m.Digest)
-	return err
+// printMeta reports a new data set. The JSON is that of its dataset.json.
+func printMeta(cmd *cobra.Command, asJSON bool, data string, m dataset.Meta) error {
+	return printValue(cmd.OutOrStdout(), asJSON, m, "%s: %d users, %d items, %d actions; content digest %s\n", data, m.Users, m.Items, m.Actions, m.Digest)
 }
 
 func dataComplete() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use:   "complete FOLDER",
 		Short: "Make a data set of sequences and items that a Spark or SQL job has written",
 		Long: `
@@ -187,9 +188,10 @@ and completes dataset.json. "data import" gives the same digest for the same log
 			if err != nil {
 				return exitcode.With(exitcode.Input, err)
 			}
-			return printMeta(cmd, args[0], meta)
+			return printMeta(cmd, asJSON, args[0], meta)
 		},
 	}
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func dataCheck() *cobra.Command {
@@ -211,20 +213,24 @@ func dataCheck() *cobra.Command {
 }
 
 func dataDescribe() *cobra.Command {
-	return &cobra.Command{
-		Use: "describe URL", Short: "Print the size, the times and the columns of a data set", Example: "  ringleader data describe shop",
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "describe URL", Short: "Print the size, the times and the columns of a data set",
+		Long: "The JSON is the data set's dataset.json.", Example: "  ringleader data describe shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, closeData, err := opener.OpenAllData(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			_, err = io.WriteString(cmd.OutOrStdout(), data.Describe())
+			err = printValue(cmd.OutOrStdout(), asJSON, data.Meta(), "%s", data.Describe())
 			return errors.Join(err, closeData())
 		},
 	}
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func dataAddVectors() *cobra.Command {
+	var asJSON bool
 	var checkpoint, out, name string
 	cmd := &cobra.Command{
 		Use:   "add-vectors DATA",
@@ -239,18 +245,18 @@ set what.ranker.user to the --name.`,
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d requests with the user vectors %s\n", out, meta.Ranking.Requests, meta.Ranking.UserNames())
-			return err
+			return printValue(cmd.OutOrStdout(), asJSON, meta, "%s: %d requests with the user vectors %s\n", out, meta.Ranking.Requests, meta.Ranking.UserNames())
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&checkpoint, "checkpoint", "", "RUN: a model of embeddings (required)")
 	f.StringVar(&name, "name", "pinnerformer", "NAME: name of the new vectors")
 	f.StringVar(&out, "out", "", "FOLDER: folder to write the copy to (required)")
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func dataAudit() *cobra.Command {
+	var asJSON bool
 	var data string
 	cmd := &cobra.Command{
 		Use:   "audit RUN",
@@ -265,15 +271,17 @@ trained twice, or trained at another step, through all failures.`,
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ledger %016x: the %d user visits of %d steps are exactly those of the job\n", a.CheckpointURL, a.Ledger, a.Users, a.Steps)
-			return err
+			result := fields{"checkpoint": a.CheckpointURL, "ledger": fmt.Sprintf("%016x", a.Ledger), "users": a.Users, "steps": a.Steps}
+			return printValue(cmd.OutOrStdout(), asJSON, result,
+				"%s: ledger %016x: the %d user visits of %d steps are exactly those of the job\n", a.CheckpointURL, a.Ledger, a.Users, a.Steps)
 		},
 	}
 	cmd.Flags().StringVar(&data, "data", "", "URL: data set, if it has moved since the training")
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func dataUpgrade() *cobra.Command {
+	var asJSON bool
 	var out string
 	cmd := &cobra.Command{
 		Use: "upgrade OLD --out NEW", Short: "Copy a data set of an earlier version into the present one",
@@ -291,9 +299,9 @@ old data set fit the new one. To import the log again would change all three.`,
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
-			return printMeta(cmd, out, meta)
+			return printMeta(cmd, asJSON, out, meta)
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "URL: new data set: a directory, or s3://BUCKET/PREFIX (required)")
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }

@@ -11,6 +11,7 @@ import (
 )
 
 func dataAdd() *cobra.Command {
+	var asJSON bool
 	var o importer.AddOptions
 	var sqlFile string
 	cmd := &cobra.Command{
@@ -18,14 +19,14 @@ func dataAdd() *cobra.Command {
 		Short: "Make a data set of an earlier one and the actions of a new day",
 		Long: `
 Items keep their vectors and new items get vectors of the same space, so a model of
-DATA can read NEW, and train on it with --start-from. A new import would fit other
-vectors. DATA does not change.
+DATA can read NEW, and be fine-tuned on it with --start-from. A new import would fit
+other vectors. DATA does not change.
 
 The command reads each SOURCE with the options that the import has stored. A flag
 replaces its option from now on. Data sets of earlier versions and of "data complete"
 store none, so give the flags of the import again.
 
-Rows that DATA has already count once, and rows of earlier days find their place. The
+Rows that DATA has already count once, and rows of earlier days are sorted in. The
 cut of NEW is its last action, so a job trains on everything. A SOURCE without rows is
 a day without actions.
 
@@ -54,7 +55,7 @@ recommended before their first action.`,
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
-			return printMeta(cmd, o.Out, meta)
+			return printMeta(cmd, asJSON, o.Out, meta)
 		},
 	}
 	addLogFlags(cmd, &o.Options, &sqlFile)
@@ -62,6 +63,6 @@ recommended before their first action.`,
 	f.Float64Var(&o.KeepDays, "keep-days", 0, "N: drop the actions that are N days older than the last one; 0 keeps all (default: 0)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: the last action, or --eval-days before it)")
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
-	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until so many users have chosen it; 0 takes all items (default: as in the import)")
-	return cmd
+	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until N users have chosen it; 0 takes all items (default: as in the import)")
+	return addJSONSwitch(cmd, &asJSON)
 }

@@ -31,12 +31,12 @@ The baselines are popularity, item-kNN, EASE, repetition of the user's own items
 TIFU-KNN, which mixes the user's own items with those of similar users.
 
 The model's score is the product of the two towers' vectors, plus terms for items
-that the user had before, for items that follow on them, and for items that are
+that the user had before, for items that often follow them, and for items that are
 popular this week. Unless the model has stored weights for the terms, they are chosen
 on days that it was not trained on, and never on the evaluated targets. --towers-only
 leaves the terms out. The rows towers_alone and terms_alone show what each part adds.
 
-Items that came after the cut are no targets. The report says how many positives
+Items that came after the cut are not targets. The report says how many positives
 that leaves out, and how well the model ranks these items among themselves.
 
 --protocol last-item predicts the last positive of each user from the actions before
@@ -47,8 +47,8 @@ evaluate only their held-out users.
 
 For a ranking model, the report says how many of the 3 items that the model puts
 first have a label, such as a click, beside popularity.`,
-		Example: "  ringleader evaluate --checkpoint demo-run/faulted --data demo-run/data\n" +
-			"  ringleader evaluate --checkpoint demo-run/faulted --data demo-run/data --html report.html",
+		Example: "  ringleader evaluate demo-run/faulted --data demo-run/data\n" +
+			"  ringleader evaluate demo-run/faulted --data demo-run/data --html report.html",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			if o.Staleness, err = evaluation.ParseStaleness(staleness); err != nil {

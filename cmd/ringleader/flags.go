@@ -32,7 +32,7 @@ func addDeviceFlags(cmd *cobra.Command, o *backends.DeviceOptions) {
 
 // addProgramsFlag is for commands that compute with the network of a checkpoint.
 func addProgramsFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&opener.Programs, "allow-programs", false, "run the checkpoint's program, which is code of those who trained it")
+	cmd.Flags().BoolVar(&opener.Programs, "allow-programs", false, "run the checkpoint's program, which is arbitrary code")
 }
 
 func addTowersFlag(cmd *cobra.Command, towersOnly *bool) {

@@ -39,6 +39,7 @@ func controlWith(action rpcpb.JobAction) controlFunc {
 }
 
 func jobValidate() *cobra.Command {
+	var asJSON bool
 	var set []string
 	cmd := &cobra.Command{
 		Use: "validate FILE", Short: "Check a job file and its data set, and print the job's digest",
@@ -49,13 +50,16 @@ func jobValidate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			printNotes(cmd.OutOrStdout(), m.Notes())
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is valid; job digest %s\n", args[0], spec.What.Digest())
-			return err
+			digest := spec.What.Digest().String()
+			if !asJSON {
+				printNotes(cmd.OutOrStdout(), m.Notes())
+			}
+			return printValue(cmd.OutOrStdout(), asJSON, fields{"job_digest": digest, "notes": append([]string{}, m.Notes()...)},
+				"%s is valid; job digest %s\n", args[0], digest)
 		},
 	}
 	addSetFlag(cmd, &set)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 // printNotes prints how the program reads a job where that may surprise.
@@ -66,18 +70,20 @@ func printNotes(w io.Writer, notes []string) {
 }
 
 func jobControl(verb, short string, control controlFunc) *cobra.Command {
-	cmd := &cobra.Command{Use: verb + " ID", Short: short, Example: "  ringleader job " + verb + " job-abcdefghij"}
+	var asJSON bool
+	cmd := addJSONSwitch(&cobra.Command{Use: verb + " ID", Short: short, Example: "  ringleader job " + verb + " job-abcdefghij"}, &asJSON)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := control(cl, ctx, args[0])
 		if err == nil {
-			fmt.Fprintf(out, "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
+			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
 		}
 		return err
 	})
 }
 
 func jobSet() *cobra.Command {
-	return clusterCommand(&cobra.Command{
+	var asJSON bool
+	cmd := clusterCommand(&cobra.Command{
 		Use: "set ID FIELD=VALUE...", Short: "Change the priority, the limits or the workers of a job that has not ended",
 		Long: `
 The fields are how.queue, how.where, how.priority, how.preempt, how.time_limit,
@@ -87,13 +93,15 @@ and keep_best.`,
 	}, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Change(ctx, args[0], args[1:]...)
 		if err == nil {
-			fmt.Fprintf(out, "%s %s\n", j.Id, j.Events[len(j.Events)-1].Text)
+			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, j.Events[len(j.Events)-1].Text)
 		}
 		return err
 	})
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func jobParams() *cobra.Command {
+	var asJSON bool
 	var set []string
 	cmd := &cobra.Command{
 		Use: "params FILE", Short: "List the parameters of a job's model",
@@ -104,12 +112,26 @@ func jobParams() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if asJSON {
+				return writeJSON(cmd.OutOrStdout(), "-", describeParams(m))
+			}
 			printNotes(cmd.OutOrStdout(), m.Notes())
 			return printParams(cmd.OutOrStdout(), m)
 		},
 	}
 	addSetFlag(cmd, &set)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
+}
+
+// describeParams returns the JSON of job params.
+func describeParams(m model.Trainable) fields {
+	tensors := []fields{}
+	for _, g := range m.Groups() {
+		for _, x := range g.Tensors {
+			tensors = append(tensors, fields{"part": g.Name, "name": x.Name, "shape": append([]int{}, x.Shape...)})
+		}
+	}
+	return fields{"parameters": m.Size(), "tensors": tensors, "notes": append([]string{}, m.Notes()...)}
 }
 
 // printParams prints the groups of parameters with their tensors. The tensors are left out if their

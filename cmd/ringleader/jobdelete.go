@@ -23,8 +23,8 @@ type selectionFlags struct {
 
 func (s *selectionFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&s.Sweep, "sweep", "", "KEY: the jobs of the sweep with this key, in the place of IDs")
-	f.StringVar(&s.Owner, "owner", "", "NAME: whose sweep it is, if several people have its key")
+	f.StringVar(&s.Sweep, "sweep", "", "KEY: the jobs of the sweep with this key, instead of IDs")
+	f.StringVar(&s.Owner, "owner", "", "NAME: owner of the sweep, if several people have its key")
 	f.BoolVar(&s.dryRun, "dry-run", false, "show what would happen, and change nothing")
 	f.BoolVar(&s.asJSON, "json", false, "print JSON")
 	cmd.Args = func(_ *cobra.Command, args []string) error {

@@ -45,9 +45,9 @@ func jobList() *cobra.Command {
 	f.StringVar(&choice.filter.Queue, "queue", "", "NAME: only jobs in this queue")
 	f.StringVar(&choice.filter.Sweep, "sweep", "", "KEY: only the jobs of the sweep with this key")
 	f.StringVar(&choice.filter.Search, "search", "", "WORDS: only jobs that have each word in their name, key, owner or queue, or at the start of their id")
-	f.BoolVar(&choice.filter.Archived, "archived", false, "list the jobs that ended before the newest 1,000, in the place of the others")
+	f.BoolVar(&choice.filter.Archived, "archived", false, "list the jobs that ended before the newest 1,000, instead of the others")
 	f.IntVar(&choice.limit, "limit", 0, "N: only the newest N of these jobs (default: all)")
-	f.BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		list, err := cl.ListPage(ctx, &rpcpb.ListJobsRequest{Filter: &choice.filter})
 		if err != nil {
@@ -154,7 +154,7 @@ func jobShow() *cobra.Command {
 		Use: "show ID", Short: "Show the state, workers, checkpoints and history of a job",
 		Example: "  ringleader job show job-abcdefghij",
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	show := func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Get(ctx, args[0])
 		if err != nil {

@@ -77,7 +77,7 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "DIR: download the files into this new directory")
 	cmd.Flags().StringArrayVar(&only, "only", nil, "NAME: only this file, or the files in this folder (repeatable)")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd

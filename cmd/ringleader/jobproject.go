@@ -30,9 +30,14 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 	if err != nil {
 		return err
 	}
-	out, warn, program := cmd.OutOrStdout(), cmd.ErrOrStderr(), spec.What.Program
+	warn, program := cmd.ErrOrStderr(), spec.What.Program
+	out, list := cmd.OutOrStdout(), []fields{}
 	printNotes(warn, notes)
-	listFile := func(name string, size int) { fmt.Fprintf(out, "%9d  %s\n", size, printable.Escape(name)) }
+	listFile := func(name string, size int) {
+		if list = append(list, fields{"name": name, "bytes": size}); !s.waiting.asJSON {
+			fmt.Fprintf(out, "%9d  %s\n", size, printable.Escape(name))
+		}
+	}
 	switch {
 	case !spec.What.HasProgram() || program.Archive != "":
 		fmt.Fprintln(warn, "no files travel with this job; nothing was submitted")
@@ -50,6 +55,9 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 		printNotes(warn, files.Notes)
 		count, size := files.Size()
 		fmt.Fprintf(warn, "%d files, %d KiB; nothing was submitted\n", count, (size+1023)>>10)
+	}
+	if s.waiting.asJSON {
+		return writeJSON(out, "-", list)
 	}
 	return nil
 }

@@ -81,8 +81,8 @@ func (s *submitFlags) checkFlags() error {
 	if s.retry && s.key == "" {
 		return errors.New("--retry: want the --key of the job")
 	}
-	if s.waiting != (waitFlags{}) && !s.wait {
-		return errors.New("--timeout, --json, --cancel-on-exit: want --wait, too")
+	if s.waiting != (waitFlags{asJSON: s.waiting.asJSON}) && !s.wait {
+		return errors.New("--timeout, --cancel-on-exit: want --wait, too")
 	}
 	return s.waiting.check()
 }
@@ -116,6 +116,10 @@ func (s *submitFlags) submitJob(cmd *cobra.Command, conn *connection, to *cluste
 	}
 	if !s.waiting.asJSON {
 		fmt.Fprintln(cmd.OutOrStdout(), j.Id)
+	} else if !s.wait {
+		if err := printJobLine(cmd.OutOrStdout(), j.JobInfo); err != nil {
+			return err
+		}
 	}
 	if !s.wait {
 		return to.AwaitOpening(ctx, j)
@@ -151,8 +155,13 @@ func (s *submitFlags) submitSweep(cmd *cobra.Command, conn *connection, to *clus
 	}
 	fmt.Fprintf(to.Warn, "sweep %s: %d jobs, %d of them new; `ringleader job list --sweep %[1]s` lists them\n",
 		key, len(jobs), countJobs(jobs, func(j *cluster.SweepJob) bool { return !j.Existed }))
-	if !s.wait {
-		return nil
+	if s.wait {
+		return s.waiting.waitForSweep(cmd, conn.dialed, jobs)
 	}
-	return s.waiting.waitForSweep(cmd, conn.dialed, jobs)
+	for _, j := range jobs {
+		if s.waiting.asJSON && err == nil {
+			err = printJobLine(cmd.OutOrStdout(), j.Sent.JobInfo)
+		}
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ type waitFlags struct {
 
 func (w *waitFlags) registerFlags(f *pflag.FlagSet) {
 	f.DurationVar(&w.timeout, "timeout", 0, "TIME: stop waiting after this time, as in 6h; the exit code is then 4")
-	f.BoolVar(&w.asJSON, "json", false, "print the job as a line of JSON after each change, instead of its progress")
+	f.BoolVar(&w.asJSON, "json", false, "print the job as a line of JSON, and while waiting another after each change")
 	f.BoolVar(&w.cancelOnExit, "cancel-on-exit", false, "cancel the job if the command ends before the job")
 }
 
@@ -144,7 +145,6 @@ func followJSON(
 	ctx context.Context, cmd *cobra.Command, cl *client.Client, id string,
 ) (last *rpcpb.JobInfo, err error) {
 	var shown uint64
-	out := json.NewEncoder(cmd.OutOrStdout())
 	err = cl.Watch(ctx, id, func(j *rpcpb.JobInfo) error {
 		before := last
 		last = j
@@ -156,9 +156,14 @@ func followJSON(
 		} else if before != nil && before.State == j.State && before.Reason == j.Reason {
 			return nil
 		}
-		line := api.DescribeJob(j)
-		line.Spec = nil
-		return out.Encode(line)
+		return printJobLine(cmd.OutOrStdout(), j)
 	})
 	return last, err
+}
+
+// printJobLine writes a job without its spec as a line of JSON.
+func printJobLine(out io.Writer, j *rpcpb.JobInfo) error {
+	line := api.DescribeJob(j)
+	line.Spec = nil
+	return json.NewEncoder(out).Encode(line)
 }

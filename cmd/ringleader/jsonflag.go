@@ -18,8 +18,15 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
-// A command defines --json as a switch, or with addJSONFlag if it can print its text and also write
-// a file. prepareJSON gives both the same forms: --json prints, and --json=FILE writes a file.
+// A command defines --json with addJSONSwitch, or with addJSONFlag if it can print its text and
+// also write a file. prepareJSON gives both the same forms: --json prints, and --json=FILE writes a
+// file.
+
+// addJSONSwitch adds --json to a command that prints with printValue or printList, and returns it.
+func addJSONSwitch(cmd *cobra.Command, asJSON *bool) *cobra.Command {
+	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
+	return cmd
+}
 
 // addJSONFlag adds --json. file is empty without the flag, and "-" for standard output.
 func addJSONFlag(cmd *cobra.Command, file *string) {

@@ -42,7 +42,8 @@ func chooseVersion(linked string, build *debug.BuildInfo) string {
 }
 
 func newVersion() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version and the CPU's numerics class",
 		Long: `
@@ -57,10 +58,11 @@ worker --isa" puts different CPUs into one class.`,
 				return err
 			}
 			defer func() { _ = dev.Close() }() // fails only if memory is still allocated
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "ringleader %s %s\nnumerics class of this machine's CPU: %s\n", version, runtime.Version(), dev.Class())
-			return err
+			return printValue(cmd.OutOrStdout(), asJSON, fields{"version": version, "go": runtime.Version(), "numerics_class": dev.Class()},
+				"ringleader %s %s\nnumerics class of this machine's CPU: %s\n", version, runtime.Version(), dev.Class())
 		},
 	}
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 // libraryVersions returns the versions that manifests record: those that can change the bits of a
@@ -68,31 +70,38 @@ worker --isa" puts different CPUs into one class.`,
 func libraryVersions() map[string]string { return map[string]string{"go": runtime.Version()} }
 
 func newDevices() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use:     "devices",
 		Short:   "List the devices of this machine for --device",
 		Example: "  ringleader devices",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			out := cmd.OutOrStdout()
 			dev, err := cpu.Open(cpu.Options{})
 			if err != nil {
 				return err
 			}
 			defer func() { _ = dev.Close() }() // fails only if memory is still allocated
-			fmt.Fprintf(out, "%-8s %d lanes, numerics class %s\n", dev.Name(), dev.Lanes(), dev.Class())
+			list := []fields{{"name": dev.Name(), "lanes": dev.Lanes(), "numerics_class": dev.Class()}}
+			text := fmt.Sprintf("%-8s %d lanes, numerics class %s\n", dev.Name(), dev.Lanes(), dev.Class())
 			gpus, err := cuda.List()
 			if err != nil {
-				_, err = fmt.Fprintf(out, "%-8s none: %v\n", "cuda", err)
-				return err
+				list = append(list, fields{"name": "cuda", "error": err.Error()})
+				text += fmt.Sprintf("%-8s none: %v\n", "cuda", err)
 			}
 			for _, g := range gpus {
+				d := fields{"name": g.Name, "model": g.Model, "arch": g.Arch, "bytes": g.Bytes}
+				text += fmt.Sprintf("%-8s %s, %s, %d MiB, ", g.Name, g.Model, g.Arch, g.Bytes>>20)
 				if g.Problem != nil {
-					fmt.Fprintf(out, "%-8s %s, %s, %d MiB, cannot be used: %v\n", g.Name, g.Model, g.Arch, g.Bytes>>20, g.Problem)
-					continue
+					d["error"] = g.Problem.Error()
+					text += fmt.Sprintf("cannot be used: %v\n", g.Problem)
+				} else {
+					d["numerics_class"], d["products"] = g.Class, g.Products
+					text += fmt.Sprintf("numerics class %s, products by %s\n", g.Class, g.Products)
 				}
-				fmt.Fprintf(out, "%-8s %s, %s, %d MiB, numerics class %s, products by %s\n", g.Name, g.Model, g.Arch, g.Bytes>>20, g.Class, g.Products)
+				list = append(list, d)
 			}
-			return nil
+			return printValue(cmd.OutOrStdout(), asJSON, list, "%s", text)
 		},
 	}
+	return addJSONSwitch(cmd, &asJSON)
 }

@@ -86,7 +86,7 @@ const (
 
 // addLogFormat adds the flag --log-format. Its check runs before the command.
 func addLogFormat(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&logFormat, "log-format", logText, "FORMAT: of the log on standard error: text, or json with an object on each line")
+	cmd.Flags().StringVar(&logFormat, "log-format", logText, "FORMAT: format of the log on standard error: text, or json with an object on each line")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if logFormat != logText && logFormat != logJSON {
 			return exitcode.With(exitcode.Usage, fmt.Errorf("--log-format %q: allowed: %s, %s", logFormat, logText, logJSON))

@@ -168,7 +168,7 @@ func TestUsage(t *testing.T) {
 		{"worker drian", `unknown command "drian" for "ringleader worker"; did you mean drain?`},
 		{"frobnicate", `unknown command "frobnicate" for "ringleader"; see ringleader --help`},
 		{"job show", "accepts 1 arg(s), received 0; usage: ringleader job show ID [flags]"},
-		{"version 1", `unknown command "1" for "ringleader version"; usage: ringleader version`},
+		{"token new 1", `unknown command "1" for "ringleader token new"; usage: ringleader token new`},
 	} {
 		if _, err := command(t, strings.Fields(c.args)...); err == nil || err.Error() != c.want || exitCode(t.Context(), err) != exitcode.Usage {
 			t.Errorf("ringleader %s: %v; want %s", c.args, err, c.want)

@@ -57,6 +57,18 @@ func printList[T any](out io.Writer, asJSON bool, list []T, header string, row f
 	return t.Flush()
 }
 
+// printValue writes a result as JSON, or else the formatted text.
+func printValue(out io.Writer, asJSON bool, result any, format string, args ...any) error {
+	if asJSON {
+		return writeJSON(out, "-", result)
+	}
+	_, err := fmt.Fprintf(out, format, args...)
+	return err
+}
+
+// fields is a result whose JSON has no type of its own.
+type fields = map[string]any
+
 // writeFailure writes the error of a command as JSON to a file, or to stdout if the file is "-". An
 // empty file stands for no output.
 func writeFailure(stdout io.Writer, file string, failure error) error {

@@ -38,7 +38,7 @@ What the flags do not name stays as it is. A guarantee or limit of 0 removes it.
 	}
 	f := cmd.Flags()
 	f.StringToIntVar(&guarantee, "guarantee", nil, "DEVICE=N,...: workers with cpu or cuda that the queue gets back from others when its jobs need them")
-	f.StringToIntVar(&limit, "limit", nil, "DEVICE=N,...: most workers of the queue")
+	f.StringToIntVar(&limit, "limit", nil, "DEVICE=N,...: maximum number of workers of the queue")
 	f.IntVar(&weight, "weight", 1, "N: share of the other workers, compared with other queues")
 	f.BoolVar(&share, "share", false, "let the holders of the queue's tokens read and fork all its jobs; --share=false ends that")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
@@ -106,7 +106,7 @@ func quotaOf(q *rpcpb.Queue, device string) *rpcpb.Quota {
 func queueList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{Use: "list", Short: "List the queues, with their workers and jobs", Example: "  ringleader queue list"}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		queues, err := cl.ListQueues(ctx)
 		if err != nil {

@@ -64,8 +64,8 @@ else the loss of their last step.`,
 			return writeResult(cmd, jsonFile, c.Reduce(points), func(w io.Writer) error { return printFolded(w, c.Rows(), terminalWidth(w)) })
 		},
 	}
-	cmd.Flags().StringVar(&sweep, "sweep", "", "KEY: rank the jobs of the sweep with this key, in the place of RUNs")
-	cmd.Flags().StringVar(&owner, "owner", "", "NAME: whose sweep it is, if several people have its key")
+	cmd.Flags().StringVar(&sweep, "sweep", "", "KEY: rank the jobs of the sweep with this key, instead of RUNs")
+	cmd.Flags().StringVar(&owner, "owner", "", "NAME: owner of the sweep, if several people have its key")
 	addJSONFlag(cmd, &jsonFile)
 	addPointsFlag(cmd, &points, 1000)
 	cluster.registerFlags(cmd)

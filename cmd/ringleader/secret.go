@@ -27,8 +27,8 @@ variables. No command shows a value.`,
 }
 
 func addHolderFlags(cmd *cobra.Command, person, queue *string) {
-	cmd.Flags().StringVar(queue, "queue", "", "NAME: the secret is that of a queue; for administrators")
-	cmd.Flags().StringVar(person, "person", "", "NAME: the secret is that of another person; for administrators")
+	cmd.Flags().StringVar(queue, "queue", "", "NAME: use this queue's secret (administrators only)")
+	cmd.Flags().StringVar(person, "person", "", "NAME: use this person's secret (administrators only)")
 }
 
 func secretSet() *cobra.Command {
@@ -94,7 +94,7 @@ func secretList() *cobra.Command {
 		Use: "list", Short: "List the secrets that your jobs can get, without their values",
 		Long: "Administrators see the secrets of all people and queues.", Example: "  ringleader secret list",
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		secrets, err := cl.ListSecrets(ctx)
 		if err != nil {

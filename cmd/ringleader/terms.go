@@ -11,6 +11,7 @@ import (
 )
 
 func checkpointChooseTerms() *cobra.Command {
+	var asJSON bool
 	var o runs.TermsOptions
 	cmd := &cobra.Command{
 		Use:   "choose-terms RUN",
@@ -29,13 +30,16 @@ embed, serve and evaluate use the stored weights.`,
 			if err != nil {
 				return err
 			}
+			if asJSON {
+				return writeJSON(cmd.OutOrStdout(), "-", t)
+			}
 			return printTerms(cmd.OutOrStdout(), t)
 		},
 	}
 	cmd.Flags().StringVar(&o.Data, "data", "", "URL: data set (required)")
 	cmd.Flags().StringVar(&o.Previous, "previous", "", "RUN: the model before RUN (default: the one from which RUN started, or else RUN itself)")
 	addProgramsFlag(cmd)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func printTerms(w io.Writer, t *runs.StoredTerms) error {

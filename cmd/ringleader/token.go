@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +17,6 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 func newToken() *cobra.Command {
@@ -131,7 +131,33 @@ func (f *issueFlags) issueSecret(stdout, stderr io.Writer) error {
 
 func formatDay(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.DateOnly) }
 
+// shownToken is what token show and token list say of a token.
+type shownToken struct {
+	Serial     string    `json:"token,omitempty"` // empty: a key, or a name that is locked out
+	Name       string    `json:"name,omitempty"`
+	Role       string    `json:"role,omitempty"`
+	ValidUntil time.Time `json:"valid_until,omitzero"`
+}
+
+// shownSecret is a row of token show.
+type shownSecret struct {
+	Kind    string `json:"kind"`
+	Cluster string `json:"cluster"`
+	shownToken
+	Queue string `json:"queue,omitempty"`
+}
+
+// listedToken is a row of token list.
+type listedToken struct {
+	shownToken
+	LastCall  time.Time `json:"last_call,omitzero"`
+	From      string    `json:"from,omitempty"`
+	Revoked   time.Time `json:"revoked,omitzero"`
+	RevokedBy string    `json:"revoked_by,omitempty"`
+}
+
 func tokenShow() *cobra.Command {
+	var asJSON bool
 	var cluster clusterFlags
 	cmd := &cobra.Command{
 		Use: "show", Short: "Describe the secrets in a token file, without showing them",
@@ -144,20 +170,27 @@ first is used, and all are accepted.`,
 			if err != nil {
 				return err
 			}
-			return printList(cmd.OutOrStdout(), false, keys.Describe(), "KIND\tCLUSTER\tROLE\tNAME\tTOKEN\tVALID UNTIL\tQUEUE", func(s identity.Description) string {
-				if s.Token == nil {
-					return fmt.Sprintf("%s\t%s\t\t\t\t\t", s.Kind, s.Cluster)
+			var list []shownSecret
+			for _, d := range keys.Describe() {
+				s := shownSecret{Kind: d.Kind, Cluster: d.Cluster}
+				if t := d.Token; t != nil {
+					s.shownToken = shownToken{Serial: t.Serial, Name: t.Name, Role: string(t.Role), ValidUntil: time.Unix(t.Until, 0).UTC()}
+					s.Queue = t.Queue
 				}
-				return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Kind, s.Cluster, s.Token.Role, s.Token.Name, s.Token.Serial, formatDay(s.Token.Until), s.Token.Queue)
+				list = append(list, s)
+			}
+			return printList(cmd.OutOrStdout(), asJSON, list, "KIND\tCLUSTER\tROLE\tNAME\tTOKEN\tVALID UNTIL\tQUEUE", func(s shownSecret) string {
+				return strings.Join([]string{s.Kind, s.Cluster, s.Role, s.Name, s.Serial, formatTime(s.ValidUntil, time.DateOnly), s.Queue}, "\t")
 			})
 		},
 	}
 	cluster.registerToken(cmd)
-	return cmd
+	return addJSONSwitch(cmd, &asJSON)
 }
 
 func tokenList() *cobra.Command {
-	return clusterCommand(&cobra.Command{
+	var asJSON bool
+	cmd := clusterCommand(&cobra.Command{
 		Use: "list", Short: "List the tokens that are in use, and the revoked ones",
 		Long: `
 The cluster does not store tokens. The leader lists the tokens that were used since
@@ -168,20 +201,37 @@ it became the leader. The token (all) stands for a name that is locked out.`,
 		if err != nil {
 			return err
 		}
-		return printList(out, false, tokens, "TOKEN\tNAME\tROLE\tVALID UNTIL\tLAST CALL\tFROM\tREVOKED", func(i *rpcpb.TokenInfo) string {
-			revoked := formatMillis(i.RevokedMs)
-			if i.RevokedBy != "" {
-				revoked += " by " + i.RevokedBy
+		list := []listedToken{}
+		for _, t := range tokens {
+			list = append(list, listedToken{
+				shownToken{t.Serial, t.Name, t.Role, timeOfMillis(t.UntilMs)}, timeOfMillis(t.UsedMs), t.Address, timeOfMillis(t.RevokedMs), t.RevokedBy,
+			})
+		}
+		return printList(out, asJSON, list, "TOKEN\tNAME\tROLE\tVALID UNTIL\tLAST CALL\tFROM\tREVOKED", func(t listedToken) string {
+			revoked := formatTime(t.Revoked, time.DateTime)
+			if t.RevokedBy != "" {
+				revoked += " by " + t.RevokedBy
 			}
-			return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", cmp.Or(i.Serial, "(all)"), i.Name, i.Role, formatMillis(i.UntilMs), formatMillis(i.UsedMs), i.Address, revoked)
+			return strings.Join([]string{
+				cmp.Or(t.Serial, "(all)"), t.Name, t.Role, formatTime(t.ValidUntil, time.DateTime), formatTime(t.LastCall, time.DateTime), t.From, revoked,
+			}, "\t")
 		})
 	})
+	return addJSONSwitch(cmd, &asJSON)
 }
 
-// formatMillis returns a time, or nothing for an event that did not happen.
-func formatMillis(ms int64) string {
+// timeOfMillis returns the zero time for an event that did not happen.
+func timeOfMillis(ms int64) time.Time {
 	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
+}
+
+// formatTime returns nothing for the zero time.
+func formatTime(t time.Time, layout string) string {
+	if t.IsZero() {
 		return ""
 	}
-	return time.UnixMilli(ms).UTC().Format(time.DateTime)
+	return t.Format(layout)
 }

@@ -34,8 +34,8 @@ The hours stay when their jobs are deleted.`,
 	f := cmd.Flags()
 	f.StringVar(&q.From, "from", "", "DAY: first day, as in 2026-03-01")
 	f.StringVar(&q.Until, "until", "", "DAY: last day")
-	f.StringSliceVar(&q.By, "by", api.UsageGroups(), "FIELD,...: what to keep apart; the rest is summed")
-	f.BoolVar(&asJSON, "json", false, "print JSON")
+	f.StringSliceVar(&q.By, "by", api.UsageGroups(), "FIELD,...: fields to group by")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		rows, err := cl.Usage(ctx, q.From, q.Until)
 		if err != nil {

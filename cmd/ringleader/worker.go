@@ -68,7 +68,7 @@ it trains the job together with others.
 On SIGTERM the worker leaves after its current step, and the others continue.
 
 After "ringleader worker drain", a worker that is started again with the same
---dir stays away from the cluster until "ringleader worker undrain".`,
+--dir stays out of the cluster until "ringleader worker undrain".`,
 		Example: "  ringleader worker --dir /var/lib/ringleader-worker --token-file token\n" +
 			"  ringleader worker --dir /var/lib/ringleader-worker --token-file token \\\n" +
 			"      --coordinators 10.0.0.1:7600,10.0.0.2:7600,10.0.0.3:7600",
@@ -120,7 +120,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&w.allow, "allow-store", nil, "STORE: train only jobs whose store and data set lie below this path or s3:// URL (repeatable; default: all)")
 	w.metrics.registerFlags(f)
 	addLogFormat(cmd)
-	f.BoolVar(&w.programs, "allow-programs", false, "train jobs with a what.program, which is code of those who submit jobs")
+	f.BoolVar(&w.programs, "allow-programs", false, "train jobs with a what.program, and so run the submitters' code")
 	f.StringVar(&w.runAs, "program-user", "", "NAME: user that runs programs (default: nobody if the worker is root, else the worker's user)")
 	w.sandbox.registerFlags(f)
 	registerSupervised(cmd, &w.supervised)

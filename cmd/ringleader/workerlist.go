@@ -20,7 +20,7 @@ import (
 func workerList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{Use: "list", Short: "List the workers of a cluster", Example: "  ringleader worker list"}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSONSwitch(cmd, &asJSON)
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		info, err := cl.Cluster(ctx)
 		if err != nil {
@@ -44,7 +44,7 @@ The gang continues without the worker and loses no step. If the gang becomes
 smaller than how.workers.min, the job waits for another worker.
 
 The command ends when the worker has left the cluster. If a supervisor starts
-the worker again, the worker stays away until "ringleader worker undrain".
+the worker again, it stays drained until "ringleader worker undrain".
 SIGTERM to the worker's process also lets it leave, and is not remembered.`,
 		Example: "  ringleader worker drain w-abcdefghij",
 	}, listAttachedWorkers, drainWorker)

@@ -1,6 +1,6 @@
-// Package replay lives through the last days of a log again, one after the other, and measures what
-// the daily loop gains. Each evening it adds the day to the data set and trains; the models then
-// rank the catalogue for the users of the next day.
+// Package replay simulates the last days of a log, and measures what the daily loop gains. Each
+// evening it adds the day to the data set and trains; the models then rank the catalogue for the
+// users of the next day.
 //
 // It compares three ways to keep a model:
 //
