@@ -11,7 +11,7 @@ import (
 )
 
 // TestOutputsOfARun: the files of the last evaluation are in the store when the run ends, and the
-// command downloads them.
+// command downloads them. The log has the last line, although that has no end.
 func TestOutputsOfARun(t *testing.T) {
 	slowtest.Mark(t)
 	file := filepath.Join(t.TempDir(), "writing.py")
@@ -20,6 +20,7 @@ def evaluate(params, config, outputs, step):
     (outputs / "plots").mkdir()
     (outputs / "plots" / "50% é").write_text(str(step))
     (outputs / "plots.csv").write_text("other")
+    print(f"unfinished line of step {step}", end="")
 `), 0o666))
 	check := func(t *testing.T, args ...string) {
 		trained, _ := runLocal(t, "../examples/programs/regression.yaml", append(args, "--workers", "2", "--set", "how.python="+pythontest.NumPy(t),
@@ -30,6 +31,9 @@ def evaluate(params, config, outputs, step):
 		}
 		if got := readFile(t, filepath.Join(dir, "plots", "50% é")); got != "5" {
 			t.Errorf("the output is of step %s; want 5", got)
+		}
+		if log := mustRun(t, "job", "logs", trained); !strings.Contains(log, "unfinished line of step 5") {
+			t.Errorf("the log lacks the program's last line:\n%s", log)
 		}
 		for _, refused := range [][]string{{"--dir", dir}, {"--only", "../logs"}} {
 			if _, stderr, err := runProgram(t, append([]string{"job", "outputs", trained}, refused...)...); err == nil || !strings.Contains(stderr, refused[0]) {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/internal/outputs"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/scratch"
 )
 
@@ -100,7 +101,7 @@ func (f *folders) nameDropped(isEnd bool) string {
 		return ""
 	}
 	f.hasNamed = true
-	return "the program has written " + quoteFiles(names) + ", which the job drops; it keeps only what evaluate writes to its folder of outputs"
+	return "the program has written " + printable.QuoteNames(names) + ", which the job drops; it keeps only what evaluate writes to its folder of outputs"
 }
 
 // namedStamp stands for a file that a note has named.

@@ -2,12 +2,17 @@ package program
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
@@ -23,6 +28,13 @@ const (
 	lastLines   = 100              // that the log keeps, however much the program prints
 )
 
+// Within repeatInterval, a line is passed on maxRepeats times, and counted after that. So a warning
+// in each step does not use up the lines of the program.
+const (
+	maxRepeats     = 20
+	repeatInterval = time.Minute
+)
+
 // output passes on what the processes of a program print: as text, without credentials, and
 // not too much of it.
 type output struct {
@@ -31,6 +43,11 @@ type output struct {
 	now func() time.Time
 
 	redactor *printable.Redactor
+
+	mu sync.Mutex // of the fields below
+
+	printed   map[string]int // how often each line has come since the last counts
+	nextCount time.Time
 
 	line []byte    // has not ended yet
 	paid time.Time // when the lines so far will count no more
@@ -45,6 +62,8 @@ type output struct {
 
 // Write never fails: a program goes on without its log.
 func (o *output) Write(text []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	for _, b := range text {
 		switch {
 		case b == '\n':
@@ -88,10 +107,14 @@ func (o *output) endLine() {
 	}
 }
 
-// end passes on the program's last lines if one of them was dropped, since they say why it has
-// ended.
-func (o *output) end() {
-	if o.endLine(); o.lossy && o.whole < len(o.last) {
+// flush passes on what is held back: an unfinished line, the counts of repeated lines, and the last
+// lines if one of them was dropped, since they say why the program has ended.
+func (o *output) flush() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.endLine()
+	if o.countRepeats(); o.lossy && o.whole < len(o.last) {
+		o.lossy = false
 		o.passOn(fmt.Sprintf("the program's last %d lines follow", len(o.last)))
 		for _, line := range o.last {
 			o.passOn(cleanLine(line))
@@ -99,7 +122,32 @@ func (o *output) end() {
 	}
 }
 
+// addLine passes on a line, or counts it.
 func (o *output) addLine(line string) {
+	if now := o.now(); !now.Before(o.nextCount) {
+		o.countRepeats()
+		o.nextCount = now.Add(repeatInterval)
+	}
+	if o.printed[line] > 0 || len(o.printed) < maxLines {
+		o.printed[line]++
+	}
+	if o.printed[line] <= maxRepeats {
+		o.admitLine(line)
+	}
+}
+
+// countRepeats says how often lines were left out as repetitions.
+func (o *output) countRepeats() {
+	for _, line := range slices.Sorted(maps.Keys(o.printed)) {
+		if more := o.printed[line] - maxRepeats; more > 0 {
+			o.admitLine(fmt.Sprintf("%s [and %d more of this line]", line, more))
+		}
+	}
+	o.printed = map[string]int{}
+}
+
+// admitLine passes on a line, unless the program prints too much.
+func (o *output) admitLine(line string) {
 	now := o.now()
 	o.last = append(o.last[max(0, len(o.last)-lastLines+1):], line)
 	if o.paid.Before(now) {
@@ -122,7 +170,7 @@ func cleanLine(line string) string {
 
 func (o *output) passOn(line string) {
 	if o.log != nil {
-		o.log.Info(line, "from", "program")
+		o.log.InfoContext(daemonlog.KeepRepeats(context.Background()), line, "from", "program")
 	} else {
 		fmt.Fprintln(o.to, line)
 	}

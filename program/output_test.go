@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
@@ -23,9 +24,31 @@ func TestOutputIsBounded(t *testing.T) {
 	}{{0, maxLines + 1}, {0, 0}, {3 * lineInterval, 3}, {24 * time.Hour, maxLines}} {
 		log.Reset()
 		now = now.Add(c.after)
-		fmt.Fprint(o, strings.Repeat("loss 0.5\r\n", 2*maxLines))
+		for i := range 2 * maxLines {
+			fmt.Fprintf(o, "loss %d\r\n", i)
+		}
 		if got := strings.Count(log.String(), "\n"); got != c.lines {
 			t.Errorf("%d lines after %v, want %d", got, c.after, c.lines)
+		}
+	}
+}
+
+// TestRepeatedLines: a worker's log keeps or counts equal lines, and they leave room for others.
+func TestRepeatedLines(t *testing.T) {
+	var log strings.Builder
+	now := time.Unix(0, 0)
+	o := &output{log: daemonlog.New(&log), now: func() time.Time { return now }}
+	fmt.Fprint(o, strings.Repeat("warning\n", 2*maxLines+maxRepeats))
+	now = now.Add(repeatInterval)
+	fmt.Fprint(o, strings.Repeat("a\nb\n", maxRepeats+3), "done")
+	o.flush()
+	o.flush()
+	for text, want := range map[string]int{
+		"msg=warning ": maxRepeats, "warning [and 2000 more of this line]": 1, "msg=a ": maxRepeats, "b [and 3 more": 1,
+		"msg=done ": 1, printsTooMuch: 0,
+	} {
+		if got := strings.Count(log.String(), text); got != want {
+			t.Errorf("%q is %d times in the log, want %d", text, got, want)
 		}
 	}
 }
@@ -49,7 +72,7 @@ func TestLastWords(t *testing.T) {
 			fmt.Fprintf(o, c.format, i)
 		}
 		fmt.Fprint(o, "\n"+words)
-		o.end()
+		o.flush()
 		if got := log.String(); strings.Count(got, "\n") > c.lines || !strings.HasSuffix(got, c.end) {
 			t.Errorf("%q: %d lines that end with %q; want at most %d, and %q", c.format, strings.Count(got, "\n"), got[max(0, len(got)-50):], c.lines, c.end)
 		}

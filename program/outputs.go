@@ -214,7 +214,7 @@ func (c *outputCall) listNotes() []string {
 	notes := slices.Clone(c.notes)
 	byText := func(a, b error) int { return strings.Compare(a.Error(), b.Error()) }
 	for _, reason := range slices.SortedFunc(maps.Keys(c.dropped), byText) {
-		notes = append(notes, fmt.Sprintf("outputs that are not kept: %s: %v", quoteFiles(c.dropped[reason]), reason))
+		notes = append(notes, fmt.Sprintf("outputs that are not kept: %s: %v", printable.QuoteNames(c.dropped[reason]), reason))
 	}
 	return notes
 }

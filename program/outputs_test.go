@@ -131,7 +131,7 @@ def evaluate(params, config, outputs, step):
 	wantParts(t, w.evaluateAt(1), "kept 3 of 10 outputs", `"huge": a job keeps at most 1000 files and 1.0 GiB`,
 		`"link", "pipe", "up": want regular files`, `"a\nb", "a\\b", "\xff": want a relative path`)
 	w.wantKept(map[string]string{"small": "", "claim.json": "", "50% <é>": ""})
-	wantParts(t, w.evaluateAt(2), "kept 1000 of 1101 outputs", `"a/0999", `, "and 96 more", "the oldest outputs are removed")
+	wantParts(t, w.evaluateAt(2), "kept 1000 of 1101 outputs", `"a/0999", `, `"a/1073" and 26 more`, "the oldest outputs are removed")
 	if files, _ := outputs.List(t.Context(), w.store); len(files) != outputs.MaxFiles || files[len(files)-1].Name != "top" {
 		t.Errorf("%d outputs; want %d, with top and without the old ones", len(files), outputs.MaxFiles)
 	}

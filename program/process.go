@@ -30,6 +30,7 @@ type process struct {
 	pid       int
 	tree      *sandbox.Tree // all processes of the program; signals reach no others
 	wait      func() string // collects the ended process, and says how it has ended
+	printed   *output       // by all processes of the program; nil for a lane
 	crashes   *os.File      // Python writes there where it was when a signal ended it
 	program   string        // the user's file, for errors
 	redactor  *printable.Redactor

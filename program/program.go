@@ -139,6 +139,7 @@ type Program struct {
 	small     atomic.Pointer[[]checkpoints.RawTensor] // the constants that each checkpoint has
 	// A lane has written to protected memory, so new ones compare the model after each shard.
 	careful atomic.Bool
+	printed atomic.Pointer[output] // of opener, whose lock may be held for long
 
 	mu          sync.Mutex // of first and the fields below
 	opener      *process
@@ -196,6 +197,7 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 		p.releaseProject()
 		return nil, err
 	}
+	p.printed.Store(p.opener.printed)
 	p.followDescription()
 	return p, nil
 }
@@ -361,6 +363,7 @@ func (p *Program) reopen(ctx context.Context) error {
 	}
 	p.opener.end()
 	p.opener, p.lacksTables = opener, false
+	p.printed.Store(opener.printed)
 	return nil
 }
 

@@ -65,7 +65,7 @@ func startPython(o *Options) (*process, error) {
 	cmd.Dir = o.What.Program.Project
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now, redactor: o.redactor}
-	cmd.Stdout, cmd.Stderr = printed, printed
+	cmd.Stdout, cmd.Stderr, p.printed = printed, printed, printed
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
 	access := o.access
@@ -89,7 +89,7 @@ func startPython(o *Options) (*process, error) {
 	p.pid, p.wait = p.tree.First, func() string {
 		_ = cmd.Wait() // the state says more
 		p.tree.Release()
-		printed.end()
+		printed.flush()
 		log.Close(time.Second)
 		if findCrash(p.crashes, p.program).place != "" && cmd.ProcessState.ExitCode() >= 0 {
 			return cmd.ProcessState.String() + "; the program must not end its process"

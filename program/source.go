@@ -70,6 +70,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
 		Finish:        func() { p.noteDropped(true) },
+		FlushLog:      func() { p.printed.Load().flush() },
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}

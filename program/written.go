@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 )
@@ -95,20 +94,6 @@ func (now fileStamps) listChanged(before fileStamps) (names []string) {
 		return cmp.Or(cmp.Compare(strings.Count(a, "/"), strings.Count(b, "/")), cmp.Compare(a, b))
 	})
 	return names
-}
-
-// quoteFiles names the first of some files, for a note.
-func quoteFiles(names []string) string {
-	const shown = 5
-	var quoted []string
-	for _, name := range names[:min(len(names), shown)] {
-		quoted = append(quoted, fmt.Sprintf("%.100q", name))
-	}
-	text := strings.Join(quoted, ", ")
-	if len(names) > shown {
-		text += " and " + strconv.Itoa(len(names)-shown) + " more"
-	}
-	return text
 }
 
 // openWritten opens a file that a scan has found. The worker has more rights than the program,

@@ -32,6 +32,9 @@ type Model struct {
 	// Finish, if it is not nil, is called on one worker after the last step and its evaluation. The
 	// job ends only when it has returned.
 	Finish func()
+	// FlushLog, if it is not nil, logs what the source holds back, such as an unfinished line. The
+	// job's log may end before the source is closed.
+	FlushLog func()
 
 	// Keeper, if it is not nil, holds and updates the state. The source then needs no Init and no
 	// Evaluate, and its lanes get no Params. It needs SharedMemory and Figures.

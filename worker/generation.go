@@ -98,6 +98,7 @@ func (g *generation) run() outcome {
 	g.leave(nil)
 	g.background.Wait()
 	g.evaluations.Wait()
+	g.replica.flushLog()
 	return out
 }
 

@@ -121,6 +121,7 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	if err != nil {
 		return err
 	}
+	defer r.flushLog()
 	if err := r.source.OpenShards(ctx, shards...); err != nil {
 		return err
 	}

@@ -82,6 +82,13 @@ func checkISA(allowed, class string) error {
 	return nil
 }
 
+// flushLog logs what the source holds back. r may be nil.
+func (r *replica) flushLog() {
+	if r != nil && r.source.Model().FlushLog != nil {
+		r.source.Model().FlushLog()
+	}
+}
+
 // close waits until no goroutine copies the state out, and releases everything.
 func (r *replica) close() {
 	r.Engine.Close()

@@ -38,6 +38,11 @@ type Changing struct{ Value slog.Value }
 // LogValue implements slog.LogValuer.
 func (c Changing) LogValue() slog.Value { return c.Value }
 
+type keepKey struct{}
+
+// KeepRepeats returns a context for records whose caller limits repetitions itself.
+func KeepRepeats(ctx context.Context) context.Context { return context.WithValue(ctx, keepKey{}, true) }
+
 // repeats is a handler that leaves out messages which are in the log already. When quietTime has
 // passed, it logs the message again, with the number of records that were left out. Messages are
 // equal if they differ only in durations, in times, and in digits within errors. So a peer that is
@@ -60,6 +65,9 @@ type message struct {
 
 // Handle implements slog.Handler.
 func (r *repeats) Handle(ctx context.Context, record slog.Record) error {
+	if ctx.Value(keepKey{}) != nil {
+		return r.Handler.Handle(ctx, record)
+	}
 	var key strings.Builder
 	fmt.Fprintf(&key, "%v %s%s", record.Level, record.Message, r.attrs)
 	record.Attrs(func(a slog.Attr) bool {
