@@ -37,13 +37,14 @@ func (s *Sandbox) Chown(dir string) error {
 }
 
 // listRoots returns the directories for private folders, the best one first. All workers of one
-// user choose the same root, so each of them hides the folders of the others. /tmp comes last,
-// because the parent of a hidden path takes no new files, and many programs write to /tmp. Only
-// another user, who may be unable to enter Spare, gets /tmp first. No root lies in /dev/shm.
+// user choose the same root, so each of them hides the folders of the others. The parent of a
+// hidden path takes no new files, so /var/cache comes first, where programs write nothing anyway,
+// and /tmp last. Only another user, who may be unable to enter Spare, gets /tmp before it. No root
+// lies in /dev/shm.
 func (s *Sandbox) listRoots() (roots []string) {
-	parents := []string{varTmp, s.config.Spare, "/tmp"}
+	parents := []string{varCache, varTmp, s.config.Spare, "/tmp"}
 	if who, err := findAccount(s.config.User); err == nil && who.uid != os.Geteuid() {
-		parents = []string{varTmp, "/tmp", s.config.Spare}
+		parents = []string{varCache, varTmp, "/tmp", s.config.Spare}
 	}
 	if chosen := os.TempDir(); chosen != "/tmp" {
 		parents = append([]string{chosen}, parents...)
@@ -56,8 +57,8 @@ func (s *Sandbox) listRoots() (roots []string) {
 	return roots
 }
 
-// varTmp is a variable for tests.
-var varTmp = "/var/tmp"
+// These are variables for tests. Only root can create a folder in /var/cache, also for other users.
+var varCache, varTmp = "/var/cache", "/var/tmp"
 
 func nameRoot(parent string) string {
 	return filepath.Join(resolve(parent), "ringleader-"+strconv.Itoa(os.Getuid()))
@@ -70,7 +71,10 @@ const maxTemporary = 72
 // shortenPath returns a name for a temporary folder that leaves room for sockets. That is a link,
 // if the folder's own name is too long and a link can be made. The caller calls release.
 func shortenPath(temporary string) (short string, release func()) {
-	if root := nameRoot(varTmp); len(temporary) > maxTemporary && createRoot(root) == nil {
+	for _, root := range []string{nameRoot(varCache), nameRoot(varTmp)} {
+		if len(temporary) <= maxTemporary || createRoot(root) != nil {
+			continue
+		}
 		if dir, err := scratch.CreateIn(root, ""); err == nil {
 			release = func() { _ = dir.Remove() } // the next folder's creation removes what stays
 			if short = dir.Path + "/tmp"; errors.Join(os.Symlink(temporary, short), os.Chmod(dir.Path, 0o711)) == nil {

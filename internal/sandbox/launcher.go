@@ -92,11 +92,23 @@ func (o *order) switchUser() error {
 	if o.User == nil {
 		return nil
 	}
+	o.sharePipes()
 	var groups []int
 	for _, group := range o.User.Groups {
 		groups = append(groups, int(group))
 	}
 	return errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(o.User.Gid)), syscall.Setuid(int(o.User.Uid)))
+}
+
+// sharePipes gives the pipes among the standard streams to the command's user. To open /dev/stdout
+// is to open the pipe again, which only its owner may do.
+func (o *order) sharePipes() {
+	for fd := syscall.Stdin; fd <= syscall.Stderr && o.User != nil; fd++ {
+		var place unix.Statfs_t
+		if unix.Fstatfs(fd, &place) == nil && place.Type == unix.PIPEFS_MAGIC {
+			_ = unix.Fchown(fd, int(o.User.Uid), int(o.User.Gid)) // the descriptor works without it
+		}
+	}
 }
 
 func (o *order) enterDir() error {

@@ -23,7 +23,7 @@ type Config struct {
 	// All commands may read and change these paths, also if they lie below hidden ones.
 	Allow       []string
 	Environment []string // of this process, os.Environ(), which names places of credentials
-	// Spare gets the private folders if neither TMPDIR nor /var/tmp can be written; optional.
+	// Spare gets the private folders if no better place can be written: see listRoots. Optional.
 	Spare string
 }
 

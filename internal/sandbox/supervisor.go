@@ -76,6 +76,7 @@ func supervise(socket int) syscall.WaitStatus {
 func (o *order) startChild(socket int) started {
 	attributes := &syscall.ProcAttr{Dir: o.Dir, Env: o.Env, Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
 	attributes.Sys.Credential = o.User
+	o.sharePipes()
 	for fd := range socket {
 		attributes.Files = append(attributes.Files, uintptr(fd))
 	}
