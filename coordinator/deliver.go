@@ -41,6 +41,16 @@ func (l *leadership) sendReleases(id string, w *schedule.Worker, live map[string
 			Message: &rpcpb.AttachResponse_Release{Release: &rpcpb.Release{JobId: job}},
 		})
 	}
+	if job := w.Asked; job != "" && job != w.Holding.Job {
+		if j := l.c.fsm.View().Job(job); j == nil || state.Ended(j) {
+			// The worker ends the preparation, such as a build, without an answer. As in
+			// onPrepared, it has dropped any other job.
+			if w.Asked, w.Prepared = "", ""; w.Holding.Left {
+				w.Holding = schedule.Holding{}
+			}
+			release(job)
+		}
+	}
 	h := w.Holding
 	if job := w.Prepared; job != "" && job != h.Job && live[job] == 0 {
 		w.Prepared = ""

@@ -66,6 +66,22 @@ func TestWorkerFindsResumePointDespiteDigest(t *testing.T) {
 	})
 }
 
+// TestCancelEndsPreparation: a worker stops opening a job that has ended, which may take hours.
+func TestCancelEndsPreparation(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		j, err := c.tool.Submit(t.Context(), &rpcpb.SubmitJobRequest{Spec: newSpec(t, func(s *job.Spec) { s.What.DataDigest = "" }), Unpinned: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := c.startWorker("w1")
+		waitForMessage(w, (*rpcpb.AttachResponse).GetPrepare)
+		c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
+		if r := waitForMessage(w, (*rpcpb.AttachResponse).GetRelease); r.JobId != j.Id {
+			t.Errorf("release of %s, want %s", r.JobId, j.Id)
+		}
+	})
+}
+
 // TestUnreadableDataFailTheJob: if no worker can read the data, the submitter is told why.
 func TestUnreadableDataFailTheJob(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
