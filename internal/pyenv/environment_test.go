@@ -3,6 +3,7 @@ package pyenv
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,14 +23,15 @@ func runShell(t *testing.T, dir, script string) {
 }
 
 // TestEditsSharePackages: jobs with one lock download and keep its packages once, and each has its
-// own version of the project.
+// own code and version of the project.
 func TestEditsSharePackages(t *testing.T) {
 	c, index := startCache(t)
 	index.Publish("heavy", "1", "heavy.py", "")
 	for i, version := range []string{"1", "2"} {
 		dir := t.TempDir()
 		runShell(t, dir, `uv init --no-package --name study; uv init --lib packages/rate; uv add --no-sync rate heavy
-			echo 'import heavy; print(`+version+`)' >packages/rate/src/rate/__init__.py
+			uv version --no-sync `+version+`; uv version --no-sync --package rate `+version+`
+			echo 'import heavy, importlib.metadata as m; assert m.version("rate") == "`+version+`"; print(`+version+`)' >packages/rate/src/rate/__init__.py
 			printf '[tool.ruff]\nline-length = 10`+version+`\n' >>pyproject.toml`)
 		r, before := ask(t, dir, lockFile), index.Downloads()
 		r.CheckLock = true
@@ -58,6 +60,11 @@ func TestLocks(t *testing.T) {
 		"stale, as a preference": {stale, projectFile, false, "2; the lock file does not match: the job gets rate==2"},
 		"stale, of a script":     {script, "train.py.lock", false, "the lock file is out of date; run uv lock --script train.py"},
 		"the author's settings":  {locked + `uv lock --resolution lowest`, lockFile, false, "1"},
+		"a script's index above it": {`mkdir s wheels; W=wheels/rate-1-py3-none-any.whl
+			$UV_PYTHON -c "import urllib.request as u; u.urlretrieve('` + index.URL + `/$W', '$W')"; cd s
+			printf '# %s\n' '/// script' 'dependencies = ["rate"]' '[tool.uv]' 'sources.rate.index = "w"' \
+				'index = [{name = "w", url = "../wheels", format = "flat", explicit = true}]' /// >train.py
+			uv lock --script train.py`, "s/train.py.lock", false, "1"},
 		"a path outside": {locked + `uv init --lib ../lib; uv add --no-sync ../lib`, lockFile, false,
 			`1; the environment names "../lib", which is not within the project's folder`},
 		"a project that cannot be built": {`uv init --lib --name study; uv add --no-sync 'rate<2'; rm -r src`, lockFile, false,
@@ -66,6 +73,7 @@ func TestLocks(t *testing.T) {
 		dir := writeFiles(t, t.TempDir(), "study/a.py", "") + "/study"
 		runShell(t, dir, test.script)
 		r := ask(t, dir, test.environment)
+		r.Program.File = filepath.Join(dir, filepath.Dir(test.environment), "train.py")
 		r.CheckLock, r.KeepLock = true, test.keeps
 		if got := findVersion(t, c, r); !strings.HasPrefix(got, test.want) || len(test.want) == 1 && got != test.want {
 			t.Errorf("%s: %s; want %s", name, got, test.want)

@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // TestLoginsStayInTheProject: a worker installs a private wheel by packages without its password.
@@ -29,6 +31,13 @@ func TestLoginsStayInTheProject(t *testing.T) {
 	}
 	if got := findVersion(t, c, ask(t, dir, "missing.txt")); !strings.Contains(got, "401") || strings.Contains(got, "hunter") {
 		t.Errorf("with a wrong password: %s", got)
+	}
+	r := ask(t, writeFiles(t, t.TempDir(), "r.txt", "rate", settingsFile, "[[index]]\nname = 'corp'\ndefault = true\nurl = '"+private.URL+"/simple'"), "r.txt")
+	for _, want := range []string{"in how.secrets", "uv had UV_INDEX_CORP_PASSWORD; want"} {
+		if got := findVersion(t, c, r); !strings.Contains(got, want) || strings.Contains(got, "hunter") {
+			t.Errorf("%s; want %q", got, want)
+		}
+		r.Secrets, _ = job.ReadSecrets("UV_INDEX_CORP_PASSWORD", []string{"UV_INDEX_CORP_PASSWORD=hunter3"})
 	}
 }
 

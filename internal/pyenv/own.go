@@ -23,7 +23,9 @@ func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note s
 	args := append([]string{"lock", "--check"}, choosePython(python)...)
 	mend := "uv lock"
 	if l.script != "" {
-		args, mend = append(args, "--script", l.script), "uv lock --script "+l.script
+		// uv looks for the index of a script's source from the working directory.
+		r.dir = filepath.Join(r.dir, path.Dir(l.script))
+		args, mend = append(args, "--script", "./"+path.Base(l.script)), "uv lock --script "+l.script
 	}
 	// The lock was made with its author's settings, and a worker's mirror must not outdate it.
 	for _, p := range l.lock.getTables("package") {

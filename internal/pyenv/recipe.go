@@ -1,11 +1,13 @@
 package pyenv
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,6 +35,9 @@ func (l *Layout) readRecipe(r *Request) (recipe, error) {
 	made := recipe{python: r.Python, main: l.main, dir: ".", files: map[string][]byte{}}
 	if err := l.readFiles(made.files); err != nil {
 		return made, err
+	}
+	if l.isLocked() || !l.needsSources() {
+		resetVersions(made.files)
 	}
 	if l.script != "" {
 		made.files[l.script] = formatScript(l.metadata)
@@ -95,6 +100,30 @@ func (l *Layout) readFiles(files map[string][]byte) (err error) {
 		}
 	}
 	return nil
+}
+
+// lockedFolder matches the beginning of a local folder's entry, as uv writes it into a lock file.
+// The second group is the line with its name.
+var lockedFolder = regexp.MustCompile(`(\[\[package\]\]\r?(\nname = ".*"\r?\n))version = ".*"(\r?\nsource = \{ (?:editable|virtual|directory) = )`)
+
+// resetVersions gives the project and its local folders the version 0 in the files of a build that
+// does not install them. A release of the project then needs no new environment.
+func resetVersions(files map[string][]byte) {
+	for name, text := range files {
+		if path.Ext(name) == ".lock" {
+			files[name] = lockedFolder.ReplaceAllFunc(text, func(entry []byte) []byte {
+				if bytes.Count(text, lockedFolder.FindSubmatch(entry)[2]) > 1 {
+					return entry // the lock file tells packages of one name apart by their versions
+				}
+				return lockedFolder.ReplaceAll(entry, []byte(`${1}version = "0"${3}`))
+			})
+		} else if path.Base(name) == projectFile {
+			if t := parseTable(text); t.getTable("project").getText("version") != "" {
+				t.getTable("project")["version"] = "0"
+				files[name] = t.format()
+			}
+		}
+	}
 }
 
 // IsIndexFile tells whether uv reads a file in a folder that serves as an index.

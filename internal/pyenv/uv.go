@@ -53,9 +53,6 @@ func (c complaint) Error() string {
 	if c.matches(unknownOption) {
 		return "uv: " + string(text) + "; want uv " + OldestUV + " or later"
 	}
-	if c.matches(loginRefused) {
-		return "uv: " + string(text) + "; if the index NAME has a login, want UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD in how.secrets"
-	}
 	return "uv: " + string(text)
 }
 
@@ -121,7 +118,11 @@ func (r runner) runOnce(ctx context.Context, args []string) (string, error) {
 		return "", context.Cause(ctx)
 	}
 	if err != nil && printed.Len() > 0 {
-		return "", complaint(r.redactor.Hide(printed.String()))
+		c := complaint(r.redactor.Hide(printed.String()))
+		if c.matches(loginRefused) {
+			return "", fmt.Errorf("%w; %s", c, adviseLogin(r.granted))
+		}
+		return "", c
 	} else if err != nil {
 		return "", fmt.Errorf("run uv in %s: %w", r.dir, err)
 	}

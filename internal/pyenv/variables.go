@@ -29,6 +29,22 @@ func (c *Cache) grantVariables(r *Request) {
 	c.redactor = printable.NewRedactor(append(passwords, r.Secrets.Entries()...))
 }
 
+// adviseLogin says what to do if an index has refused uv, which had these variables.
+func adviseLogin(variables []string) string {
+	var given []string
+	for _, entry := range variables {
+		if indexLogin.MatchString(entry) {
+			name, _, _ := strings.Cut(entry, "=")
+			given = appendNew(given, name)
+		}
+	}
+	if given == nil {
+		return "if the index NAME has a login, want UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD in how.secrets"
+	}
+	return fmt.Sprintf("uv had %.200s; want the right user name and password of this index: `ringleader secret set` replaces a value",
+		strings.Join(given, ", "))
+}
+
 // listVariables returns the variables of a job that uv gets. Of the public ones, those are only
 // uv's own: otherwise a sweep over a variable would build the packages for each value.
 func (r *Request) listVariables() []string {
