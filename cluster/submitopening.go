@@ -108,8 +108,16 @@ func findRefusal(j *rpcpb.JobInfo) (refusal string) {
 // ExplainEnd completes the error of a job that has ended as given. If no worker could open the job,
 // the error gets the exit code that it would have had on this machine.
 func (s *Submitted) ExplainEnd(ended *rpcpb.JobInfo, err error) error {
-	if err == nil || !s.unchecked || ended.GetState() != rpcpb.JobState_JOB_STATE_FAILED || !isUnopened(ended) {
+	if err == nil || ended.GetState() != rpcpb.JobState_JOB_STATE_FAILED {
 		return err
 	}
-	return exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, ended.Id))
+	if s.unchecked && isUnopened(ended) {
+		err = exitcode.With(exitcode.Input, fmt.Errorf("%w; `ringleader job logs %s` shows what the worker has logged", err, ended.Id))
+	}
+	if s.project != nil {
+		if note := s.project.ExplainFailure(ended.Reason); note != "" {
+			err = fmt.Errorf("%w; %s", err, note)
+		}
+	}
+	return err
 }

@@ -43,7 +43,8 @@ type Submitter struct {
 // Submitted is a job that the coordinators have.
 type Submitted struct {
 	*rpcpb.JobInfo
-	unchecked bool // a worker opens it, and this machine has not
+	unchecked bool             // a worker opens it, and this machine has not
+	project   *project.Project // that has travelled with it; may be nil
 }
 
 // Submit submits a job file under a key, which may be empty. A worker opens the job if this machine
@@ -59,7 +60,8 @@ func (s *Submitter) Submit(ctx context.Context, file, key string) (*Submitted, e
 // preparedJob is a job that is ready to be submitted.
 type preparedJob struct {
 	*rpcpb.SubmitJobRequest
-	onWorker bool // this machine has not opened it
+	onWorker bool             // this machine has not opened it
+	project  *project.Project // may be nil
 }
 
 // prepareJob checks a job as far as this machine can, and submits nothing.
@@ -73,8 +75,9 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", file, err))
 	}
 	program := &spec.What.Program
+	var files *project.Project
 	if program.Project != "" {
-		if err := s.sendProject(ctx, program); err != nil {
+		if files, err = s.sendProject(ctx, program); err != nil {
 			return nil, fmt.Errorf("job file %s: %w", file, err)
 		}
 	}
@@ -97,7 +100,7 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	}
 	request.Key, request.Retry, request.Reopen, request.Fork = key, s.Retry, true, s.Fork && s.Resume != ""
 	request.Sources = s.listSources(s.Resume, spec.What.Start.From)
-	return &preparedJob{request, onWorker}, nil
+	return &preparedJob{request, onWorker, files}, nil
 }
 
 func (s *Submitter) printNotes(notes []string) {
@@ -122,7 +125,7 @@ func (s *Submitter) sendJob(ctx context.Context, request *preparedJob) (*Submitt
 		return nil, exitcode.WithStatus(err)
 	}
 	// A job that no worker could open before is opened again, also if this machine has opened it.
-	return &Submitted{j, isUnopened(j) && (request.onWorker || !request.Unpinned)}, nil
+	return &Submitted{j, isUnopened(j) && (request.onWorker || !request.Unpinned), request.project}, nil
 }
 
 // outOfReach is an error that a worker may not have.
@@ -183,18 +186,18 @@ type uploadedProject struct {
 }
 
 // sendProject uploads the project of a program, and makes the program refer to the upload.
-func (s *Submitter) sendProject(ctx context.Context, program *job.Program) error {
+func (s *Submitter) sendProject(ctx context.Context, program *job.Program) (*project.Project, error) {
 	selection := job.Program{File: program.File, Project: program.Project, Include: program.Include, Environment: program.Environment}
 	uploaded, known := s.projects[selection]
 	if !known {
 		files, err := project.Collect(selection)
 		if err != nil {
-			return exitcode.With(exitcode.Input, err)
+			return nil, exitcode.With(exitcode.Input, err)
 		}
 		s.printNotes(files.Notes)
 		cl, err := s.Client()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		url, err := cl.StoreProject(ctx, files.Digest(), func() ([]byte, error) {
 			count, size := files.Size()
@@ -202,7 +205,7 @@ func (s *Submitter) sendProject(ctx context.Context, program *job.Program) error
 			return files.Pack()
 		})
 		if err != nil {
-			return exitcode.WithStatus(err)
+			return nil, exitcode.WithStatus(err)
 		}
 		uploaded = uploadedProject{files, url}
 		if s.projects == nil {
@@ -211,5 +214,5 @@ func (s *Submitter) sendProject(ctx context.Context, program *job.Program) error
 		s.projects[selection] = uploaded
 	}
 	uploaded.Attach(program, uploaded.url)
-	return nil
+	return uploaded.Project, nil
 }

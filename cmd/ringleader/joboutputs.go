@@ -42,7 +42,7 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 			coordinators := cluster.connect()
 			defer coordinators.close()
 			ctx, out := cmd.Context(), cmd.OutOrStdout()
-			run, err := coordinators.findRun(ctx, args[0])
+			run, err := coordinators.findExistingRun(ctx, args[0])
 			if err != nil {
 				return err
 			}

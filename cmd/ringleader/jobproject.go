@@ -52,6 +52,13 @@ func (s *submitFlags) listTravellingFiles(cmd *cobra.Command, file string) error
 		for name, size := range files.ListFiles() {
 			listFile(name, size)
 		}
+		for _, left := range files.Left {
+			why := "stays"
+			if left.Ignored {
+				why = "ignored"
+			}
+			fmt.Fprintf(warn, "%9s  %s\n", why, printable.Escape(left.Name))
+		}
 		printNotes(warn, files.Notes)
 		count, size := files.Size()
 		fmt.Fprintf(warn, "%d files, %d KiB; nothing was submitted\n", count, (size+1023)>>10)

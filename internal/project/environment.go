@@ -20,7 +20,10 @@ func (s *selection) addEnvironment(l *pyenv.Layout) error {
 	s.notes = append(s.notes, l.Notes...)
 	for _, name := range l.Files {
 		if s.found[name] == nil && !slices.Contains(l.Named, name) {
-			s.kinds[name] = found
+			if s.kinds[name] = found; s.ignored.has(name) {
+				s.notes = append(s.notes, fmt.Sprintf("%q travels although git ignores it, because uv reads it; "+
+					"if it has a password, want that in how.secrets", name))
+			}
 		}
 		if err := s.addFile(name); err != nil {
 			return err
@@ -75,7 +78,7 @@ func (s *selection) addIfPossible(top string, k kind, isChosen func(name string)
 }
 
 // importLine matches the module after "from", if any, and the names after "import".
-var importLine = regexp.MustCompile(`(?m)^[ \t]*(?:from[ \t]+([\w.]+)[ \t]+)?import[ \t]+(\([^)]*\)|[\w., \t]+)`)
+var importLine = regexp.MustCompile(`(?m)^[ \t]*(?:from[ \t]+([\w.]+)[ \t]+)?import[ \t]+(\([^)]*\)|[\w., \t*]+)`)
 
 // noteImports names the modules that the project imports, and that stay because git ignores them.
 func (s *selection) noteImports(p *Project, l *pyenv.Layout) (notes []string) {

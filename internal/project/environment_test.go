@@ -33,11 +33,35 @@ func TestNestedRepositories(t *testing.T) {
 
 func TestIgnoredImportsAreNamed(t *testing.T) {
 	program := writeFolder(t, ".gitignore=data/\nwandb/\nlocal*.py", "net/data/__init__.py", "net/data/loader.py", "net/local.py", "wandb/run/code.py", "local_plot.py",
-		"net/a.py=import os, wandb, torch.utils.data\ndef f():\n    from . import (\n  b as c, local)\n", "src/b.py=from net.data.loader import X")
+		"net/a.py=import os, wandb, torch.utils.data\ndef f():\n    from . import (\n  b as c, local)\n", "src/b.py=from net.data.loader import *")
 	wantNotes(t, wantFiles(t, program, "net/a.py src/b.py train.py"),
 		`"src/b.py" imports "net/data/__init__.py", which stays because git ignores it`, `"net/data/loader.py"`, `"net/a.py" imports "net/local.py"`)
 	program.Include = "net"
 	wantNotes(t, wantFiles(t, program, "net/a.py net/data/__init__.py net/data/loader.py net/local.py src/b.py train.py"))
+}
+
+// TestWhatStaysIsNamed: after a failure, the user learns which file the job may have needed.
+func TestWhatStaysIsNamed(t *testing.T) {
+	program := writeFolder(t, ".gitignore=*.so\nplugins/\nuv.toml", "net/a.py", "net/fast.cpython-312.so", "plugins/b/c.py", "small.yaml",
+		"env/pyvenv.cfg", "r.txt", "uv.toml")
+	program.Environment = "r.txt"
+	p := wantFiles(t, program, "net/a.py r.txt train.py uv.toml")
+	wantNotes(t, p, `"uv.toml" travels although git ignores it`)
+	if got, want := fmt.Sprint(p.Left), "[{net/fast.cpython-312.so true} {plugins/ true} {small.yaml false}]"; got != want {
+		t.Errorf("%s stay, want %s", got, want)
+	}
+	for reason, want := range map[string]string{
+		"ImportError: cannot import name 'fast' from 'net'":      `"net/fast.cpython-312.so"`,
+		"ModuleNotFoundError: No module named 'plugins.b'":       `"plugins/"`,
+		"[Errno 2] No such file or directory: '/a/b/small.yaml'": `"small.yaml"`,
+		"FileNotFoundError: no configuration":                    `"net/fast.cpython-312.so", "plugins/", "small.yaml"`,
+		"ValueError: small is too small":                         "",
+	} {
+		_, names, _ := strings.Cut(p.ExplainFailure(reason), "without ")
+		if names, _, _ = strings.Cut(names, ";"); names != want {
+			t.Errorf("%s: %s, want %s", reason, names, want)
+		}
+	}
 }
 
 // TestLinksInUploads: an upload gives the project that its folder gives.

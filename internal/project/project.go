@@ -29,6 +29,9 @@ const (
 // Project is a set of files in memory.
 type Project struct {
 	Notes []string // what the user should know about files that were left out
+	// Left has what stays in the folder. A folder from which nothing travels is one name that ends
+	// in a slash. Hidden files and environments are not listed.
+	Left []Left
 
 	files map[string]file // by the path below the project's folder, with slashes
 	main  string          // the program's file, if the project was selected for a job

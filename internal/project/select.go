@@ -76,7 +76,7 @@ func selectFiles(fsys fs.FS, program job.Program, ignored *ignoreList) (*Project
 	if err != nil {
 		return nil, fmt.Errorf("what.program.project %s: %w", program.Project, err)
 	}
-	p.main = main
+	p.main, p.Left = main, s.listLeft()
 	p.Notes = append(p.Notes, s.noteImports(p, layout)...)
 	return p, nil
 }

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any
 
 MODULE = "ringleader_program"  # the name of the program's module
+TEMPORARY = ("/tmp", "/var/tmp")
 
 
 class Code:
@@ -82,12 +83,16 @@ def refuse_state(function: str) -> Refused:
 
 USE_LESS_MEMORY = "lower what.examples_per_shard, or --lanes of the worker"
 DO_NOT_EXIT = "the program must not end its process"
+SEE_LEFT = "job submit --dry-run lists the files that do not travel"
 
 
 def advise_missing(path: str) -> str:
     """Says what to do about a file that does not exist."""
     if Code.is_project and is_own(os.path.abspath(path)):
-        return "; paths begin at the project's folder, and what.program.include names its data"
+        return (
+            "; paths begin at the project's folder, and what.program.include names its data; "
+            + SEE_LEFT
+        )
     if os.path.isabs(path):
         return ""
     return (
@@ -123,7 +128,10 @@ def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
         if Code.is_project:
-            return "; want the module in the project, or its package in what.program.environment"
+            return (
+                "; want the module in the project, or its package in what.program.environment; "
+                + SEE_LEFT
+            )
         return (
             "; install the module for how.python on every worker, or let it travel with the job: "
             "what.program.project for a module beside the program, what.program.environment "
@@ -133,6 +141,8 @@ def advise(error: BaseException) -> str:
         return f"; {DO_NOT_EXIT}"
     if isinstance(error, FileNotFoundError) and error.filename:
         return advise_missing(str(error.filename))
+    if isinstance(error, PermissionError) and os.path.dirname(str(error.filename)) in TEMPORARY:
+        return "; a worker's sandbox may close this folder, want a path below os.environ['TMPDIR']"
     if "does not have a deterministic implementation" in str(error):
         return "; a job needs deterministic operators: docs/guides/trainer/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
