@@ -58,7 +58,7 @@ func TestSweep(t *testing.T) {
 	if ids := s.submit(0, "4 jobs, 2 of them new", grid...); len(ids) != 4 || !slices.Equal(ids[:2], half) {
 		t.Fatalf("ids %q after %q", ids, half)
 	}
-	if lines := s.submit(0, "4 jobs, 0 of them new", append(grid, "--json")...); len(lines) != 4 || !strings.Contains(lines[0], `"id":"`+half[0]) {
+	if lines := s.submit(0, "4 jobs, 0 of them new", append(grid, "--json")...); len(lines) != 4 || !strings.Contains(lines[0], `"id":"`+strings.TrimSpace(half[0])+`"`) {
 		t.Errorf("--json without --wait: %q", lines)
 	}
 	s.submit(exitcode.Unreachable, "4 of 4 jobs have not ended", append(grid, "--wait", "--timeout", "1ms")...)
