@@ -261,7 +261,7 @@ func checkProjectRefusals(t *testing.T, owner, other laptop, archive string) {
 	owner.wantRefusal(`api -F job=@job.yaml -F folder=@job.yaml $URL/v1/jobs`, "job, project, set, resume, fork")
 	noError(t, os.WriteFile(owner.dir+"/net/line.py", []byte(studyFiles["net/line.py"]+"# edited\n"), 0o644))
 	owner.wantRefusal(`ringleader job submit job.yaml --resume command`, "changed: net/line.py", "--fork")
-	owner.wantRefusal(`echo "open('small.json')" >reads.py; touch small.json; ringleader job submit job.yaml --wait --set what.program.file=reads.py`,
+	owner.wantRefusal(`echo "open('small.json')" >reads.py; : >small.json; ringleader job submit job.yaml --wait --set what.program.file=reads.py`,
 		`has travelled without "small.json"`)
 }
 

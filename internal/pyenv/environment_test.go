@@ -50,6 +50,11 @@ func TestLocks(t *testing.T) {
 		stale  = locked + `uv add --frozen 'rate>=2'`
 		script = `uv init --script train.py; uv add --script train.py 'rate<2'; uv lock --script train.py; sed -i 's/rate<2/rate>=2/' train.py`
 	)
+	local := `mkdir s wheels; W=wheels/rate-1-py3-none-any.whl
+		$UV_PYTHON -c "import urllib.request as u; u.urlretrieve('` + index.URL + `/$W', '$W')"; cd s
+		printf '# %s\n' '/// script' 'dependencies = ["rate"]' '[tool.uv]' 'sources.rate.index = "w"' \
+			'index = [{name = "w", url = "../wheels", format = "flat", explicit = true}]' /// >train.py
+		uv lock --script train.py`
 	for name, test := range map[string]struct {
 		script, environment string
 		keeps               bool
@@ -60,11 +65,8 @@ func TestLocks(t *testing.T) {
 		"stale, as a preference": {stale, projectFile, false, "2; the lock file does not match: the job gets rate==2"},
 		"stale, of a script":     {script, "train.py.lock", false, "the lock file is out of date; run uv lock --script train.py"},
 		"the author's settings":  {locked + `uv lock --resolution lowest`, lockFile, false, "1"},
-		"a script's index above it": {`mkdir s wheels; W=wheels/rate-1-py3-none-any.whl
-			$UV_PYTHON -c "import urllib.request as u; u.urlretrieve('` + index.URL + `/$W', '$W')"; cd s
-			printf '# %s\n' '/// script' 'dependencies = ["rate"]' '[tool.uv]' 'sources.rate.index = "w"' \
-				'index = [{name = "w", url = "../wheels", format = "flat", explicit = true}]' /// >train.py
-			uv lock --script train.py`, "s/train.py.lock", false, "1"},
+		"a local index":          {local, "s/train.py.lock", false, "1"},
+		"a local index, stale":   {local + `; sed -i 's/\["rate"]/[]/' train.py`, "s/train.py.lock", false, "the lock file is out of date"},
 		"a path outside": {locked + `uv init --lib ../lib; uv add --no-sync ../lib`, lockFile, false,
 			`1; the environment names "../lib", which is not within the project's folder`},
 		"a project that cannot be built": {`uv init --lib --name study; uv add --no-sync 'rate<2'; rm -r src`, lockFile, false,
@@ -72,6 +74,8 @@ func TestLocks(t *testing.T) {
 	} {
 		dir := writeFiles(t, t.TempDir(), "study/a.py", "") + "/study"
 		runShell(t, dir, test.script)
+		runShell(t, dir, "mv ../study ../copy") // a worker has the project in another place
+		dir = filepath.Join(dir, "../copy")
 		r := ask(t, dir, test.environment)
 		r.Program.File = filepath.Join(dir, filepath.Dir(test.environment), "train.py")
 		r.CheckLock, r.KeepLock = true, test.keeps

@@ -1,9 +1,11 @@
 package pyenv
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -20,7 +22,7 @@ const ownVariable = "PROJECT_SITE_PACKAGES"
 // checkLock asks uv whether the lock file matches the project. If uv cannot tell, it returns a
 // note.
 func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note string, err error) {
-	args := append([]string{"lock", "--check"}, choosePython(python)...)
+	args := append([]string{"lock"}, choosePython(python)...)
 	mend := "uv lock"
 	if l.script != "" {
 		// uv looks for the index of a script's source from the working directory.
@@ -42,11 +44,21 @@ func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note s
 			args = append(args, keys[0]+"="+options.getText(keys[i]))
 		}
 	}
-	_, err = r.runUV(ctx, args...)
+	if text, _ := fs.ReadFile(l.fsys, l.main); bytes.Contains(text, []byte(`index = "file://`)) {
+		// The lock has the absolute path of a source's local index, so --check fails in each copy
+		// of the project. Only the packages can be compared.
+		var changes string
+		r.returnsLog = true
+		if changes, err = r.runUV(ctx, append(args, "--dry-run")...); complaint(changes).matches(packagesDiffer) {
+			err = complaint(changes)
+		}
+	} else {
+		_, err = r.runUV(ctx, append(args, "--check")...)
+	}
 	switch c, complained := errors.AsType[complaint](err); {
 	case !complained:
 		return "", err
-	case c.matches(lockDiffers) && !c.matches(buildFailed):
+	case (c.matches(lockDiffers) || c.matches(packagesDiffer)) && !c.matches(buildFailed):
 		return "", staleError{fmt.Errorf("the lock file is out of date; run %s (%w)", mend, c)}
 	}
 	return fmt.Sprintf("%s is used as it is, and may be out of date: %v", l.main, err), nil

@@ -33,6 +33,8 @@ type runner struct {
 	dir    string         // in which uv runs
 	access sandbox.Access // beside home
 	lock   *os.File       // uv inherits it, so the lock lasts until uv has ended; may be nil
+
+	returnsLog bool // runUV returns uv's standard error, and not its standard output
 }
 
 func (r runner) venv() string { return filepath.Join(r.home, venvName) }
@@ -64,6 +66,7 @@ var (
 	badCertificate = regexp.MustCompile(`invalid peer certificate`)
 	loginRefused   = regexp.MustCompile(`401 Unauthorized|403 Forbidden|Missing credentials`)
 	lockDiffers    = regexp.MustCompile(`needs to be updated|No solution found`)
+	packagesDiffer = regexp.MustCompile(`(?m)^(Add|Update|Remove) `)
 	buildFailed    = regexp.MustCompile(`Failed to (build|generate)`)
 )
 
@@ -125,6 +128,9 @@ func (r runner) runOnce(ctx context.Context, args []string) (string, error) {
 		return "", c
 	} else if err != nil {
 		return "", fmt.Errorf("run uv in %s: %w", r.dir, err)
+	}
+	if r.returnsLog {
+		return r.redactor.Hide(printed.String()), nil
 	}
 	return out.String(), nil
 }
