@@ -205,7 +205,7 @@ test-cublaslt: deps ## check the declarations of cuBLASLt against versions 12 an
 		LD_LIBRARY_PATH=$$library go test -tags cuda -count=1 -v ./device/cuda/blaslt || exit 1; done
 
 .PHONY: tools
-tools: $(TOOLS)/.stamp ## build the development tools (buf, apidiff, govulncheck, staticcheck, generators)
+tools: $(TOOLS)/.stamp ## install the development tools (buf, apidiff, govulncheck, staticcheck, generators)
 
 .PHONY: generate
 generate: tools ## generate the code in proto/
@@ -227,15 +227,16 @@ clean: ## remove build results, but keep the caches
 distclean: clean ## also remove .cache: tools, MinIO, Python environments
 	rm -rf .cache
 
-# tools/go.mod is a separate module, so that the program does not depend on the tools.
+# tools/go.mod is a separate module, so that the program does not depend on the tools. buf takes
+# minutes to compile, so it comes from conda-forge.
 $(TOOLS)/.stamp: tools/go.mod tools/go.sum
 	@echo "building the tools of tools/go.mod"
 	mkdir -p $(TOOLS)
 	go build -modfile=tools/go.mod -o $(TOOLS)/ \
-		github.com/bufbuild/buf/cmd/buf \
 		golang.org/x/exp/cmd/apidiff \
 		golang.org/x/vuln/cmd/govulncheck \
 		google.golang.org/grpc/cmd/protoc-gen-go-grpc \
 		google.golang.org/protobuf/cmd/protoc-gen-go \
 		honnef.co/go/tools/cmd/staticcheck
+	buf=$$(scripts/conda-program.sh buf buf 1.66.0) && ln -sf $$buf $(TOOLS)/buf
 	touch $@
