@@ -37,18 +37,22 @@ func (o *shardOrder) open(s *Sampler, from, to int) {
 	}
 	o.users, o.first = make([]int32, 0, to-from), -1
 	for u := from; u < to; u++ {
-		o.ends = s.findEnds(o.ends[:0], u)
+		o.ends = s.findEnds(o.ends, u)
 		if len(o.ends) > 0 {
 			o.users = append(o.users, int32(u))
 		}
 	}
 }
 
-// findEnds appends the ends at which a window of the user may end; see validEnds.
+// findEnds replaces ends by those at which a window of the user may end; see validEnds.
 func (s *Sampler) findEnds(ends []int32, user int) []int32 {
 	q := s.d.userActions(user)
 	n := countUntil(q.TimeMS, s.d.meta.CutMS)
-	return validEnds(ends, q.TimeMS[:n], q.Action[:n], s.d.meta.Positive, s.horizon)
+	ends = validEnds(ends[:0], q.TimeMS[:n], q.Action[:n], s.d.meta.Positive, s.horizon)
+	if s.w.Loss.FullWindows {
+		return keepFullWindows(ends, s.w.Model.Window)
+	}
+	return ends
 }
 
 // sizedVisit is a visit with its number of tokens.
@@ -107,7 +111,7 @@ func findBlock(k, users, perStep int) (from, until int) {
 // drawWindow draws a window of the user with the given hash: all valid ends have the same
 // probability. The drawn number counts from the oldest end.
 func (o *shardOrder) drawWindow(s *Sampler, user int32, hash uint64, epoch int64) (end int32, tokens int) {
-	o.ends = s.findEnds(o.ends[:0], int(user))
+	o.ends = s.findEnds(o.ends, int(user))
 	k := counter.Below(counter.Key(s.w.Seed, counter.Window, uint64(epoch), hash), 0, len(o.ends))
 	end = o.ends[len(o.ends)-1-k] // ends are newest first
 	return end, min(int(end)+1, s.w.Model.Window)

@@ -45,6 +45,13 @@ func validEnds(ends []int32, times []int64, actions []int32, positive []bool, ho
 	return ends
 }
 
+// keepFullWindows returns the ends, newest first, whose windows have all their actions. If no
+// window has, it returns the newest end, whose window is the longest.
+func keepFullWindows(ends []int32, window int) []int32 {
+	full := sort.Search(len(ends), func(i int) bool { return int(ends[i])+1 < window })
+	return ends[:min(len(ends), max(full, 1))]
+}
+
 // reset empties a batch and keeps its buffers.
 func (b *Batch) reset() {
 	b.User, b.Offset = b.User[:0], append(b.Offset[:0], 0)

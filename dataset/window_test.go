@@ -112,22 +112,29 @@ func TestEveryValidEndIsDrawnAboutEquallyOften(t *testing.T) {
 		q.TimeMS, q.Item, q.Action = append(q.TimeMS, int64(i)*dayMS), append(q.Item, int32(i)), append(q.Action, 0)
 	}
 	d := inMemory(Meta{Items: 6, CutMS: 100 * dayMS, Types: []string{"a"}, Positive: []bool{true}}, []Sequence{q})
-	w := what(1, 1)
-	w.Negatives, w.Loss.HorizonDays = job.Negatives{InBatch: 4, Random: 6}, 5
-	s := sampler(t, d, w)
-	var b Batch
-	count := map[int32]int{}
-	for step := range 5000 { // with one user, every step is an epoch
-		s.Batch(&b, stepOf(step), 0)
-		count[b.Item[len(b.Item)-1]]++
-	}
-	for end := range int32(5) { // the sixth action has no later positive
-		if c := count[end]; c < 850 || c > 1150 { // 1000 +- 5 standard deviations
-			t.Errorf("end %d drawn %d times of 5000, want about 1000", end, c)
+	for _, c := range []struct {
+		full   bool
+		window int
+		oldest int32 // of the ends; the newest is 4, since the sixth action has no later positive
+	}{{false, 6, 0}, {false, 3, 0}, {true, 1, 0}, {true, 3, 2}, {true, 5, 4}, {true, 6, 4}} {
+		w := what(1, 1)
+		w.Negatives, w.Loss.HorizonDays = job.Negatives{InBatch: 4, Random: 6}, 5
+		w.Loss.FullWindows, w.Model.Window = c.full, c.window
+		s := sampler(t, d, w)
+		var b Batch
+		count, ends := map[int32]int{}, int(5-c.oldest)
+		for step := range 1000 * ends { // with one user, every step is an epoch
+			s.Batch(&b, stepOf(step), 0)
+			count[b.Item[len(b.Item)-1]]++
 		}
-	}
-	if len(count) != 5 {
-		t.Errorf("ends %v, want 5", count)
+		for end := c.oldest; end < 5; end++ {
+			if n := count[end]; n < 850 || n > 1150 { // 1000 +- 5 standard deviations
+				t.Errorf("%+v: end %d drawn %d times, want about 1000", c, end, n)
+			}
+		}
+		if len(count) != ends {
+			t.Errorf("%+v: ends %v, want %d", c, count, ends)
+		}
 	}
 }
 

@@ -24,6 +24,9 @@ func TestPromiseWithItemIDs(t *testing.T) {
 	jobFile := writeJob(t, 20)
 	for _, reduction := range []string{"exact64", "exact32"} {
 		set := []string{"--set", "what.model.item_ids=true", "--set", "what.reduction=" + reduction}
+		if reduction == "exact32" {
+			set = append(set, "--set", "what.loss.full_windows=true", "--set", "what.loss.weights=tokens")
+		}
 		one, want := runLocal(t, jobFile, set...)
 		three, got := runLocal(t, jobFile, append(set, "--workers", "3", "--fault", "kill:worker:1@10")...)
 		if got.StateDigest != want.StateDigest || tensorFiles(t, three) != tensorFiles(t, one) || len(got.Generations) != 2 {

@@ -96,7 +96,7 @@ type Drop struct {
 type Loss struct {
 	// dense_all_action_exact, dense_all_action, all_action, sasrec, next
 	Objective string `yaml:"objective" json:"objective"`
-	Weights   string `yaml:"weights" json:"weights"` // positions or pairs
+	Weights   string `yaml:"weights" json:"weights"` // positions, pairs or tokens
 	// weight of a user's newest position: one (like every other position) or equal (as much as all
 	// other positions together)
 	NewestWeight string `yaml:"newest_weight" json:"newest_weight"`
@@ -104,6 +104,8 @@ type Loss struct {
 	Positions   int     `yaml:"positions" json:"positions"`
 	HorizonDays float64 `yaml:"horizon_days" json:"horizon_days"` // K
 	LogQ        string  `yaml:"logq" json:"logq"`                 // on, off, corrected
+	// a training window is as long as the user's history allows
+	FullWindows bool `yaml:"full_windows" json:"full_windows,omitzero"`
 }
 
 // Negatives is the size of a shard's pool of negatives.

@@ -40,7 +40,9 @@ what:
   #                            # dense_all_action (some positions predict one positive), all_action (the newest position
   #                            # predicts up to 32), sasrec (every position predicts the next positive), next (the newest
   #                            # position predicts the next positive)
-  #   weights: positions       # all positions of a user weigh the same; or pairs: all pairs of position and positive do
+  #   weights: positions       # all positions of a user weigh the same; or pairs: all pairs of position and positive do;
+  #                            # or tokens: all positions of all users do
+  #   full_windows: false      # true: train only on windows that are as long as the user's history allows
   #   newest_weight: one       # the newest position weighs like the others; or equal: as much as all others together,
   #                            # which is the default for sasrec
   #   positions: 0             # random positions of a user, only for dense_all_action: 32 by default, or the whole window

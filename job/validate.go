@@ -214,7 +214,7 @@ func (c *checker) checkLoss(w *What) {
 // checkObjective also refuses fields that have no effect on the objective.
 func (c *checker) checkObjective(l *Loss, window int) {
 	c.checkChoice("what.loss.objective", l.Objective, Objectives()...)
-	c.checkChoice("what.loss.weights", l.Weights, "positions", "pairs")
+	c.checkChoice("what.loss.weights", l.Weights, "positions", "pairs", "tokens")
 	c.checkChoice("what.loss.newest_weight", l.NewestWeight, "one", "equal")
 	if !slices.Contains(Objectives(), l.Objective) {
 		return

@@ -277,7 +277,7 @@ func lossCases() []job.Loss {
 	var all []job.Loss
 	for _, logQ := range []string{logQOn, logQOff, logQCorrected} {
 		base := job.Loss{Weights: weightsPositions, NewestWeight: newestOne, HorizonDays: 28, LogQ: logQ}
-		for _, weights := range []string{weightsPositions, weightsPairs} {
+		for _, weights := range []string{weightsPositions, weightsPairs, weightsTokens} {
 			for _, newest := range []string{newestOne, newestEqual} {
 				l := base
 				l.Objective, l.Weights, l.NewestWeight = objectiveExact, weights, newest

@@ -26,6 +26,9 @@ const (
 	// mean over a user's tokens of the mean over each token's targets
 	weightsPositions = "positions"
 	weightsPairs     = "pairs" // mean over a user's pairs of a token and a target
+	// like positions, but a sum over the tokens, divided by the window: a token weighs the same in
+	// short and long histories
+	weightsTokens = "tokens"
 
 	logQOn        = "on"        // negatives and positives are corrected
 	logQOff       = "off"       // no score is corrected

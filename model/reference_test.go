@@ -194,7 +194,7 @@ func (r *reference) average(pairs [][]float64) float64 {
 		for _, t := range tokens {
 			for _, pair := range t {
 				w := 1.0
-				if l.Weights == weightsPositions {
+				if l.Weights != weightsPairs {
 					w = 1 / float64(len(t))
 				}
 				sum, n = sum+w*pair, n+w
@@ -202,12 +202,19 @@ func (r *reference) average(pairs [][]float64) float64 {
 		}
 		return sum / n, n > 0
 	}
+	share := 1.0
+	if l.Weights == weightsTokens {
+		share = 0
+		for _, t := range pairs {
+			share += float64(min(len(t), 1)) / float64(r.m.what.Model.Window)
+		}
+	}
 	last := len(pairs) - 1
 	newest, has := mean(pairs[last:])
 	rest, have := mean(pairs[:last])
 	if l.NewestWeight == newestEqual && has && have {
-		return (newest + rest) / 2
+		return share * (newest + rest) / 2
 	}
 	x, _ := mean(pairs)
-	return x
+	return share * x
 }

@@ -28,7 +28,7 @@ func (t *targets) chooseItems(b *dataset.Batch, m *Model) (users int) {
 	}
 	t.weight = slices.Grow(t.weight[:0], len(t.lo))[:len(t.lo)]
 	for u := range b.User {
-		users += btoi(t.weighUser(b.Offset[u], b.Offset[u+1], loss))
+		users += btoi(t.weighUser(b.Offset[u], b.Offset[u+1], loss, m.what.Model.Window))
 	}
 	return users
 }
@@ -56,20 +56,24 @@ func (t *targets) findBands(b *dataset.Batch, horizon int64) {
 }
 
 // weighUser sets the weights of the tokens from..to-1 of a user. The weights of all targets add up
-// to 1. It returns false if there are no targets.
+// to 1; with weights tokens, to the share of the window's positions that have targets. It returns
+// false if there are no targets.
 //
 // With newest_weight equal, the newest token has half of the weight and the other tokens the other
 // half. If only one side has targets, it has the whole weight.
-func (t *targets) weighUser(from, to int32, loss *job.Loss) bool {
+func (t *targets) weighUser(from, to int32, loss *job.Loss, window int) bool {
 	newest := max(from, to-1)
 	older, last := t.countTargets(from, newest), t.countTargets(newest, to)
+	all, total := targetCount{older.tokens + last.tokens, older.pairs + last.pairs}, 1.
+	if loss.Weights == weightsTokens {
+		total = float64(all.tokens) / float64(window)
+	}
 	if loss.NewestWeight == newestEqual && older.tokens > 0 && last.tokens > 0 {
-		t.spreadWeight(from, newest, .5, older, loss.Weights)
-		t.spreadWeight(newest, to, .5, last, loss.Weights)
+		t.spreadWeight(from, newest, total/2, older, loss.Weights)
+		t.spreadWeight(newest, to, total/2, last, loss.Weights)
 		return true
 	}
-	all := targetCount{older.tokens + last.tokens, older.pairs + last.pairs}
-	t.spreadWeight(from, to, 1, all, loss.Weights)
+	t.spreadWeight(from, to, total, all, loss.Weights)
 	return all.tokens > 0
 }
 
