@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -40,5 +41,20 @@ func TestEvaluateLastItem(t *testing.T) {
 	}
 	if _, err := ParseProtocol("first-item"); err == nil || !strings.Contains(err.Error(), "window or last-item") {
 		t.Errorf("unknown protocol: %v", err)
+	}
+}
+
+func TestLastItemNamesItsTies(t *testing.T) {
+	d := newToyDataset(t, 6, .999999,
+		[]action{{0, -9, 0}, {1, -8, 0}, {2, -7, 0}, {3, -7, 0}},
+		[]action{{0, -9, 0}, {1, -9, 0}, {2, 1, 0}}, // a tie in the history only
+		[]action{{0, -9, 0}, {4, -5, 0}, {5, -5, 1}}, // a tie with an action that is no positive
+	)
+	o := newUntrainedOptions(t, d)
+	o.Protocol, o.MinHistory = LastItem, 1
+	r, err := Run(t.Context(), o)
+	check(t, err)
+	if want := fmt.Sprintf(tiedTargets, 2, 3); !slices.Contains(r.Notes, want) {
+		t.Errorf("notes %q, want %q", r.Notes, want)
 	}
 }

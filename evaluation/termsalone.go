@@ -16,7 +16,7 @@ const termsName = "terms_alone"
 // weights anew, on the days on which a model without stored weights chooses them. It returns nil if
 // there are too few users for that.
 func rankWithTermsAlone(ctx context.Context, o Options, p *population) (_ *ranking, err error) {
-	o.Terms, o.OpenTowers = nil, func(context.Context) (model.Towers, error) { return zeroTowers{}, nil }
+	o.Terms, o.OpenTowers = nil, OpenZeroTowers
 	e, err := openEmbedder(ctx, &o, 0)
 	if err != nil {
 		return nil, err
@@ -28,7 +28,10 @@ func rankWithTermsAlone(ctx context.Context, o Options, p *population) (_ *ranki
 	return e.rankMembers(ctx, p, o.Threads, nil)
 }
 
-// zeroTowers adds 0 to every score.
+// OpenZeroTowers returns towers that add 0 to every score. As Options.OpenTowers, it leaves the
+// terms alone to rank the items.
+func OpenZeroTowers(context.Context) (model.Towers, error) { return zeroTowers{}, nil }
+
 type zeroTowers struct{}
 
 func (zeroTowers) Dim() int     { return 1 }

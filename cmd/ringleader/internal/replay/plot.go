@@ -61,13 +61,18 @@ func (r *Report) SVG() []byte {
 	return []byte(b.String())
 }
 
-// trail returns, for each day, the recall of a ranking over the users of the last 7 days.
+// trail returns, for each day, the recall of a ranking over the users of the last 7 days. It
+// returns nil if the ranking does not have the panel's score.
 func (p *panel) trail(l *Log, name string) (recalls []float64) {
+	isShown := func(f Figures) bool { return f.Name == name && (f.Score == p.score || f.Score == "") }
+	if !slices.ContainsFunc(l.Pooled, isShown) {
+		return nil
+	}
 	for _, today := range l.Days {
 		var sum, users float64
 		for _, d := range l.Days {
 			for _, f := range d.Figures {
-				if age := today.Number - d.Number; age >= 0 && age < week && f.Name == name && (f.Score == p.score || f.Score == "") {
+				if age := today.Number - d.Number; age >= 0 && age < week && isShown(f) {
 					m := p.figure(&f)
 					sum, users = sum+m.RecallAt10*float64(m.Users), users+float64(m.Users)
 				}
@@ -82,7 +87,7 @@ func (p *panel) draw(b *strings.Builder, l *Log, names []string) {
 	lines, top := make([][]float64, len(names)), .001
 	for i, name := range names {
 		lines[i] = p.trail(l, name)
-		top = max(top, slices.Max(lines[i]))
+		top = slices.Max(append([]float64{top}, lines[i]...))
 	}
 	step := math.Pow(10, math.Floor(math.Log10(top))) / 2
 	for top/step > 6 {
@@ -101,6 +106,9 @@ func (p *panel) draw(b *strings.Builder, l *Log, names []string) {
 		fmt.Fprintf(b, `<text x="%.1f" y="%d" text-anchor="middle">day %d</text>`+"\n", atX(day), panelHeight+16, day)
 	}
 	for i, line := range lines {
+		if line == nil {
+			continue
+		}
 		fmt.Fprintf(b, `<polyline fill="none" stroke-width="1.6" stroke="%s" points="`, colours[i%len(colours)])
 		for k, recall := range line {
 			fmt.Fprintf(b, "%.1f,%.1f ", atX(l.Days[k].Number), atY(recall))

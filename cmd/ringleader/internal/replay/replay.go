@@ -8,6 +8,8 @@
 //	frozen   the weekly model of the first shown day, with the terms of that day
 //	daily    a warm start every day, with a fifth of the weekly steps in a week
 //
+// A fourth ranking, terms_alone, has the terms of the score without any model.
+//
 // All read the same data sets, so the frozen model has new items and the present popularity too. A
 // week before the first shown day, all begin with one model. That week chooses the first terms of
 // the score and the baseline. Begin with Run.
@@ -83,6 +85,7 @@ type replay struct {
 	today   *day
 	arms    []*arm
 	early   map[string]*evaluation.DayRecalls // of the baselines, before the first shown day
+	terms   []evaluation.TermScores           // of the recent days, without towers
 	report  *Log
 	runs    int
 }
@@ -98,8 +101,9 @@ type arm struct {
 }
 
 const (
-	weekly = "weekly"
-	frozen = "frozen"
+	weekly     = "weekly"
+	frozen     = "frozen"
+	termsAlone = "terms_alone"
 )
 
 func replayJob(ctx context.Context, o *Options, file string) (_ *Log, err error) {
@@ -252,6 +256,13 @@ func (r *replay) measureDay(ctx context.Context, n int, next *day, untilMS int64
 		result.add(row{a.name, wholeScore}, whole)
 		result.add(row{a.name, towersAlone}, towers)
 	}
+	o := evaluation.Options{Job: r.spec.What, OpenTowers: evaluation.OpenZeroTowers, Terms: evaluation.BestTerms(r.terms)}
+	recalls, _, scores, err := days.Measure(ctx, o)
+	if err != nil {
+		return err
+	}
+	r.terms = evaluation.KeepRecent(append(r.terms, scores))
+	result.add(row{termsAlone, wholeScore}, recalls)
 	var chosen []string
 	if n >= 0 {
 		chosen = []string{r.report.Baseline}
