@@ -10,7 +10,7 @@ what:
   steps: 3600
   model: {preset: next_item, width: 64, dim: 64, heads: 2, ffn: 128, item_hidden: 128, window: 50, item_ids: true, dropout: 0.1,
     drop_features: {action: true, absolute_time: true, relative_time: true}}
-  loss: {horizon_days: 3650} # the next item may come years later
+  loss: {horizon_days: 3650, full_windows: true, weights: tokens} # the next item may come years later
   negatives: {in_batch: 128, random: 256}
   optimizer:
     lr: 0.005

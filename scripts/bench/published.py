@@ -24,7 +24,6 @@ ROWS: list[tuple[str, str, list[str]]] = [
     ("amazon2014-beauty", "sasrec", []),
     ("movielens-1m", "dense_all_action_exact", ["loss.horizon_days=0.001"]),
     ("amazon2014-beauty", "dense_all_action_exact", ["loss.horizon_days=28"]),
-    ("amazon2014-beauty", "next", ["loss.newest_weight=one", "model.dropout=0.3"]),
 ]
 SCORES = {"towers": ["--towers-only"], "whole": []}
 METRICS = (("hit_rate_at_10", "hit_rate_interval"), ("ndcg_at_10", "ndcg_interval"))
