@@ -129,12 +129,12 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	if err != nil && !jobID.MatchString(name) && !ambiguous {
 		asked := "no job has this id or key"
 		if errors.Is(err, fs.ErrNotExist) {
-			asked = "no token is there to ask for a job (--token-file)"
+			asked = "no token is there to ask for a job (--token-file or $RINGLEADER_TOKEN_FILE)"
 		} else if status.Code(err) != codes.NotFound {
 			asked = "the coordinators cannot be asked for a job"
 			printNotes(stderr, []string{printable.Escape(fmt.Sprintf("%s may be the key of a job, and the coordinators cannot be asked: %v", name, err))})
 		}
-		run.missing = exitcode.With(exitcode.Input, fmt.Errorf("run %s: %s, and no folder has this name", name, asked))
+		run.missing = exitcode.With(exitcode.Input, fmt.Errorf("find the run %s: %s, and no folder has this name", name, asked))
 		return run, nil // a worker may have the directory
 	} else if err != nil {
 		return run, err

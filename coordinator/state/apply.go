@@ -162,8 +162,8 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 	}
 	if old != nil && (old.Id != c.Replaces || !FailedUnopened(old)) {
 		if !repeatsRequest(old, c) && (!HasSpec(old, c.Spec) || !resumesAs(old, c)) {
-			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point",
-				c.Key, ErrExists, old.Id)
+			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point; "+
+				"want a new key for a changed job", c.Key, ErrExists, old.Id)
 		}
 		if c.Retry {
 			return s.editJob(old.Id, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, at, c.Owner) })

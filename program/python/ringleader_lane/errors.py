@@ -135,7 +135,7 @@ def advise(error: BaseException) -> str:
         return (
             "; install the module for how.python on every worker, or let it travel with the job: "
             "what.program.project for a module beside the program, what.program.environment "
-            "for a package"
+            f"for a package. The interpreter was {sys.executable}"
         )
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
