@@ -9,7 +9,8 @@ export CGO_ENABLED := 1
 # All commands use one mode, so that Go compiles the dependencies only once, and once more for the
 # race detector.
 export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
-RACE := -race -buildmode=default
+# make lint runs go vet. go test would analyze all dependencies again, for each mode.
+RACE := -race -buildmode=default -vet=off
 
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 CACHE   := $(CURDIR)/.cache
@@ -59,7 +60,7 @@ test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at eac
 CLUSTERS ?= 500
 .PHONY: test-scheduler
 test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
-	go test ./coordinator/schedule -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
+	go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
 
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
@@ -78,7 +79,7 @@ provide = $(1)=$${$(1):-$$(scripts/$(2))} && export $(1)
 .PHONY: test
 test: deps ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q && \
-		go test -short -count=1 -timeout 30m ./...
+		go test -short -vet=off -count=1 -timeout 30m ./...
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
 .PHONY: test-all

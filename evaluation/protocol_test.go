@@ -47,7 +47,7 @@ func TestEvaluateLastItem(t *testing.T) {
 func TestLastItemNamesItsTies(t *testing.T) {
 	d := newToyDataset(t, 6, .999999,
 		[]action{{0, -9, 0}, {1, -8, 0}, {2, -7, 0}, {3, -7, 0}},
-		[]action{{0, -9, 0}, {1, -9, 0}, {2, 1, 0}}, // a tie in the history only
+		[]action{{0, -9, 0}, {1, -9, 0}, {2, 1, 0}},  // a tie in the history only
 		[]action{{0, -9, 0}, {4, -5, 0}, {5, -5, 1}}, // a tie with an action that is no positive
 	)
 	o := newUntrainedOptions(t, d)
