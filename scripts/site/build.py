@@ -111,6 +111,7 @@ def build_site(out: Path) -> None:
     with tempfile.TemporaryDirectory() as name:
         work = Path(name)
         copy_pages(work / "pages")
+        shutil.copy(Path(__file__).with_name("tables.css"), work / "pages")
         settings = Path(__file__).with_name("zensical.yml").read_text()
         (work / "mkdocs.yml").write_text(f"{settings}\nnav: {json.dumps(read_navigation())}\n")
         command = [sys.executable, "-m", "zensical", "build", "--strict"]

@@ -4,6 +4,7 @@ docs_dir: pages
 site_dir: site
 use_directory_urls: false
 validation: {invalid_links: true, invalid_link_anchors: true}
+extra_css: [tables.css]
 
 theme:
   font: false # web fonts would come from another host
