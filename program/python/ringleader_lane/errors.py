@@ -127,16 +127,7 @@ def find_module(error: BaseException) -> str:
 def advise(error: BaseException) -> str:
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
-        if Code.is_project:
-            return (
-                "; want the module in the project, or its package in what.program.environment; "
-                + SEE_LEFT
-            )
-        return (
-            "; install the module for how.python on every worker, or let it travel with the job: "
-            "what.program.project for a module beside the program, what.program.environment "
-            f"for a package. The interpreter was {sys.executable}"
-        )
+        return advise_module()
     if isinstance(error, SystemExit):
         return f"; {DO_NOT_EXIT}"
     if isinstance(error, FileNotFoundError) and error.filename:
@@ -146,6 +137,20 @@ def advise(error: BaseException) -> str:
     if "does not have a deterministic implementation" in str(error):
         return "; a job needs deterministic operators: docs/guides/trainer/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
+
+
+def advise_module() -> str:
+    """Says how a program gets a module that is missing."""
+    if Code.is_project:
+        return (
+            "; want the module in the project, or its package in what.program.environment; "
+            + SEE_LEFT
+        )
+    return (
+        "; install the module for how.python on every worker, or let it travel with the job: "
+        "what.program.project for a module beside the program, what.program.environment "
+        f"for a package. The interpreter was {sys.executable}"
+    )
 
 
 def lacks_memory(error: BaseException) -> bool:
