@@ -114,7 +114,7 @@ func TestTokenIsEnough(t *testing.T) {
 	willing.startWorker("w0", "cpu", withPython)
 	ada.run("job logs first --follow", 0, "the program is <open>")
 	ada.run("job submit job.yaml --key first --wait", 0, first, "finished at step 20")
-	adaAtDesk.run("job submit job.yaml --key first", 0, first, "has ended before (succeeded)")
+	adaAtDesk.run("job submit job.yaml --key first", 0, first)
 	ada.run("job submit job.yaml --key first --set what.seed=5", 3, "another spec")
 
 	// The weights are the same from the store, from the coordinator, and over HTTP.

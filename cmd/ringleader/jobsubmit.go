@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
@@ -123,9 +122,6 @@ func (s *submitFlags) submitJob(cmd *cobra.Command, conn *connection, to *cluste
 		}
 	}
 	if !s.wait {
-		if state := api.StateName(j.State); api.HasEnded(state) {
-			printNotes(cmd.ErrOrStderr(), []string{"the job with this key has ended before (" + state + "); nothing new was submitted"})
-		}
 		return to.AwaitOpening(ctx, j)
 	}
 	if err = s.waiting.waitForJob(cmd, conn.dialed, j.Id); exitcode.Of(ctx, err) != exitcode.Failed {
