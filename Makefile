@@ -90,12 +90,12 @@ test-all: test-python test-race test-cuda test-scheduler chaos chaos-planted ## 
 test-python: ## the part of test-all that tests program/python with PyTorch and JAX
 	$(call provide,RINGLEADER_TORCH,program-python.sh) && "$$RINGLEADER_TORCH" -m pytest -q
 
-# e2e takes longest, so it starts first.
+# e2e and program take longest, so they start first.
 .PHONY: test-race
 test-race: deps ## the part of test-all that is go test -race ./..., with PyTorch, MinIO and Chromium
 	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh) && \
 		$(call provide,RINGLEADER_MINIO,minio.sh) && $(call provide,RINGLEADER_BROWSER,browser.sh) && \
-		go test $(RACE) -count=1 -timeout 40m ./e2e ./...
+		go test $(RACE) -count=1 -timeout 40m ./e2e ./program ./...
 
 .PHONY: test-fast
 test-fast: deps ## run quick and slow tests without the race detector, and skip those whose programs are missing
