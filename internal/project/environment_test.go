@@ -55,6 +55,9 @@ func TestWhatStaysIsNamed(t *testing.T) {
 		"ModuleNotFoundError: No module named 'plugins.b'":       `"plugins/"`,
 		"[Errno 2] No such file or directory: '/a/b/small.yaml'": `"small.yaml"`,
 		"FileNotFoundError: no configuration":                    `"net/fast.cpython-312.so", "plugins/", "small.yaml"`,
+		"No such file or directory: 'a;b/small.yaml'":            `"small.yaml"`,
+		"ImportError: No module named 'plugins', it's too small": `"plugins/"`,
+		"FileNotFoundError: small.yaml not found.":               `"small.yaml"`,
 		"ValueError: small is too small":                         "",
 	} {
 		_, names, _ := strings.Cut(p.ExplainFailure(reason), "without ")

@@ -42,19 +42,25 @@ func (s *selection) listLeft() (left []Left) {
 // lacksFile matches the words of Python and of the system for a missing module, library or file.
 var lacksFile = regexp.MustCompile(`ModuleNotFoundError|ImportError|FileNotFoundError|No such file or directory`)
 
+// quotedName matches a module or a path as Python's exceptions quote it.
+var quotedName = regexp.MustCompile(` '([^']+)'`)
+
 // ExplainFailure names what has stayed behind if a job has failed for a missing module or file, and
-// else returns "". It prefers the files and folders whose names are words of the reason.
+// else returns "". It prefers the files and folders that the exception names.
 func (p *Project) ExplainFailure(reason string) string {
 	at := lacksFile.FindStringIndex(reason)
 	if at == nil || len(p.Left) == 0 {
 		return ""
 	}
-	cause, _, _ := strings.Cut(reason[at[0]:], ";") // advice follows
-	words := strings.FieldsFunc(cause, func(r rune) bool { return strings.ContainsRune(` '"./:,()`, r) })
-	var all, named []string
+	cause := reason[at[0]:]
+	var words, all, named []string
+	for _, quoted := range quotedName.FindAllStringSubmatch(cause, -1) {
+		words = append(words, strings.FieldsFunc(quoted[1], func(r rune) bool { return r == '.' || r == '/' })...)
+	}
 	for _, l := range p.Left {
 		all = append(all, l.Name)
-		if stem, _, _ := strings.Cut(path.Base(l.Name), "."); slices.Contains(words, stem) {
+		stem, _, hasExtension := strings.Cut(path.Base(l.Name), ".")
+		if slices.Contains(words, stem) || hasExtension && strings.Contains(cause, path.Base(l.Name)) {
 			named = append(named, l.Name)
 		}
 	}
