@@ -91,6 +91,18 @@ func TestNightlyJobSucceedsInTheEnd(t *testing.T) {
 	}
 	id := strings.TrimSpace(mustRun(t, append([]string{"job", "submit", file, "--key", "monday"}, d.flags...)...))
 	// There is no worker yet.
+	control := func(verb, state string) {
+		t.Helper()
+		var j struct{ ID, State string }
+		out, stderr, _ := run("job", verb, "monday", "--json")
+		if err := json.Unmarshal([]byte(out), &j); err != nil || j.ID != id || j.State != state {
+			t.Fatalf("job %s: %v, %s%s; want the state %s", verb, err, out, stderr, state)
+		}
+	}
+	control("pause", "paused")
+	control("resume", "queued")
+	mustRun(t, append([]string{"job", "cancel", "monday"}, d.flags...)...)
+	control("retry", "queued")
 	out, stderr, code := run("job", "watch", "monday", "--json", "--timeout", "200ms", "--cancel-on-exit")
 	if first, _, _ := strings.Cut(out, "\n"); code != 4 || !json.Valid([]byte(first)) || !strings.Contains(first, `"id":"`+id+`"`) || !strings.Contains(stderr, "is cancelled") {
 		t.Fatalf("exit code %d, %s%s", code, out, stderr)

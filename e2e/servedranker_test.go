@@ -33,7 +33,10 @@ func TestServedRanker(t *testing.T) {
 	noError(t, os.WriteFile(embeddingJob, []byte("name: embeddings\nwhat: {data: data, shards: 12, users_per_shard: 2, steps: 15, model: {preset: tiny}}\n"), 0o644))
 	embeddings, _ := runLocal(t, embeddingJob, "--workers", "1")
 	data := filepath.Join(filepath.Dir(rankingJob), "with-vectors")
-	mustRun(t, "data", "add-vectors", plain, "--checkpoint", embeddings, "--name", "pinnerformer", "--out", data)
+	added := mustRun(t, "data", "add-vectors", plain, "--checkpoint", embeddings, "--name", "pinnerformer", "--out", data, "--json")
+	if want := mustRun(t, "data", "describe", data, "--json"); added != want {
+		t.Errorf("data add-vectors has printed %s; want %s", added, want)
+	}
 	text = strings.NewReplacer("data: data", "data: with-vectors", "user: pinnersage", "user: pinnerformer").Replace(text)
 	noError(t, os.WriteFile(rankingJob, []byte(text), 0o644))
 	run, _ := runLocal(t, rankingJob, "--workers", "1")

@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -96,6 +99,20 @@ func TestCommandsWithoutJSON(t *testing.T) {
 	}
 }
 
+// readJSON runs a command with --json, and returns its standard output without white space.
+func readJSON(t *testing.T, args string) string {
+	t.Helper()
+	var out, compact bytes.Buffer
+	root := newRoot()
+	root.SetArgs(append(strings.Fields(args), "--json"))
+	root.SetOut(&out)
+	root.SetErr(io.Discard)
+	if err := errors.Join(root.ExecuteContext(t.Context()), json.Compact(&compact, out.Bytes())); err != nil {
+		t.Fatalf("%s: %v, %s", args, err, &out)
+	}
+	return compact.String()
+}
+
 // TestResultsAsJSON runs the commands that need no cluster and no trained model.
 func TestResultsAsJSON(t *testing.T) {
 	writeFiles(t, map[string]string{
@@ -110,13 +127,31 @@ func TestResultsAsJSON(t *testing.T) {
 		"job submit p.yaml --dry-run":      `[{"bytes":5,"name":"p.py"}]`,
 		"token show --token-file " + token: `"name":"ci","role":"viewer","valid_until":"2`,
 	} {
-		var out, compact bytes.Buffer
-		root := newRoot()
-		root.SetArgs(append(strings.Fields(args), "--json"))
-		root.SetOut(&out)
-		root.SetErr(io.Discard)
-		if err := errors.Join(root.ExecuteContext(t.Context()), json.Compact(&compact, out.Bytes())); err != nil || !strings.Contains(compact.String(), want) {
-			t.Errorf("%s: %v, %s; want %s", args, err, &out, want)
+		if got := readJSON(t, args); !strings.Contains(got, want) {
+			t.Errorf("%s: %s; want %s", args, got, want)
+		}
+	}
+}
+
+// TestNewDataSetsAsJSON: a command that writes a data set prints the dataset.json of that data set.
+func TestNewDataSetsAsJSON(t *testing.T) {
+	release, err := filepath.Abs("../../e2e/releases/testdata/30110cb.tar.gz")
+	noError(t, err)
+	logs := map[string]string{}
+	for day, name := range []string{"first.csv", "second.csv"} {
+		logs[name] = "user,item,time\n"
+		for i := range 600 {
+			logs[name] += fmt.Sprintf("u%d,i%d,%d\n", i%60, (i*i+i/7)%20, 1_700_000_000+day*864_000+i*1000)
+		}
+	}
+	writeFiles(t, logs)
+	noError(t, exec.Command("tar", "-xzf", release, "data").Run())
+	for _, args := range []string{
+		"data import first.csv --out shop", "data add shop second.csv --out grown", "data complete shop", "data upgrade data --out upgraded",
+	} {
+		got, folder := readJSON(t, args), args[strings.LastIndex(args, " "):]
+		if want := readJSON(t, "data describe"+folder); got != want {
+			t.Errorf("%s: %s; want %s", args, got, want)
 		}
 	}
 }
