@@ -12,7 +12,7 @@ shared. They need root, and are left out without it. Slow links are the same, li
 Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
 """
-import argparse, collections, contextlib, datetime, importlib.metadata, json, os, pathlib, resource, shutil, statistics, subprocess, sys, tempfile, time
+import argparse, collections, contextlib, datetime, importlib.metadata, json, os, pathlib, resource, shutil, signal, statistics, subprocess, sys, tempfile, time
 
 import page
 
@@ -173,6 +173,7 @@ def main():
         for row in json.loads(pathlib.Path(o.json).read_text()):
             found[row.pop("where"), row["workers"], row["mib"]][row.pop("program")].append(row)
     else:
+        signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the namespaces are removed
         load = os.getloadavg()[0]
         with tempfile.TemporaryDirectory() as folder:
             shim = os.path.join(folder, "cubic.so")

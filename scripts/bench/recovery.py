@@ -9,7 +9,7 @@ one thread each. For torchft, one of two replicas is killed, and the time is mea
 replica has committed a step alone: with default settings and with shorter heartbeats. Needs torch and
 torchft.
 """
-import argparse, contextlib, datetime, json, os, pathlib, queue, random, signal, socket, statistics, subprocess, sys, threading, time
+import argparse, contextlib, datetime, itertools, json, os, pathlib, queue, random, signal, socket, statistics, subprocess, sys, threading, time
 
 import page
 
@@ -123,8 +123,8 @@ def torchft_kills(settings, trials, random):
         pair = [start(), start()]
         stack.callback(lambda: [r.end() for r in pair])
         for trial in range(trials):
-            times = [pair[1].committed(2) for _ in range(6)]
-            if None in times:
+            times = list(itertools.islice(iter(lambda: pair[1].committed(2), None), 6))
+            if len(times) < 6:
                 raise SystemExit("recovery.py: torchft's replicas do not train together")
             steps += [b - a for a, b in zip(times, times[1:])]
             # at a random time within the next step
@@ -151,11 +151,14 @@ def ours(o, fault, trials):
 def measure(o):
     found = dict(ours=[], peer={}, date=datetime.date.today().isoformat(), machine=page.machine(), load=os.getloadavg()[0])
     chance = random.Random(1)
-    for i, fault in enumerate(o.faults.split(",")):
-        found["ours"].append(ours(o, fault, o.trials if i == 0 else max(1, o.trials // 4)))
+    # The peer runs first, so that its failure costs none of Ringleader's trials.
+    if subprocess.run([sys.executable, "-c", "import torchft"]).returncode != 0:
+        raise SystemExit("recovery.py: cannot import torchft; want the packages of scripts/bench/requirements.txt")
     for name, settings in SETTINGS.items():
         took, steps = torchft_kills(settings, o.peer_trials, chance)
         found["peer"][name] = dict(took=took, step_s=statistics.median(steps))
+    for i, fault in enumerate(o.faults.split(",")):
+        found["ours"].append(ours(o, fault, o.trials if i == 0 else max(1, o.trials // 4)))
     return found
 
 

@@ -133,17 +133,18 @@ def main() -> None:
         train_plain(CASES[sys.argv[3]], int(sys.argv[2]), sys.argv[4])
         return
     command, cpus = os.path.abspath(sys.argv[1]), sorted(os.sched_getaffinity(0))
-    print("| case | ms: PyTorch, Ringleader, ratio | GiB in ordinary steps | GiB at the peak |")
-    print("|---|---|---|---|")
+    print("| table | workers | speed | ms a step | GiB in ordinary steps | GiB at the peak |")
+    print("|---" * 6 + "|")
     for name in sys.argv[2:] or CASES:
         case = CASES[name]
         os.sched_setaffinity(0, cpus[: case.workers])
         with tempfile.TemporaryDirectory() as folder:
             os.chmod(folder, 0o755)
-            pairs = zip(measure_plain(name, folder), measure_ringleader(command, case, folder), strict=True)
-        cells = [f"{plain:.2f}, {own:.2f}, **{own / plain:.2f}**" for plain, own in pairs]
-        label = f"{case.rows:,} rows of {case.width}, {case.workers} worker(s)"
-        print(f"| {label}{', joint loss' if case.joint else ''} |", " | ".join(cells), "|", flush=True)
+            plain, own = measure_plain(name, folder), measure_ringleader(command, case, folder)
+        label = f"{case.rows:,} rows of {case.width}{', with a joint loss' if case.joint else ''}"
+        cells = [label, str(case.workers), f"**{plain[0] / own[0]:.2f}**"]
+        cells += [f"{ours:.3g} ({theirs:.3g})" for ours, theirs in zip(own, plain, strict=True)]
+        print("|", " | ".join(cells), "|", flush=True)
 
 
 if __name__ == "__main__":
