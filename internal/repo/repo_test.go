@@ -167,10 +167,8 @@ func TestRules(t *testing.T) {
 		{"generated", "no header", []string{"a.pb.go", "package a"}, "a.pb.go: no header"},
 		{"generated", "false header", []string{"a.go", generatedLine + "package a"}, "a.go: has the header"},
 
-		{"texts", "registry", []string{"a.md", "\nfrom pypi" + ".org"}, "a.md:2: \"pypi" + ".org\""},
-		{"texts", "machine", []string{"a.sh", "cd /home/" + "someone/tree"}, "a path that exists only on one machine"},
-		{"texts", "way of making", []string{"a.go", "package a\n// Fixes " + "#12."}, "a.go:2"},
-		{"texts", "ordinary", []string{"a.md", "a user session; a colour #123456; PyPI; the home folder"}, ""},
+		{"paths", "home folder", []string{"a.sh", "\ncd /home/" + "someone/tree"}, "a.sh:2"},
+		{"paths", "ordinary", []string{"a.md", "the home folder; /home is full"}, ""},
 
 		{"references", "there", []string{"a.md", "see docs/README.md, [b](docs/README.md#x), [d](docs), [u](https://x.org/CONTRIBUTING.md)", "docs/README.md", ""}, ""},
 		{"references", "document", []string{"a.go", "package a\n// See gone" + ".md."}, "a.go:2: mentions gone" + ".md"},

@@ -26,7 +26,7 @@ func Rules() []Rule {
 		{"columns", "long comment lines are hard to read, and editors show two files side by side", checkCommentWidth},
 		{"size", "long files are hard to understand", checkSizes},
 		{"generated", "the other rules skip generated files", checkGeneratedHeaders},
-		{"texts", "texts must be true for every reader and on every machine", checkTexts},
+		{"paths", "texts must be true on every machine", checkPaths},
 		{"references", "a reader must find the documents that texts mention", checkReferences},
 		{"indexes", "a reader must find each page of the manual, and each decision", checkIndexes},
 	}

@@ -62,48 +62,14 @@ func checkGeneratedHeaders(t *Tree) []string {
 	return found
 }
 
-// textBan is a text that no file may contain.
-type textBan struct {
-	// a lower-case part of each match; searching for it first is a hundred times faster
-	hint  string
-	match *regexp.Regexp
-	why   string
-}
+var homeFolder = regexp.MustCompile(`/home/[a-z]+/`)
 
-const (
-	registry = "the host of a package registry; name only the package"
-	machine  = "a path that exists only on one machine"
-	making   = "a reference to the making of the project, which belongs into commit messages"
-)
-
-// textBans are made of parts so that this file does not break the rule.
-var textBans = []textBan{
-	{"golang" + ".org", regexp.MustCompile(`\b(proxy|sum)\.golang` + `\.org`), registry},
-	{"pypi" + ".org", regexp.MustCompile(`\bpypi` + `\.org`), registry},
-	{"pythonhosted", regexp.MustCompile(`\bpythonhosted` + `\.org`), registry},
-	{"npmjs", regexp.MustCompile(`\bregistry\.npmjs` + `\.org`), registry},
-	{"crates", regexp.MustCompile(`\bcrates` + `\.io`), registry},
-	{"debian" + ".org", regexp.MustCompile(`\bdeb\.debian` + `\.org`), registry},
-	{"/home/", regexp.MustCompile(`/home/` + `[a-z]+/`), machine},
-	{"this " + "session", regexp.MustCompile(`(?i)\bthis ` + `session\b`), making},
-	{"issue #", regexp.MustCompile(`(?i)\bissue ` + `#[0-9]`), making},
-	{" #", regexp.MustCompile(`(?i)\b(fix(es|ed)?|closes?d?|resolves?d?) ` + `#[0-9]`), making},
-}
-
-func checkTexts(t *Tree) []string {
+// checkPaths finds paths in the home folder of a person.
+func checkPaths(t *Tree) []string {
 	var found []string
 	for _, f := range t.Files {
-		if f.Generated {
-			continue
-		}
-		lower := bytes.ToLower(f.Text)
-		for _, b := range textBans {
-			if !bytes.Contains(lower, []byte(b.hint)) {
-				continue
-			}
-			for _, at := range b.match.FindAllIndex(f.Text, -1) {
-				found = append(found, fmt.Sprintf("%s: %q: %s", positionAt(f, at[0]), f.Text[at[0]:at[1]], b.why))
-			}
+		for _, at := range homeFolder.FindAllIndex(f.Text, -1) {
+			found = append(found, fmt.Sprintf("%s: %q exists only on one machine", positionAt(f, at[0]), f.Text[at[0]:at[1]]))
 		}
 	}
 	return found
