@@ -43,7 +43,7 @@ func (s *sequences) close() {
 	}
 }
 
-// histories are the actions of some users, as sequences.py reads them.
+// histories are the actions of some users, as data/sequences.py reads them.
 type histories struct {
 	ends                  []int64 // by user: the number of actions up to the user's last one
 	items, times, actions []int64

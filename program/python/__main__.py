@@ -5,6 +5,6 @@ copy of itself (a fork) for each lane. The copies compute gradients. A copy that
 by another fork, which opens nothing again but calls init, if the program has one.
 """
 
-from ringleader_lane.processes import main
+from ringleader_lane.runtime.processes import main
 
 main()

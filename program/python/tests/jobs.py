@@ -6,13 +6,13 @@ import json
 import types
 from typing import Any
 
-from ringleader_lane.arrayrecipe import ArrayRecipe
-from ringleader_lane.functions import Functions
-from ringleader_lane.keeper import State
-from ringleader_lane.keepers import open_keeper
-from ringleader_lane.messages import KeeperOptions
-from ringleader_lane.seeds import seed_libraries
-from ringleader_lane.tensorfile import Stored
+from ringleader_lane.arrays.recipe import ArrayRecipe
+from ringleader_lane.runtime.functions import Functions
+from ringleader_lane.runtime.messages import KeeperOptions
+from ringleader_lane.runtime.seeds import seed_libraries
+from ringleader_lane.state.keeper import State
+from ringleader_lane.state.keepers import open_keeper
+from ringleader_lane.state.tensorfile import Stored
 
 
 def make_functions(program: dict[str, Any], steps: int) -> Functions:
@@ -36,7 +36,7 @@ class Job:
         if "init" in program:
             self.recipe: Any = ArrayRecipe(self.functions, {}, "cpu")
         else:
-            from ringleader_lane.torchrecipe import TorchRecipe
+            from ringleader_lane.torch.recipe import TorchRecipe
 
             self.recipe = TorchRecipe(self.functions, {}, "cpu")
         options: KeeperOptions = {"job": "", "constants": {}, "fork": None}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ringleader_lane.batches import Batch, pack_batch, unpack_batch
+from ringleader_lane.data.batches import Batch, pack_batch, unpack_batch
 
 torch = pytest.importorskip("torch")
 

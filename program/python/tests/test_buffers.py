@@ -9,8 +9,8 @@ from jobs import Job
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.errors import Refused  # noqa: E402
-from ringleader_lane.torchtensors import CPU, hash_tensors, load_tensor, store_tensor  # noqa: E402
+from ringleader_lane.runtime.errors import Refused  # noqa: E402
+from ringleader_lane.torch.tensors import CPU, hash_tensors, load_tensor, store_tensor  # noqa: E402
 
 
 def test_lazy_views_are_stored_and_hashed_by_value() -> None:

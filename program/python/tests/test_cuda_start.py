@@ -9,8 +9,8 @@ import pytest
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.seeds import seed_libraries  # noqa: E402
-from ringleader_lane.torchgradient import TorchGradient  # noqa: E402
+from ringleader_lane.runtime.seeds import seed_libraries  # noqa: E402
+from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 
 
 def test_a_seed_from_before_the_start_of_cuda_holds(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,9 +9,9 @@ import pytest
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.encoded import join_encoded, pack_encoded  # noqa: E402
-from ringleader_lane.torchrows import Rows  # noqa: E402
-from ringleader_lane.torchtables import add_rows  # noqa: E402
+from ringleader_lane.step.encoded import join_encoded, pack_encoded  # noqa: E402
+from ringleader_lane.torch.rows import Rows  # noqa: E402
+from ringleader_lane.torch.tables import add_rows  # noqa: E402
 
 CPU = torch.device("cpu")
 

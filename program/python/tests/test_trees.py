@@ -11,8 +11,8 @@ from typing import Any
 import numpy
 import pytest
 
-from ringleader_lane.errors import Refused
-from ringleader_lane.trees import decode_tree, encode_tree
+from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.state.trees import decode_tree, encode_tree
 
 
 def draw_tree(draw: random.Random, depth: int) -> Any:

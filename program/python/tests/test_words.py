@@ -9,8 +9,8 @@ from typing import Any
 import numpy
 import pytest
 
-from ringleader_lane.arrayrecipe import ArrayGradient
-from ringleader_lane.words import BLOCK, WordSum
+from ringleader_lane.arrays.recipe import ArrayGradient
+from ringleader_lane.step.words import BLOCK, WordSum
 
 FRACTION, EXPONENTS = 20, [2, -3]
 
@@ -34,7 +34,7 @@ class JaxKernel(NumPyKernel):
 class TorchKernel:
     def __init__(self) -> None:
         self.torch = pytest.importorskip("torch")
-        from ringleader_lane.torchgradient import TorchGradient
+        from ringleader_lane.torch.gradient import TorchGradient
 
         self.kernel = TorchGradient(self.torch.device("cpu"))
         self.kernel.shared = self.kernel.vector = self.torch.zeros(2 * BLOCK)

@@ -1,0 +1,1 @@
+"""Programs with NumPy or JAX."""

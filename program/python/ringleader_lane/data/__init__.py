@@ -1,0 +1,1 @@
+"""A program's examples: data sets, streams and batches."""

@@ -1,0 +1,70 @@
+"""Hashes of many examples, by which machines and runs find out that their data differs."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import math
+import time
+from typing import Any
+
+from ..checks.fingerprint import add_value
+from ..runtime.program import Program
+from ..runtime.seeds import seed_libraries
+from .dataset import IndexedData
+from .streams import Stream
+
+FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
+MAX_EXAMPLES, MAX_BYTES, MAX_SECONDS = 1 << 16, 64 << 20, 5.0
+
+
+class CountingDigest:
+    """SHA-256 that counts its input."""
+
+    def __init__(self) -> None:
+        self.sha, self.size = hashlib.sha256(), 0
+
+    def update(self, data: Any, /) -> None:
+        self.sha.update(data)
+        self.size += memoryview(data).nbytes
+
+
+def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, str]]:
+    """Returns hashes of ever more examples, spread over the data set, with their numbers.
+
+    It reads wanted examples, or, if that is 0, as many as the limits allow. A faster machine may so
+    return more hashes, but no other ones. A stream has one hash, of its parts, and the sizes of
+    their files follow it.
+    """
+    if isinstance(program.data, Stream):
+        parts = program.data.parts
+        return [(len(program.data), parts.digest[:12] + parts.list_sizes())]
+    size, digest, began = len(program.data), CountingDigest(), time.monotonic()
+    stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
+    hashes: list[tuple[int, str]] = []
+    done, end = 0, min(FIRST, size)
+    while done < min(wanted or MAX_EXAMPLES, size):
+        for first in range(done, end, batch):
+            if not wanted and time.monotonic() - began > MAX_SECONDS:
+                return hashes
+            seed_libraries(first)
+            indices = [i * stride % size for i in range(first, min(first + batch, end))]
+            add_value(digest, read_batch(program, program.data, indices))
+        hashes.append((end, digest.sha.hexdigest()[:12]))
+        done, end = end, min(GROWTH * end, size)
+        if not wanted and digest.size * end > MAX_BYTES * done:
+            break
+    return hashes
+
+
+def read_batch(program: Program, data: IndexedData, indices: list[int]) -> Any:
+    """Returns what collate makes of examples, since the hash knows no objects of the program.
+
+    An error is left to the step that meets it, which may never come.
+    """
+    found = None
+    with contextlib.suppress(Exception), contextlib.redirect_stdout(None):
+        found = data.read_examples(indices)
+        if program.functions.has("collate"):
+            found = [found, program.collate(found)]
+    return found

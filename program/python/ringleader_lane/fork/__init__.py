@@ -1,0 +1,1 @@
+"""What a forked job takes from its source."""

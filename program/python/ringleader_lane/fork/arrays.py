@@ -1,0 +1,60 @@
+"""Gives the optimizer of a forked NumPy or JAX job the leaves that its source has learned."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Any
+
+from ..arrays.pytrees import split_node
+from .carryover import Fork, refuse_fork
+
+
+def list_classes(node: Any, name: str = "") -> Iterator[tuple[str, str]]:
+    """Yields the places and the classes of the named tuples with fields in a state.
+
+    Only these tell Adam's moments from AdaBelief's, whose leaves have the same names.
+    """
+    if split := split_node(node):
+        if getattr(node, "_fields", None):
+            yield name, type(node).__name__
+        for key, child in zip(split[0], split[1], strict=True):
+            yield from list_classes(child, f"{name}.{key}" if name else f"{key}")
+
+
+def carry_leaves(
+    now: dict[str, Any],
+    first: dict[str, Any],
+    new: dict[str, Any],
+    parameters: Collection[str],
+    fork: Fork,
+) -> dict[str, Any]:
+    """Returns the leaves of the new state. A mask may add or remove those of a parameter."""
+
+    def is_of_parameter(leaf: str) -> bool:
+        keys = leaf.split(".")
+        return any(".".join(keys[i:]) in parameters for i in range(len(keys)))
+
+    added, dropped = [n for n in new if n not in now], [n for n in now if n not in new]
+    other = [name for name in (*added, *dropped) if not is_of_parameter(name)]
+    if other:
+        cause = f"has a state of another form than the source's, first at {other[0]}"
+        raise refuse_fork("optimizer", cause, "the same chain of transformations")
+    fork.note("the fork begins with a fresh {}", added)
+    fork.note("the fork drops {}", dropped)
+    carried = dict(new)
+    for name in (name for name in new if name in now):
+        if getattr(now[name], "shape", ()) != getattr(new[name], "shape", ()):
+            cause = f"has {name} as {list(new[name].shape)}, and the source {list(now[name].shape)}"
+            raise refuse_fork("optimizer", cause, "the same shape")
+        # Optax computes an injected schedule anew in each step.
+        label = f"_{name}" if "hyperparams." in name and now[name] != first[name] else name
+        carried[name] = fork.merge(now[name], first[name], new[name], label)
+    return carried
+
+
+def check_classes(state: Any, fork: Fork) -> None:
+    old = fork.beginning.get("classes", {}) if fork.beginning else {}
+    for place, kind in list_classes(state):
+        if old.get(place, kind) != kind:
+            cause = f"has a {kind} where the source has a {old[place]}"
+            raise refuse_fork("optimizer", cause, "the same transformation")

@@ -1,0 +1,213 @@
+"""The requests that a copy of the program's process answers. Each method is one request."""
+
+from __future__ import annotations
+
+import ctypes
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy
+
+from ..checks.fingerprint import checksum
+from ..checks.inspection import inspect_program
+from ..checks.nonfinite import blame_examples
+from ..state.keeper import Keeper, read_state
+from ..state.keepers import open_keeper
+from ..state.tensorfile import write_file
+from ..step.words import WordSum
+from .channel import map_memory
+from .errors import Refused, describe_error
+from .memory import map_parameters, release_memory
+from .messages import (
+    BindRequest,
+    ConstantsRequest,
+    Description,
+    DumpRequest,
+    Empty,
+    Encoded,
+    Evaluated,
+    EvaluateRequest,
+    ExportRequest,
+    InspectRequest,
+    ItemsRequest,
+    Outline,
+    Published,
+    ReadAnswer,
+    ReadRequest,
+    RowsRequest,
+    ShardAnswer,
+    ShardRequest,
+    StartRequest,
+    SumAnswer,
+    SumRequest,
+    UpdateRequest,
+)
+from .program import Program, read_sequences
+from .seeds import seed_libraries
+
+if TYPE_CHECKING:
+    from ..arrays.program import ArrayProgram
+    from ..arrays.recipe import ArrayRecipe
+    from ..torch.program import TorchProgram
+    from ..torch.recipe import TorchRecipe
+    from ..torch.rowkeeper import RowKeeper
+
+SET_NAME = 15  # of prctl
+
+
+class Lane:
+    """Computes gradients or evaluates, or holds the state of a program with its own optimizer."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        # Each request is for one kind of program.
+        self.plain = cast("ArrayProgram | TorchProgram", program.network)
+        self.recipe = cast("ArrayRecipe | TorchRecipe", program.network)
+        self.keeper: Keeper
+        self.sum: WordSum
+
+    def inspect(self, request: InspectRequest, first_values: int) -> Description:
+        return inspect_program(self.program, request, first_values)
+
+    def constants(self, request: ConstantsRequest, file: int) -> Empty:
+        """Writes the first values of some tensors that are not trained."""
+        self.program.begin_call(0, self.program.seed)
+        frozen = self.program.network.list_frozen()
+        write_file(file, {name: frozen[name] for name in request["names"]})
+        return {}
+
+    def bind(self, request: BindRequest, parameters: int, gradient: int | None = None) -> Empty:
+        """Maps the parameters, and the gradient of a program without its own optimizer."""
+        program = self.program
+        program.begin_call(0, program.seed)
+        program.has_extras = request["extras"]
+        memory = map_parameters(parameters, request["careful"])
+        if program.has_recipe:
+            self.recipe.bind_lane(memory, request["careful"])
+        else:
+            if self.plain.function == "gradient":
+                program.first_values()  # init may set globals
+            writable = None if gradient is None else map_memory(gradient, writable=True)
+            self.plain.bind(request, memory, writable)
+        if request["spans"]:
+            program.network.watch_spans(request["spans"], lambda span: program.tell({"span": span}))
+        program.watch_compiler()
+        return {}
+
+    def load(self, _: BindRequest, state: int) -> Empty:
+        """Is bind for evaluate and export of a program with its own optimizer."""
+        self.program.begin_call(0, self.program.seed)
+        self.recipe.load_model(read_state(state))
+        return {}
+
+    def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
+        return self.program.write_batch(request, batch)
+
+    def gradient(self, request: ShardRequest, *files: int) -> ShardAnswer:
+        """files has the gradient of a program with its own optimizer, and a batch, if any."""
+        if not self.program.has_recipe:
+            return self._add_gradient(request, *files)
+        gradient, *batch = files
+        self._follow(request, gradient)
+        result = self._add_gradient(request, *batch)
+        if request["summed"]:
+            return {**result, **self.sum.add_gradient()}
+        self.recipe.gradient.store()
+        return result
+
+    def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
+        self._follow(request, gradient)
+        return {"attached": [self.program.encode(request, batch)]}
+
+    def _follow(self, request: ShardRequest, gradient: int) -> None:
+        self.recipe.gradient.map_file(gradient)
+        if request["settings"] is not None:
+            self.recipe.follow_settings(request["settings"])
+
+    def _add_gradient(self, request: ShardRequest, batch: int | None = None) -> ShardAnswer:
+        answer = self.program.add_gradient(request, self.program.load_batch(request, batch))
+        blame_examples(self.program, request, answer)
+        return answer
+
+    def begin_sum(self, request: SumRequest, gradient: int) -> Empty:
+        self.recipe.gradient.map_file(gradient)
+        self.sum = WordSum(self.recipe.gradient, request)
+        return {}
+
+    def take_sum(self, _: Empty) -> SumAnswer:
+        return self.sum.take()
+
+    def start(self, request: StartRequest, *files: int) -> Published:
+        """Makes this process hold the state. files has the lanes' memory, and a state, if any."""
+        ctypes.CDLL(None).prctl(SET_NAME, request["name"].encode())
+        memory = None if request["alone"] else files[0]
+        self.program.begin_call(0, self.program.seed)
+        state = read_state(files[-1] if request["restore"] else None)
+        self.keeper = open_keeper(self.recipe, request, memory, state)
+        self.program.watch_compiler()
+        release_memory()  # of the copies that loading a state makes
+        return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
+
+    def rows(self, request: RowsRequest) -> Published:
+        return {"hash": cast("RowKeeper", self.keeper).take_rows(request)}
+
+    def update(self, request: UpdateRequest, gradient: int) -> Published:
+        self.recipe.gradient.map_file(gradient)
+        self.program.begin_call(request["step"], request["seed"])
+        return {**self.keeper.update(request), "notes": self.keeper.take_notes()}
+
+    def hash(self, _: Empty) -> Published:
+        return {"hash": self.keeper.combine(self.keeper.read_hashes())}
+
+    def hash_tables(self, _: Empty) -> Published:
+        return {"hash": checksum(self.keeper.hash_tables())}
+
+    def dump(self, request: DumpRequest, file: int) -> Outline:
+        self.keeper.dump(file, request["whole"])
+        return self.program.network.outline_export() if request["outline"] else {}
+
+    def evaluate(self, request: EvaluateRequest) -> Evaluated:
+        return self.program.evaluate(request["step"], request["outputs"])
+
+    def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
+        """Evaluates in the process that holds the state. spoiled says how that has changed it."""
+        keeper = self.keeper
+        before, tables = keeper.survey_program().found, keeper.hash_tables()
+        try:
+            answer = self.evaluate(request)
+        finally:
+            keeper.undo_modes()
+        try:
+            keeper.refuse_changes("evaluate", before)
+            if keeper.read_hashes() != keeper.hashes or keeper.hash_tables() != tables:
+                raise Refused("evaluate changes the model that is trained; want a copy", "evaluate")
+        except Refused as error:
+            return {"spoiled": describe_error(error, self.program.file)}
+        return answer
+
+    def export(self, request: ExportRequest) -> Empty:
+        self.program.begin_call(request["step"], self.program.seed)
+        self.program.network.export(request["directory"])
+        return {}
+
+    def embed_users(self, _: Empty, histories: int, vectors: int) -> Empty:
+        """Writes the vectors of the users with these histories to a file."""
+        return self._write_vectors("users", list(read_sequences(histories)), vectors)
+
+    def embed_items(self, request: ItemsRequest, vectors: int) -> Empty:
+        """Writes the vectors of some items to a file."""
+        return self._write_vectors("items", numpy.arange(request["from"], request["to"]), vectors)
+
+    def _write_vectors(self, function: str, argument: Any, file: int) -> Empty:
+        """Writes the vectors that a function of the program returns, with unit length."""
+        seed_libraries(0)
+        vectors = self.program.network.embed(function, argument)
+        if vectors.ndim != 2 or len(vectors) != len(argument):
+            raise Refused(
+                f"{function} returned the shape {list(vectors.shape)}; want a row for each of the {len(argument)} {function}",
+                function,
+            )
+        lengths = numpy.sqrt(numpy.square(vectors, dtype=numpy.float64).sum(axis=1, keepdims=True))
+        unit = (vectors / numpy.maximum(lengths, 1e-30)).astype(numpy.float32)
+        with open(file, "wb") as out:
+            out.write(unit.tobytes())
+        return {}

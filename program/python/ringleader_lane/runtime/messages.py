@@ -1,0 +1,376 @@
+"""The JSON that a worker and its Python processes exchange. The Go package program is the peer.
+
+Each request also has "op", the name of the method that answers it. A class with total=False has
+the fields that only some messages have.
+"""
+
+from __future__ import annotations
+
+from typing import Any, TypedDict
+
+
+class Empty(TypedDict):
+    """A request without arguments, or an answer without a result."""
+
+
+class Failure(TypedDict):
+    """The answer to any request that has raised an error."""
+
+    error: str
+    local: bool  # another machine may not have this error
+    away: bool  # the data is temporarily unavailable
+
+
+class Notice(TypedDict, total=False):
+    """Comes before an answer, and has one of these fields."""
+
+    span: int  # of the gradient, which is complete
+    compiling: bool
+    reading: bool  # an example has arrived
+
+
+# The process that opens the program.
+
+
+class StreamOptions(TypedDict):
+    """See streamOptions in stream.go."""
+
+    seed: int
+    shards: int
+    batch: int  # examples of a shard in a step
+    block: int  # examples that are read at a time
+    shuffled: bool
+    compared: bool  # a second reading must give the same examples
+
+
+class _OpenOptions(TypedDict, total=False):
+    stream: StreamOptions
+    data: str  # the digest of a data set of Ringleader
+    items: int  # the size of its catalogue
+
+
+class OpenRequest(_OpenOptions):
+    file: str
+    source: str
+    config: Any
+    seed: int
+    device: str  # as PyTorch names it
+    recipe: bool  # the program has its own optimizer
+    sparse: bool  # what.program.sparse
+    shards: int  # of the job
+    withheld: list[str]  # names of environment variables
+    project: str  # its folder; empty: none
+    files: dict[str, str]  # see modules.Modules
+
+
+class Opened(TypedDict):
+    examples: int  # or parts
+    joint: bool  # the program has encode and joint_loss
+
+
+class ModelRequest(TypedDict):
+    steps: int  # of the job
+    steps_per_epoch: int  # 0 for a stream
+
+
+class LeftOpen(TypedDict):
+    """What the program has started before the first fork."""
+
+    threads: list[str]
+    sockets: int
+
+
+class ProcessId(TypedDict):
+    pid: int
+
+
+class Ended(TypedDict):
+    how: str
+    signal: int  # 0: none
+
+
+# Shards.
+
+
+class Settings(TypedDict, total=False):
+    """What the state of a torch.nn.Module has beside its tensors. Array programs have none."""
+
+    trained: list[str]  # the parameters that require a gradient now
+    resting: list[str]  # the layers in eval mode
+    extra: Any  # get_extra_state() of the layers that define it, as an encoded tree
+    stored: list[str]  # the tensors in the state; the others are large, and have their first values
+    summed: list[str]  # the parameters in the gradient: all that have required one in some step
+    tables: list[str]  # the parameters whose gradients are rows; only with what.program.sparse
+
+
+class _TensorOptions(TypedDict, total=False):
+    statistic: bool  # a running statistic
+
+
+class Tensor(_TensorOptions):
+    name: str
+    shape: list[int]
+
+
+class BindRequest(TypedDict, total=False):
+    careful: bool  # writes to the parameters go to private pages
+    extras: bool  # the worker takes extras from shards
+    spans: list[int] | None  # see spans.Spans
+    tensors: list[Tensor]  # only with a built-in optimizer
+
+
+# See checkpoints.Position.
+Position = TypedDict("Position", {"pass": int, "place": int, "offset": int, "hash": int})
+
+
+class ShardRequest(TypedDict):
+    """See shardRequest in lane.go."""
+
+    step: int
+    seed: int
+    shard: int
+    indices: list[int]
+    position: Position
+    load: bool
+    clear: bool
+    early: bool
+    repeated: bool
+    want: int | None
+    lowest: bool
+    settings: Settings | None
+    summed: bool
+    joint: bool
+    keep: bool
+    attached: list[bytearray]  # the inspection's requests lack it
+
+
+class ReadRequest(ShardRequest):
+    shards: list[int]  # all for which the process reads
+
+
+class ReadAnswer(TypedDict):
+    position: Position | None
+
+
+class ShardExtra(TypedDict, total=False):
+    """What a shard gives the update beside its gradient. The worker passes it on as text."""
+
+    examples: int
+    touched: str  # for each summed parameter, 1 if it has a gradient, else 0
+    buffers: dict[str, str]  # new values, in base64
+    sums: dict[str, int]  # bits of float64
+    checksum: int  # of the encoded values, or of what the joint loss has attached
+
+
+class Unfit(TypedDict, total=False):
+    """The first elements of a gradient that cannot be summed."""
+
+    nan: int
+    overflow: int
+
+
+class _ShardOptions(Unfit, total=False):
+    extra: str  # a ShardExtra
+    checksum: int
+    position: Position  # where the shard of a stream goes on
+    attached: list[bytes]  # the rows of tables; see also TorchJoint.take_attached
+
+
+class ShardAnswer(_ShardOptions):
+    loss: int  # bits of a float64
+    count: int
+
+
+class Encoded(TypedDict):
+    attached: list[bytes]  # one part: see step/encoded.py
+
+
+class SumRequest(TypedDict):
+    exponents: str  # an int8 for each block, in base64
+    fraction: int  # bits
+
+
+class SumAnswer(TypedDict):
+    """See training.Sum. The texts are float32 in base64."""
+
+    largest: str
+    total: int
+    blocks: list[int]
+    elements: str
+
+
+# The inspection.
+
+
+class InspectRequest(TypedDict):
+    shards: list[ShardRequest]
+    advise: bool  # the answer must have notes, modules and a sample
+    sample: int  # examples to hash; 0: as many as the limits allow
+    batch: int  # examples of a shard
+    imports: list[str]  # packages to hash, unless the answer has all of them for advise
+
+
+class Constant(TypedDict, total=False):
+    """See checkpoints.Constant."""
+
+    name: str
+    dtype: str
+    shape: list[int]
+    sha256: str
+
+
+class Beginning(TypedDict, total=False):
+    """How a program with its own optimizer begins. A fork tells by it what update has changed."""
+
+    trained: list[str]  # as in Settings
+    resting: list[str]
+    extra: Any  # without its arrays
+    constants: dict[str, str]  # SHA-256 of the small tensors that are not trained
+    classes: dict[str, str]  # of the nodes in the state of an Optax transformation, by place
+
+
+class RawTensor(TypedDict):
+    name: str
+    dtype: str
+    shape: list[int]
+    data: str  # base64
+
+
+class Outline(TypedDict, total=False):
+    """See checkpoints.Outline."""
+
+    beginning: Beginning
+    renamed: list[str]
+    extra: list[RawTensor]
+    lacking: list[str]
+
+
+class Import(TypedDict):
+    """A package from outside of the program's folder."""
+
+    hash: str  # empty: this machine has no such package
+    direct: bool  # the program imports it, and not only an installed package
+
+
+class Description(TypedDict, total=False):
+    """See Description in program.go."""
+
+    outline: Outline
+    imports: dict[str, Import]
+    tensors: list[Tensor]
+    fingerprint: str
+    versions: str
+    gradient: str
+    evaluates: bool
+    embeds: bool
+    exports: bool
+    epochs: bool
+    statistics: bool
+    extras: bool
+    constants: list[Constant]
+    aliases: dict[str, str]
+    model: list[Constant]
+    summed: list[Tensor]
+    tables: list[str]
+    notes: list[str]
+    sample: str
+    files: list[str]
+    modules: dict[str, str]
+
+
+class ConstantsRequest(TypedDict):
+    names: list[str]
+
+
+# The process that holds the state of a program with its own optimizer.
+
+
+class ForkRequest(TypedDict):
+    """Says that a state is that of another job. See training.Fork."""
+
+    step: int
+    reseeded: bool
+    beginning: Beginning | None  # None: the checkpoint is of an earlier version
+
+
+class KeeperOptions(TypedDict):
+    fork: ForkRequest | None
+    job: str  # its digest
+    constants: dict[str, str]  # SHA-256 of large frozen tensors
+
+
+class StartRequest(KeeperOptions):
+    name: str  # of the process
+    alone: bool  # it computes the shards too
+    restore: bool  # a state comes with the request
+
+
+class Proof(TypedDict):
+    """Hashes by which a new process shows that it has repeated an update."""
+
+    state: dict[str, str]
+    attributes: dict[str, str]
+    before: dict[str, str]  # the attributes before the update
+
+
+class RowsRequest(TypedDict):
+    """See training.TableKeeper."""
+
+    step: int
+    compare: bool
+    attached: list[bytearray]  # the rows of each shard
+
+
+class UpdateRequest(TypedDict):
+    """See updateRequest in keeper.go."""
+
+    step: int
+    seed: int
+    shards: list[ShardExtra]
+    count: int  # by which the rows are divided
+    check: bool
+    want: Proof | None
+    attached: list[bytearray]  # the buffers that joint_loss has written
+
+
+class Published(TypedDict, total=False):
+    """See published in keeper.go."""
+
+    hash: int
+    summed: list[Tensor]
+    settings: Settings
+    rate: float
+    notes: list[str]  # for the job's history
+    norm: float  # of the tables' mean gradient
+    proof: Proof
+
+
+class DumpRequest(TypedDict):
+    whole: bool  # with the optimizer
+    outline: bool  # the answer must have the present extra states of layers
+
+
+# Uses of a trained model.
+
+
+class EvaluateRequest(TypedDict):
+    step: int
+    outputs: str  # a folder that does not exist yet
+
+
+class Metric(TypedDict):
+    name: str
+    bits: int  # of a float64
+
+
+class Evaluated(TypedDict, total=False):
+    numbers: list[Metric]
+    spoiled: str  # an error that says how evaluate has changed the state of its process
+
+
+class ExportRequest(TypedDict):
+    step: int
+    directory: str
+
+
+ItemsRequest = TypedDict("ItemsRequest", {"from": int, "to": int})

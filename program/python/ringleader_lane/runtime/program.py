@@ -1,0 +1,340 @@
+"""An opened program: the user's functions, data set and network."""
+
+from __future__ import annotations
+
+import json
+import linecache
+import os
+import struct
+import sys
+import time
+import types
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, cast
+
+from ..checks.fingerprint import checksum
+from ..checks.variables import GlobalNumbers
+from ..data.batches import Batch, pack_batch, unpack_batch
+from ..data.collation import collate_examples
+from ..data.dataset import IndexedData
+from ..data.streamparts import StreamParts
+from ..data.streams import Stream, bind_read
+from .channel import map_memory
+from .copies import offer_to_children
+from .errors import MODULE, Refused, refuse_state
+from .functions import Functions, Gathered, Loss, read_number
+from .messages import (
+    Evaluated,
+    ModelRequest,
+    Notice,
+    OpenRequest,
+    ReadAnswer,
+    ReadRequest,
+    ShardAnswer,
+    ShardRequest,
+    StreamOptions,
+)
+from .metrics import read_metrics
+from .modules import Modules, add_to_path
+from .paths import seen_paths, watch_paths
+from .seeds import save_generators, seed_imports, seed_libraries
+from .withheld import watch_environment
+
+if TYPE_CHECKING:
+    from ..arrays.program import ArrayProgram
+    from ..arrays.recipe import ArrayRecipe
+    from ..data.sequences import Sequences
+    from ..torch.joint import Graph, TorchJoint
+    from ..torch.program import TorchProgram
+    from ..torch.recipe import TorchRecipe
+
+    Network = ArrayProgram | ArrayRecipe | TorchProgram | TorchRecipe
+
+PROGRESS_INTERVAL = 0.05  # seconds between two notices that examples arrive
+
+
+class Program:
+    """What the worker asks of a program."""
+
+    def __init__(self, request: OpenRequest, files: Iterable[int]) -> None:
+        """Opens the data set. files has the sequences of a data set of Ringleader, if it has one."""
+        self.tell: Callable[[Notice], None] = lambda _: None  # sends a message before the answer
+        self.next_notice = 0.0  # the time from which on the worker is told that examples arrive
+        self.file: str = request["file"]
+        self.device: str = request["device"]
+        self.config = request["config"]
+        self.seed: int = request["seed"]
+        self.has_recipe: bool = request["recipe"]  # the program has its own optimizer
+        self.is_sparse: bool = request["sparse"]
+        self.shards: int = request["shards"]
+        self.graphs: dict[int, Batch] = {}  # of encoded shards, by their seeds
+        self.has_extras: bool | None = (
+            None  # the worker takes them from shards; None: not known yet
+        )
+        self.sequences = [read_sequences(file) for file in files]
+        self.data_digest = request.get("data", "")
+        if self.sequences:
+            self.config = {"items": request["items"], **self.config}
+        seen_paths.clear()
+        self.withheld = watch_environment(request["withheld"], self.file)
+        offer_to_children(self.file, request["source"])
+        self.source: str = request["source"]
+        add_to_path(self.file, request["project"])
+        self.modules = Modules(self.file, request["files"])
+        with seed_imports(self.seed), watch_paths():
+            self.module = run_file(self.file, request["source"])
+            self.functions = Functions(self.module, self.seed)
+            self.is_joint = self.functions.has_joint_loss()
+            self.check_functions("stream" in request)
+            self.restore_generators = save_generators(self.seed)
+            self.data = self.open_data(request.get("stream"))
+        self.numbers = GlobalNumbers(self.module)
+
+    def open_network(self, request: ModelRequest) -> None:
+        """Ends the opening. The steps of the job may follow from the data set."""
+        self.functions.steps = request["steps"]
+        self.functions.steps_per_epoch = request["steps_per_epoch"]
+        with seed_imports(self.seed), watch_paths():
+            self.network: Network = choose_network(self)(self.functions, self.config, self.device)
+        if self.is_sparse:
+            cast("TorchRecipe", self.network).keep_sparse()
+        if self.is_joint:
+            cast("TorchJoint", self.network).shards = self.shards
+
+    def check_functions(self, is_stream: bool) -> None:
+        computes = ["init", "gradient"] if self.functions.has_arrays() else ["model", "loss"]
+        if self.is_joint:
+            self.check_joint()
+            computes = ["model"]
+        for name in ["dataset", *computes]:
+            if not self.functions.has(name):
+                raise Refused(
+                    f"has no function {name}; "
+                    "want dataset, model and loss, or dataset, init and gradient"
+                )
+        if is_stream and not self.functions.has("read"):
+            raise Refused("has no function read; want one, because what.program.stream is true")
+        if self.is_sparse and self.functions.has_arrays():
+            raise Refused(
+                "gradient returns dense arrays; want a PyTorch program with model and loss, or no "
+                "what.program.sparse",
+                "gradient",
+            )
+        if self.has_recipe and not self.functions.has("optimizer"):
+            raise Refused(
+                "has no function optimizer; want one, because what.optimizer.name is program"
+            )
+
+    def check_joint(self) -> None:
+        if not self.functions.has("encode") or not self.functions.has("model"):
+            raise Refused(
+                "joint_loss needs a PyTorch program with the functions model and encode",
+                "joint_loss",
+            )
+        if not self.has_recipe:
+            raise Refused(
+                "joint_loss needs the program's own optimizer; want a function optimizer, and "
+                "what.optimizer.name program",
+                "joint_loss",
+            )
+
+    def open_data(self, stream: StreamOptions | None) -> IndexedData | Stream:
+        data = self.module.dataset(self.config, *self.sequences)
+        if stream is None:
+            return IndexedData(data, self.report_example)
+        read = bind_read(self.module.read, self.config)
+        return Stream(StreamParts(data), read, stream, self.report_example)
+
+    def begin_call(self, step: int, seed: int) -> None:
+        """Sets what the next functions get as step and key, and their random numbers."""
+        self.functions.step, self.functions.seed = step, seed
+        seed_libraries(seed)
+
+    def first_values(self) -> dict[str, Any]:
+        """Returns the parameters with which the training begins."""
+        self.begin_call(0, self.seed)  # a fork gives the module random a seed of its own
+        return self.network.first_values()
+
+    def watch_compiler(self) -> None:
+        if watch := getattr(sys.modules.get("torch._dynamo"), "on_compile_start", None):
+            watch(lambda *_: self.tell({"compiling": True}))
+
+    def report_example(self) -> None:
+        if time.monotonic() > self.next_notice:
+            self.tell({"reading": True})
+            self.next_notice = time.monotonic() + PROGRESS_INTERVAL
+
+    def collate(self, examples: list[Any]) -> Any:
+        if self.functions.has("collate"):
+            return self.functions.call("collate", examples)
+        return self.network.collate(examples)
+
+    def read_batch(self, request: ShardRequest) -> Batch:
+        def read() -> Batch:
+            # Data and model have numbers of their own, so that data may be read ahead.
+            self.begin_call(request["step"], request["seed"] ^ 1)
+            examples = self.data.read_shard(request)
+            return Batch(collate_examples(self.collate, examples), examples.position)
+
+        return self.numbers.find_cache_keys(read)
+
+    def write_batch(self, request: ReadRequest, file: int) -> ReadAnswer:
+        """Reads a batch ahead, for another copy of this process."""
+        with open(file, "wb") as out:
+            self.data.keep_shards(request["shards"])
+            batch = self.read_batch(request)
+            out.write(pack_batch(batch))
+        self.numbers.check_values(self.network.function)
+        return {"position": batch.position}
+
+    def load_batch(self, request: ShardRequest, file: int | None = None) -> Batch:
+        """Returns the batch that write_batch has written to a file, or reads it.
+
+        The graph of an encoded shard takes the place of its batch, once.
+        """
+        if request["joint"]:
+            return Batch(Gathered(request["attached"]), None)
+        if kept := self.graphs.pop(request["seed"], None):
+            if file is not None:
+                os.close(file)
+            return kept
+        if file is not None:
+            return unpack_batch(map_memory(file, False))
+        batch = self.read_batch(request)
+        self.data.keep_shards(())
+        # A stream's other batches come from readers, and a pickle may change the layout of arrays.
+        return batch if batch.position is None else unpack_batch(pack_batch(batch))
+
+    def call_batch(self, request: ShardRequest, value: Any) -> tuple[Loss, Any]:
+        """Returns the loss of a batch, and the gradients of a program that computes them itself."""
+        self.begin_call(request["step"], request["seed"])
+        return self.network.call(value)
+
+    def call_network(self, request: ShardRequest) -> tuple[Loss, Any]:
+        return self.call_batch(request, self.load_batch(request).value)
+
+    def compute_loss(self, request: ShardRequest) -> Loss:
+        loss = self.call_network(request)[0]
+        return loss._replace(total=read_number(loss.total, "the loss", self.network.function))
+
+    def encode(self, request: ShardRequest, file: int | None = None) -> bytes:
+        """Returns what encode returns for a shard, and keeps its graph if the request says so."""
+        if request["load"]:  # a pass that has failed may have left some
+            self.graphs.clear()
+        self.graphs.pop(request["seed"], None)
+        network, batch = cast("TorchJoint", self.network), self.load_batch(request, file)
+        network.begin_shard(request)
+        graph: Graph = self.call_batch(request, batch.value)[1]
+        network.take_changes(lambda: self.call_network(request))
+        self.numbers.check_values(network.function)
+        if request["keep"]:
+            self.graphs[request["seed"]] = Batch(graph, batch.position)
+        return graph.packed
+
+    def add_gradient(self, request: ShardRequest, batch: Batch) -> ShardAnswer:
+        """Adds the gradient of some examples to the worker's memory."""
+        network, repeated = self.network, request["repeated"]
+        network.begin_shard(request)
+        try:
+            loss, gradients = self.call_batch(request, batch.value)
+            # The worker may overwrite spans that it knows, before they are in the checksum.
+            early = request["early"] and not repeated
+            extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
+            gathers = self.is_sparse or self.is_joint
+            attached = cast("TorchRecipe", network).take_attached() if gathers else []
+        except BaseException:
+            network.abandon_shard()
+            raise
+        self.numbers.check_values(network.function)
+        examples = (
+            cast("TorchJoint", network).examples if request["joint"] else len(request["indices"])
+        )
+        result: ShardAnswer = {
+            "loss": float_bits(read_number(loss.total, "the loss", network.function)),
+            "count": examples if loss.divisor is None else self.check_count(loss),
+        }
+        if batch.position is not None:
+            result["position"] = batch.position
+        if loss.sums is not None:
+            self.check_sums()
+            extra["sums"] = {name: float_bits(value) for name, value in loss.sums.items()}
+        if loss.sums is not None or self.has_recipe:
+            result["extra"] = json.dumps({"examples": len(request["indices"]), **extra})
+        if attached:
+            result["attached"] = attached
+        if repeated:
+            result["checksum"] = checksum([result, network.checksum_gradient()])
+            if request["want"] not in (None, result["checksum"]):
+                raise refuse_state(network.function)
+        return result
+
+    def check_count(self, loss: Loss) -> int:
+        """Returns a count as an int. Counts are summed exactly, and a rounded one would be wrong."""
+        function = self.network.function
+        value = read_number(loss.divisor, "the count", function)
+        if value < 0 or not value.is_integer():
+            raise Refused(
+                f"{function} returned the count {value:g}; want a whole number from 0 on, such as "
+                "the number of tokens; with weights, count the examples",
+                function,
+            )
+        return int(value)
+
+    def check_sums(self) -> None:
+        if self.has_extras is False:
+            raise Refused(
+                f"{self.network.function} returned named sums, and none in the first step; "
+                "want a dict in each step, whose names may change",
+                self.network.function,
+            )
+
+    def evaluate(self, step: int, outputs: str) -> Evaluated:
+        """Returns the numbers of the program's evaluate."""
+        self.begin_call(step, self.seed)
+        self.functions.outputs = outputs
+        # With other numbers than dataset had, a random split would hold out trained examples.
+        self.restore_generators()
+        values = read_metrics(self.network.evaluate(self.config))
+        return {"numbers": [{"name": n, "bits": float_bits(v)} for n, v in values.items()]}
+
+
+def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]:
+    """Returns the class of a program's network. Only that one's library is imported."""
+    if program.functions.has_arrays():
+        from ..arrays.program import ArrayProgram
+        from ..arrays.recipe import ArrayRecipe
+
+        return ArrayRecipe if program.has_recipe else ArrayProgram
+    from ..torch.joint import TorchJoint
+    from ..torch.program import TorchProgram
+    from ..torch.recipe import TorchRecipe
+
+    if program.is_joint:
+        return TorchJoint
+    return TorchRecipe if program.has_recipe else TorchProgram
+
+
+def float_bits(value: float) -> int:
+    """Returns the bits of a float64. JSON has no NaN."""
+    bits: int = struct.unpack("<Q", struct.pack("<d", value))[0]
+    return bits
+
+
+def read_sequences(file: int) -> Sequences:
+    from ..data.sequences import Sequences
+
+    return Sequences(map_memory(file, writable=False))
+
+
+def run_file(file: str, source: str) -> types.ModuleType:
+    """Runs the text of a program as a module. Tracebacks show its lines.
+
+    Like a script, it may parse its arguments.
+    """
+    sys.argv = [file]
+    module = types.ModuleType(MODULE)
+    module.__file__ = file
+    sys.modules[MODULE] = module
+    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
+    exec(compile(source, file, "exec"), module.__dict__)
+    return module

@@ -1,0 +1,1 @@
+"""The state of a program with its own optimizer, whatever its library."""

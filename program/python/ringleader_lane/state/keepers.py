@@ -1,0 +1,26 @@
+"""Chooses the keeper for a program's library. Only that library is imported."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..arrays.keeper import ArrayKeeper
+from ..arrays.recipe import ArrayRecipe
+from ..runtime.messages import KeeperOptions
+from .keeper import Keeper, State
+
+if TYPE_CHECKING:
+    from ..torch.recipe import TorchRecipe
+
+
+def open_keeper(
+    recipe: ArrayRecipe | TorchRecipe, options: KeeperOptions, memory: int | None, state: State
+) -> Keeper:
+    """memory is the file in which the lanes read the model; None: there are no lanes."""
+    if isinstance(recipe, ArrayRecipe):
+        return ArrayKeeper(recipe, options, memory, state)
+    from ..torch.keeper import TorchKeeper
+    from ..torch.rowkeeper import RowKeeper
+
+    gathers = recipe.rows or recipe.functions.has_joint_loss()
+    return (RowKeeper if gathers else TorchKeeper)(recipe, options, memory, state)

@@ -1,0 +1,52 @@
+"""Tells the worker during a backward pass which parts of the gradient are complete."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from ..runtime.errors import Refused
+
+if TYPE_CHECKING:
+    import torch
+
+
+class Spans:
+    """The spans of a gradient, which the worker sums over the cluster as soon as it knows them."""
+
+    def __init__(
+        self, parameters: dict[str, torch.Tensor], sizes: list[int], tell: Callable[[int], None]
+    ) -> None:
+        """sizes has the number of parameters in each span. The first span has the last ones.
+
+        The worker learns from the answer that the last span is complete, so nothing watches it.
+        """
+        self.sizes, self.tell = sizes[:-1], tell
+        self.missing: list[int] = []  # by span: parameters without their gradient; empty: no watch
+        self.next = 0  # the first span that the worker does not know
+        names = reversed(parameters)
+        for span, size in enumerate(self.sizes):
+            for _ in range(size):
+                name = next(names)
+                parameters[name].register_post_accumulate_grad_hook(self.make_hook(span, name))
+
+    def make_hook(self, span: int, name: str) -> Callable[[torch.Tensor], None]:
+        return lambda _: self.count_gradient(span, name)
+
+    def watch(self, wanted: bool) -> None:
+        """Begins or ends the watch of a backward pass."""
+        self.missing, self.next = list(self.sizes) if wanted else [], 0
+
+    def count_gradient(self, span: int, name: str) -> None:
+        if not self.missing:
+            return
+        self.missing[span] -= 1
+        if self.missing[span] < 0:
+            raise Refused(
+                f"loss adds to the gradient of {name} twice in a backward pass; "
+                "want use_reentrant=False in torch.utils.checkpoint",
+                "loss",
+            )
+        while self.next < len(self.missing) and self.missing[self.next] == 0:
+            self.tell(self.next)
+            self.next += 1

@@ -1,0 +1,1 @@
+"""Programs with PyTorch. Only they import these modules."""

@@ -1,0 +1,307 @@
+"""The process that holds the state of a PyTorch program with its own optimizer, and updates it."""
+
+from __future__ import annotations
+
+import base64
+import mmap
+import os
+from typing import Any
+
+import numpy
+import torch
+
+from ..checks.hidden import Survey
+from ..fork.carryover import Fork
+from ..fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
+from ..fork.optimizers import Carrier, Source
+from ..runtime.channel import map_memory
+from ..runtime.errors import Refused, find_function
+from ..runtime.messages import (
+    Beginning,
+    KeeperOptions,
+    Settings,
+    ShardExtra,
+)
+from ..state.keeper import Keeper, State
+from ..state.tensorfile import Stored
+from .gradient import lay_out_dense
+from .intervals import note_missing_interval
+from .notes import Accumulation
+from .parts import Parts, TensorTable
+from .recipe import TorchRecipe, is_like
+from .rows import list_declared, refuse_dense
+from .settings import apply_settings, has_extra_state, read_settings
+from .tables import explain_dense
+from .tensors import (
+    CPU,
+    Tensors,
+    Visit,
+    hash_tensors,
+    list_tensors,
+    load_tensors,
+    replace_tensor,
+    store_tensor,
+)
+
+OF_MODULE = frozenset(vars(torch.nn.Module()))  # attributes that each layer has
+
+
+def refuse_unknown(name: str) -> Refused:
+    return Refused(
+        f"optimizer leaves out {name}, which has a gradient and would never be trained; "
+        "want it in an optimizer, or requires_grad_(False) in model",
+        "optimizer",
+    )
+
+
+class TorchKeeper(Keeper):
+    """On a CPU the stored tensors lie in their slots, so an update in place also publishes them."""
+
+    def __init__(
+        self, recipe: TorchRecipe, options: KeeperOptions, memory: int | None, state: State
+    ) -> None:
+        super().__init__(recipe.functions, options)
+        self.recipe, self.network, self.device = recipe, recipe.network, recipe.device
+        if memory is not None:
+            os.ftruncate(memory, max(recipe.place_slots()[1], mmap.PAGESIZE))
+            recipe.map_slots(map_memory(memory, writable=True))
+        recipe.move_network()
+        self.tensors = list_tensors(self.network)[0]
+        self.tables = set(recipe.declared)  # hashes and the dense gradient leave them out
+        self.rows: Tensors = {}  # the gradients of the tables, for the next update
+        self.sparse_layers = list_declared(self.network)
+        self.stored = (self.tensors.keys() - self.constants.keys()) | self.tables
+        self.at_home: set[str] = set()  # the tensors that lie in their slots
+        self.hashes = self.hash_tensors(self.tensors)
+        self.move_home()
+        if not state.tree:
+            load_tensors(self.network, state.tensors, more_rows=True)
+        returned = self.functions.call("optimizer", self.network, recipe.config)
+        self.parts = Parts(returned, self.network)
+        if not self.functions.has("update"):
+            recipe.notes += note_missing_interval(returned, self.parts.intervals)
+        self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
+        self.accumulation = Accumulation()
+        self.begin(state)
+        recipe.release_first()
+
+    def restore_model(self, state: State) -> None:
+        settings = state.tree["settings"]
+        self.stored, self.summed = set(settings["stored"]), set(settings["summed"])
+        self.stored |= self.tables
+        self.tables.update(settings.get("tables", ()))  # a fork finds its own
+        self.move_home()
+        load_tensors(self.network, state.tensors)
+        apply_settings(self.network, settings)
+
+    def describe_beginning(self) -> Beginning:
+        return describe_beginning(self.network, self.recipe.first)
+
+    def carry_over(self, state: State, fork: Fork) -> None:
+        tensors = carry_tensors(self.recipe.first, state, fork)
+        now, new, parts = state.tree["settings"], read_settings(self.network), state.tree["parts"]
+        source = Source(*self.decode_optimizer(state), parts["classes"], parts["groups"])
+        old, has_update = None, self.functions.has("update")
+        if has_update:
+            old = fork.beginning or infer_beginning(now, new, source, self.parts, fork)
+        settings = carry_settings(now, new, old, self.network, fork)
+        settings["stored"] = [*self.stored, *tensors]
+        self.restore_model(State(tensors, {"settings": settings}))
+        update = self.functions.module.update if has_update else None
+        Carrier(self.parts, source, fork, update).load_parts()
+
+    def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
+        return TensorTable(self.device, stored)
+
+    def describe_optimizer(self) -> Any:
+        return self.parts.describe()
+
+    def read_optimizer(self) -> Any:
+        return self.parts.read_state()
+
+    def write_optimizer(self, state: Any, described: Any) -> None:
+        self.parts.write_state(state, described)
+
+    def list_model(self) -> dict[str, Stored]:
+        return {n: store_tensor(t) for n, t in self.tensors.items() if n in self.stored}
+
+    def list_sizes(self) -> dict[str, int]:
+        summed = {n: t for n, t in self.tensors.items() if n in self.summed}
+        return lay_out_dense(summed, self.tables)
+
+    def hash_tensors(self, tensors: Tensors, visit: Visit = lambda *_: None) -> dict[str, int]:
+        """Returns a hash of each tensor, and 0 for a table."""
+        dense = {name: t for name, t in tensors.items() if name not in self.tables}
+        hashes = zip(dense, hash_tensors(dense.values(), self.device, visit), strict=True)
+        return {**dict.fromkeys(tensors, 0), **dict(hashes)}
+
+    def list_published(self) -> Tensors:
+        """Returns the tensors that the lanes read."""
+        tensors, slots = list_tensors(self.network)[0], self.recipe.slots
+        if slots:
+            tensors.update((name, slots[name]) for name in self.stored)
+        return tensors
+
+    def read_hashes(self) -> dict[str, int]:
+        return self.hash_tensors(self.list_published())
+
+    def move_home(self) -> None:
+        """Moves stored tensors to their slots, unless the program has given them other memory."""
+        for name in self.stored if self.recipe.slots else ():
+            first, slot = self.recipe.first[name], self.recipe.slots[name]
+            if self.tensors[name].data_ptr() == first.data_ptr():
+                replace_tensor(self.network, name, slot.copy_(first))
+                self.at_home.add(name)
+
+    def publish(self, function: str) -> Settings:
+        self.tensors = self.check_form(function)
+        settings = read_settings(self.network)
+        self.summed.update(settings["trained"])
+        before, self.finite = self.hashes, set[int]()
+        self.hashes = self.hash_tensors(self.tensors, self.note_finite)
+        self.changed = [name for name in self.tensors if self.hashes[name] != before[name]]
+        self.stored.update(self.changed, self.summed)
+        for name in self.summed:
+            if (t := self.tensors[name]).dtype != torch.float32:
+                raise Refused(
+                    f"{function} thaws {name}, which is {t.dtype}; want float32", function
+                )
+        self.fill_slots()
+        settings["stored"] = [name for name in self.tensors if name in self.stored]
+        settings["summed"] = [name for name in self.tensors if name in self.summed]
+        if self.recipe.rows:
+            settings["tables"] = [name for name in self.tensors if name in self.tables]
+        self.recipe.follow_settings(settings)
+        return settings
+
+    def note_finite(self, t: torch.Tensor, memory: memoryview) -> None:
+        """Saves check_update a pass over a large parameter."""
+        if t.dtype != torch.float32 or len(memory) <= 1 << 16:
+            return
+        if numpy.isfinite(numpy.einsum("i->", numpy.frombuffer(memory, numpy.float32))):
+            self.finite.add(id(t))
+
+    def check_form(self, function: str) -> Tensors:
+        """Returns the model's tensors, which must have the names, shapes and types of the first."""
+        tensors, first = list_tensors(self.network)[0], self.recipe.first
+        for name in {**first, **tensors}:
+            if name not in first or name not in tensors or not is_like(tensors[name], first[name]):
+                raise Refused(
+                    f"{function} adds, removes, ties or reshapes {name}; "
+                    "want the tensors that model returns, with other values",
+                    function,
+                )
+        return {name: tensors[name] for name in first}
+
+    def fill_slots(self) -> None:
+        """Copies the stored tensors that do not lie in their slots, as after p.data = ..."""
+        slots = self.recipe.slots
+        if not slots:
+            return
+        self.move_home()
+        away = [n for n in self.stored if self.tensors[n].data_ptr() != slots[n].data_ptr()]
+        left = [slots[name] for name in away if name in self.at_home]
+        self.at_home.difference_update(away)
+        if left:  # another tensor may still use such a slot, as after a swap
+
+            def is_left(address: int) -> bool:
+                return any(0 <= address - slot.data_ptr() < slot.nbytes for slot in left)
+
+            self.parts.copy_views(is_left)
+            for name, t in self.tensors.items():
+                if is_left(t.data_ptr()):
+                    replace_tensor(self.network, name, t.detach().clone())
+        for name in away:
+            slots[name].copy_(self.tensors[name].detach())
+        self.hashes.update(self.hash_tensors({name: slots[name] for name in away}))
+
+    def take_gradient(self, shards: list[ShardExtra]) -> None:
+        if not self.recipe.slots:  # loss has run in this process, or not, if its shards were empty
+            self.undo_modes()
+        self.tensors = list_tensors(self.network)[0]
+        parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
+        self.recipe.gradient.load()
+        gradients = self.recipe.gradient.cut(parameters, self.tables)
+        touched = 0
+        for shard in shards:
+            touched |= int(shard["touched"][::-1] or "0", 2)
+        self.touched = {n: g for i, (n, g) in enumerate(gradients.items()) if touched >> i & 1}
+        for name in sorted(self.rows.keys() & self.touched.keys()):
+            raise refuse_dense(self.recipe.function, name)
+        self.tables.update(self.rows)
+        for name, p in parameters.items():
+            p.grad = self.touched[name].data if name in self.touched else self.rows.get(name)
+        for name in {name for shard in shards for name in shard["buffers"]}:
+            self.take_buffer(name, shards)
+
+    def take_buffer(self, name: str, shards: list[ShardExtra]) -> None:
+        """Gives a buffer the value of the lowest shard, or a running statistic the mean of all."""
+        buffer = self.tensors[name].detach()
+
+        def read(shard: ShardExtra) -> torch.Tensor:
+            text = shard["buffers"].get(name)
+            if text is None:
+                return buffer.to(CPU)
+            data = bytearray(base64.b64decode(text))
+            return torch.frombuffer(data, dtype=buffer.dtype).view(buffer.shape)
+
+        if name in self.recipe.running:
+            total: Any = sum(read(shard).double() * shard["examples"] for shard in shards)
+            buffer.copy_(total / sum(shard["examples"] for shard in shards))
+        else:
+            buffer.copy_(read(shards[0]))
+
+    def apply_gradient(self) -> float | None:
+        rate = self.parts.read_rate()
+        made_dense = set() if self.recipe.rows else self.sparse_layers
+        with explain_dense(self.function, made_dense):
+            if self.functions.has("update"):
+                with self.accumulation.watch_update():
+                    self.recipe.call_function("update", self.parts.returned)
+            else:
+                self.parts.step(self.functions.step, self.functions.steps_per_epoch)
+        # The next shard overwrites the gradient, of which the optimizer may have kept a view.
+        vector = self.recipe.gradient.vector
+        begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes
+        self.parts.copy_views(lambda address: begin <= address < end)
+        # A scheduler has set the rate of the next step by now.
+        return rate if self.parts.has_scheduler else self.parts.read_rate()
+
+    def check_update(self, function: str) -> None:
+        unknown = (name for name in self.changed if id(self.tensors[name]) not in self.finite)
+        floats = [name for name in unknown if self.tensors[name].is_floating_point()]
+        sums = [self.tensors[name].detach().sum(dtype=torch.float32) for name in floats]
+        finite = torch.stack(sums).isfinite().tolist() if sums else []
+        for name in (name for name, is_finite in zip(floats, finite, strict=True) if not is_finite):
+            t = self.tensors[name]
+            if t.isnan().any() or (name in self.summed and t.isinf().any()):
+                raise self.refuse_value(function, name)
+        summed = (self.tensors[name] for name in (*self.touched, *self.rows))
+        if function == "update" and self.accumulation.is_left(
+            summed, self.touched.keys() & self.changed
+        ):
+            self.notes.append(f"{find_function(self.file, function)}: {self.accumulation.NOTE}")
+        known = self.parts.list_known()
+        for name in self.touched.keys() - self.changed if known is not None else ():
+            if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():
+                raise refuse_unknown(name)
+
+    def undo_modes(self) -> None:
+        apply_settings(self.network, self.settings)
+
+    def survey_program(self) -> Survey:
+        stored, caches = list_tensors(self.network)
+        layers = dict(self.network.named_modules(prefix="model"))
+        survey = self.begin_survey([*stored.values(), *layers.values(), *self.parts.parts.values()])
+        survey.add_all("model.", caches)
+        for name, layer in layers.items():
+            own = vars(layer).keys() - OF_MODULE
+            if own and not has_extra_state(layer):
+                survey.add_all(name + ".", {key: vars(layer)[key] for key in own})
+        return survey
+
+    def survey_optimizer(self) -> Survey:
+        known = [*self.tensors.values(), *self.network.modules(), *self.parts.parts.values()]
+        survey = Survey(self.file, known)
+        survey.add_all("", self.parts.list_attributes())
+        return survey

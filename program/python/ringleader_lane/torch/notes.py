@@ -1,0 +1,143 @@
+"""Finds what a PyTorch program does in a plain loop, and a job drops."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator
+from types import ModuleType
+from typing import Any
+
+import numpy
+import torch
+from torch.optim.optimizer import register_optimizer_step_pre_hook
+
+from ..checks.hidden import Survey
+from .tensors import list_tensors
+
+
+class ArrayFinder(Survey):
+    """Finds the tensors and arrays that the layers and the globals of a program hold, by path."""
+
+    def __init__(self, module: ModuleType, network: torch.nn.Module) -> None:
+        layers = dict(network.named_modules(prefix="model"))
+        super().__init__(module.__file__ or "", layers.values())
+        self.arrays: dict[str, Any] = {}
+        for name, layer in layers.items():
+            # spectral_norm computes its weight anew before each call.
+            computed = (getattr(hook, "name", "") for hook in layer._forward_pre_hooks.values())
+            skipped = {"_parameters", "_buffers", *computed}
+            own = {k: v for k, v in vars(layer).items() if k not in skipped}
+            self.add_all(f"{name}.", {**layer._parameters, **layer._buffers, **own})
+        self.add_all("", vars(module))
+
+    def add(self, path: str, value: Any, depth: int) -> None:
+        if isinstance(value, (torch.Tensor, numpy.ndarray)):
+            self.arrays[path] = value
+        elif isinstance(value, torch.nn.Module) and id(value) not in self.seen:
+            self.seen.add(id(value))
+            self.arrays.update(value.named_parameters(path))
+            self.arrays.update(value.named_buffers(path))
+        else:
+            super().add(path, value, depth)
+
+
+def find_range(array: Any) -> tuple[int, int]:
+    """Returns the first address of an array's memory, and the one after its last."""
+    if isinstance(array, numpy.ndarray):
+        first, strides, size = array.ctypes.data, array.strides, array.itemsize
+    elif type(array) in (torch.Tensor, torch.nn.Parameter) and array.layout == torch.strided:
+        first, size = array.data_ptr(), array.element_size()
+        strides = tuple(size * stride for stride in array.stride())
+    else:
+        return 0, 0
+    if 0 in array.shape:
+        return 0, 0
+    return first, first + size + sum((n - 1) * s for n, s in zip(array.shape, strides, strict=True))
+
+
+def note_views(
+    module: ModuleType, network: torch.nn.Module, has_update: bool
+) -> Iterator[tuple[str, str]]:
+    """Names views of the model's tensors. A job moves the tensors to shared memory, and no view.
+
+    A function update may also write to the tensors that are not trained.
+    """
+    stored = list_tensors(network)[0]
+    ranges = [(*find_range(t), name) for name, t in stored.items()]
+    named: set[int] = set()
+    for path, array in ArrayFinder(module, network).arrays.items():
+        begin, end = find_range(array)
+        is_held = has_update and path.startswith("model.")
+        overlapping = (
+            n
+            for a, b, n in ranges
+            if a < end and begin < b and (is_held or stored[n].requires_grad)
+        )
+        for name in (n for n in overlapping if stored[n] is not array and id(array) not in named):
+            named.update((id(array), id(stored[name])))
+            yield (
+                "model",
+                (
+                    f"{path} shares its memory with {name}, and the job separates them, so one keeps its "
+                    "first values; want the view made in loss, or one Parameter in both places"
+                ),
+            )
+
+
+def list_leaves(total: torch.Tensor) -> Iterator[torch.Tensor]:
+    """Yields the tensors to which a backward pass gives a gradient."""
+    pending: list[Any] = [total.grad_fn]
+    seen = {None}
+    while pending:
+        if (node := pending.pop()) not in seen:
+            seen.add(node)
+            if hasattr(node, "variable"):
+                yield node.variable
+            pending += (other for other, _ in node.next_functions)
+
+
+def note_outsiders(
+    module: ModuleType, network: torch.nn.Module, total: torch.Tensor
+) -> Iterator[tuple[str, str]]:
+    """Names a parameter that gets a gradient and is not in the model."""
+    own = set(map(id, network.parameters()))
+    paths = {id(array): path for path, array in ArrayFinder(module, network).arrays.items()}
+    names = [
+        paths.get(id(t), f"a parameter of the shape {list(t.shape)}")
+        for t in list_leaves(total)
+        if id(t) not in own and (isinstance(t, torch.nn.Parameter) or id(t) in paths)
+    ]
+    more = f" and {len(names) - 1} more" if names[1:] else ""
+    for name in sorted(names)[:1]:
+        yield (
+            "loss",
+            (
+                f"loss gives a gradient to {name}{more}, which is not trained, since it is no parameter "
+                "of the model; want it in the model, or requires_grad_(False)"
+            ),
+        )
+
+
+class Accumulation:
+    """Finds an update that leaves the gradient alone, for the next one to be added to it."""
+
+    NOTE = (
+        "update leaves a gradient unused, and the job drops it: gradients do not add up over "
+        "steps; to accumulate, step the optimizer in each update, and raise what.shards"
+    )
+
+    def __init__(self) -> None:
+        self.has_stepped = False
+
+    @contextlib.contextmanager
+    def watch_update(self) -> Iterator[None]:
+        self.has_stepped = False
+        with register_optimizer_step_pre_hook(lambda *_: setattr(self, "has_stepped", True)):
+            yield
+
+    def is_left(self, parameters: Iterable[torch.Tensor], changed: set[str]) -> bool:
+        """changed are those of the parameters that the update has written to."""
+        if self.has_stepped or changed:
+            return False
+        gradients = (p.grad for p in parameters if p.grad is not None)
+        return any((g.coalesce().values() if g.is_sparse else g).any() for g in gradients)

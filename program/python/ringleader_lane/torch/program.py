@@ -1,0 +1,170 @@
+"""Programs with a torch.nn.Module that the worker's optimizer updates."""
+
+from __future__ import annotations
+
+import mmap
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from ..checks.fingerprint import checksum
+from ..runtime.errors import advise_step
+from ..runtime.functions import Functions, Loss
+from ..runtime.memory import drop_writes, release_memory
+from ..runtime.messages import BindRequest, ShardExtra, ShardRequest
+from ..step.spans import Spans
+from .model import TorchModel
+from .tensors import CPU, cut_vector, wrap_memory
+from .watch import Watch
+
+
+class TorchProgram(TorchModel):
+    """On a CPU the module's parameters are views into the worker's vector, and so are their
+    gradients. On a GPU the module keeps its tensors, which are aligned and have its memory format.
+    """
+
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        super().__init__(functions, config, device)
+        self.statistics: list[str] = []  # names of the buffers that are part of the state
+        self.aliases = super().list_aliases()
+        self.first = {name: t for name, t in self.first.items() if name not in self.parameters}
+
+    def list_aliases(self) -> dict[str, str]:
+        return self.aliases
+
+    def forget_parameters(self) -> None:
+        """Releases the first values. On a CPU, bind needs none."""
+        for p in self.parameters.values() if self.device == CPU else ():
+            p.data = torch.empty(0)
+        release_memory()
+
+    def first_values(self) -> dict[str, Any]:
+        """Returns the parameters with which the training begins."""
+        return {name: p.detach().cpu().numpy() for name, p in self.parameters.items()}
+
+    def find_statistics(self, call: Callable[[], Any]) -> dict[str, Any]:
+        """Returns the first values of the running statistics, or none if all of them are frozen.
+
+        call computes a loss. Only that shows frozen layers, since loss may call eval().
+        """
+        first = {
+            name: buffer.clone()
+            for prefix, layer in self.network.named_modules()
+            if getattr(layer, "track_running_stats", False)
+            for name, buffer in layer.named_buffers(prefix, recurse=False)
+        }
+        if first:
+            self.move_network()
+            call()
+        if all(torch.equal(v, self.network.get_buffer(name).cpu()) for name, v in first.items()):
+            return {}
+        self.statistics = list(first)
+        return {name: value.float().numpy() for name, value in first.items()}
+
+    def constants(self) -> dict[str, Any]:
+        """Returns what is not trained, and has to stay as it is: frozen parameters and buffers."""
+        frozen = {n: p for n, p in self.network.named_parameters() if not p.requires_grad}
+        buffers = {n: b for n, b in self.network.named_buffers() if n not in self.statistics}
+        return {**frozen, **buffers}
+
+    def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
+        """Takes the memory with the parameters, and the memory to which gradients are added."""
+        self.move_network()
+        shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
+        self.statistics = [name for name in shapes if name not in self.parameters]
+        self.memory, self.careful = parameters, request["careful"]
+        self.state = cut_vector(wrap_memory(parameters), shapes)
+        if self.device == CPU:
+            for name, p in self.parameters.items():
+                p.data = self.state[name]
+            release_memory()
+        self.load_parameters()
+        self.load_statistics()
+        if gradient is None:
+            return
+        self.gradient = wrap_memory(gradient)
+        self.shared = cut_vector(self.gradient, shapes)
+        for name, p in self.parameters.items():
+            on_cpu = self.device == CPU
+            p.grad = self.gradients[name] = self.shared[name] if on_cpu else torch.zeros_like(p)
+        self.frozen = {n: p for n, p in self.network.named_parameters() if n not in self.parameters}
+        self.watch = Watch(self.network, self.device)
+        if self.device == CPU and not self.careful:
+            self.watch.protect(self.watch.held.keys() - self.statistics, read_only=self.parameters)
+        self.watch.renew()
+
+    def load_parameters(self) -> None:
+        """Reads what the worker has written since."""
+        if self.device != CPU:
+            for name, p in self.parameters.items():
+                p.data.copy_(self.state[name])
+        elif self.careful:
+            drop_writes(self.memory)
+
+    def load_statistics(self) -> None:
+        """Gives the layers copies of the statistics: all shards of a step begin with the same."""
+        for name in self.statistics:
+            self.network.get_buffer(name).copy_(self.state[name])
+
+    def begin_shard(self, request: ShardRequest) -> None:
+        """Prepares parameters and gradient.
+
+        load: the worker has changed the parameters. clear: the gradient in its memory is not 0.
+        """
+        if request["load"] and (self.careful or self.device != CPU):
+            self.load_parameters()
+            self.watch.renew()
+        self.load_statistics()
+        if self.device != CPU:
+            torch._foreach_zero_(list(self.gradients.values()))
+        elif request["clear"]:
+            self.gradient.zero_()
+
+    def abandon_shard(self) -> None:
+        """Does nothing: each shard loads the statistics."""
+
+    def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
+        """Lets add_gradient tell which spans of the gradient are complete."""
+        if self.device == CPU:
+            self.spans = Spans(self.parameters, sizes, tell)
+
+    def add_gradient(
+        self, loss: Loss, _: None, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
+        """Adds the gradient to the worker's memory. again calls loss with the same examples."""
+        self.run_backward(loss.total, early)
+        self.check_tensors(again)
+        if self.device != CPU:
+            for name, gradient in self.gradients.items():
+                self.shared[name].copy_(gradient)
+        for name in self.statistics:
+            self.shared[name].copy_(self.network.get_buffer(name))
+        return {}
+
+    def check_tensors(self, again: Callable[[], Any]) -> None:
+        """Refuses what loss has done to the model, and the state would not have."""
+        for name, t in self.frozen.items():
+            if t.requires_grad and t.grad is not None:
+                t.requires_grad_(False)
+                text = (
+                    f"loss computes a gradient for {name}, which model returns frozen, so it would "
+                    "never be trained; thaw it in a function update, with what.optimizer.name program"
+                )
+                raise self.refuse_change(text, name, again)
+        for name in self.watch.find_changes():
+            if name in self.statistics:
+                continue
+            self.load_parameters()
+            if name in self.parameters:
+                text = f"loss changes parameters, first {name}; only the optimizer may do so"
+            else:
+                text = (
+                    f"loss changes {name}, which the state of this job does not have, so the result "
+                    f"would depend on the order of the shards; {advise_step('loss')}"
+                )
+            text += "; with what.optimizer.name program, the state has all tensors of the model"
+            raise self.refuse_change(text, name, again)
+
+    def checksum_gradient(self) -> int:
+        return checksum(self.gradient)

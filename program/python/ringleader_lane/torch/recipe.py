@@ -1,0 +1,281 @@
+"""The lanes of a PyTorch program that has its own optimizer."""
+
+from __future__ import annotations
+
+import base64
+import mmap
+from collections.abc import Callable
+from contextlib import nullcontext
+from typing import Any
+
+import torch
+
+from ..runtime.errors import Refused
+from ..runtime.functions import Functions, Loss
+from ..runtime.memory import drop_writes, release_memory
+from ..runtime.messages import Settings, ShardExtra, ShardRequest
+from ..state.keeper import State
+from ..step.spans import Spans
+from .gradient import TorchGradient
+from .model import TorchModel
+from .rows import Rows, list_declared
+from .settings import apply_settings, read_extra
+from .tensors import (
+    CPU,
+    Tensors,
+    can_store,
+    dense_strides,
+    hash_tensors,
+    list_tensors,
+    load_tensors,
+    replace_tensor,
+    store_tensor,
+    wrap_memory,
+)
+from .watch import Watch
+
+SLOT_ALIGNMENT = 64  # bytes, as PyTorch allocates: the bits of a product may depend on it
+
+
+class TorchRecipe(TorchModel):
+    """On a CPU, the process that updates publishes the model in memory that has a slot for each
+    tensor, and the lanes read it there. The slot of a large tensor that has its first value stays
+    empty. On a GPU, one process updates and computes all shards, and there are no slots.
+    """
+
+    keeps_modes = True
+
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        super().__init__(functions, config, device)
+        import torch._dynamo  # noqa: F401  each optimizer imports it, which takes seconds
+
+        self.config = config
+        for name, t in self.first.items():
+            if not can_store(t):
+                raise Refused(
+                    f"model has {name} as {t.dtype} and {t.layout}, which a checkpoint cannot "
+                    "store; want a dense tensor, or a buffer with persistent=False",
+                    "model",
+                )
+        self.running = {
+            name
+            for prefix, layer in self.network.named_modules()
+            if getattr(layer, "track_running_stats", False)
+            for name, buffer in layer.named_buffers(prefix, recurse=False)
+            if buffer.is_floating_point()
+        }
+        self.slots: Tensors = {}
+        self.careful = False
+        self.settings: Settings = {}
+        self.gradient = TorchGradient(self.device)
+        self.watch: Watch | None = None  # None: the next shard prepares the model
+        self.hooks: tuple[list[int], Callable[[int], None]] | None = None  # for Spans
+        self.pristine: Tensors = {}  # the values of the buffers at the beginning of the step
+        self.rows: Rows | None = None  # None: the job makes sparse gradients dense
+        self.declared: set[str] = set()  # the tables that the model's layers name
+        self.first_step: int | None = None  # that this process has computed
+        self.is_sparing = False  # the watch does not read the tables
+
+    def keep_sparse(self) -> None:
+        """Follows what.program.sparse."""
+        self.rows, self.declared = Rows(), list_declared(self.network)
+
+    def list_trained_tables(self) -> list[str]:
+        """Returns the declared tables that have first values which only step 0 needs."""
+        return [name for name in self.parameters if name in self.declared]
+
+    def release_first(self) -> None:
+        """Gives up the first values of tables. Memory that is never written costs nothing."""
+        for name in self.list_trained_tables():
+            self.first[name] = torch.empty_like(self.first[name])
+        release_memory()
+
+    def forget_parameters(self) -> None:
+        """Is release_first for the process that has opened the program."""
+        self.release_first()
+        for name in self.list_trained_tables():
+            replace_tensor(self.network, name, self.first[name])
+        release_memory()
+
+    def first_values(self) -> dict[str, Any]:
+        return {name: store_tensor(t).read() for name, t in self.first.items()}
+
+    def constants(self) -> dict[str, Any]:
+        return list_tensors(self.network)[1]
+
+    def place_slots(self) -> tuple[dict[str, int], int]:
+        """Returns the offset of each slot and the size of the memory, in bytes."""
+        offsets, at = {}, 0
+        for name, t in self.first.items():
+            offsets[name] = at
+            at += t.nbytes + -t.nbytes % SLOT_ALIGNMENT
+        return offsets, at
+
+    def map_slots(self, memory: mmap.mmap) -> None:
+        self.memory, data = memory, wrap_memory(memory, torch.uint8)
+        for name, at in self.place_slots()[0].items():
+            t = self.first[name]
+            slot = data[at : at + t.nbytes].view(t.dtype)
+            self.slots[name] = slot.as_strided(t.shape, dense_strides(t)).data
+
+    def load_model(self, state: State) -> None:
+        """Takes the model of a state, for evaluate and export."""
+        self.move_network()
+        load_tensors(self.network, state.tensors)
+        if state.tree:
+            apply_settings(self.network, state.tree["settings"])
+
+    def bind_lane(self, memory: mmap.mmap, careful: bool) -> None:
+        self.map_slots(memory)
+        self.careful = careful
+
+    def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
+        self.hooks = sizes, tell
+
+    def follow_settings(self, settings: Settings) -> None:
+        self.settings, self.watch = settings, None
+
+    def list_written(self) -> set[str]:
+        """Returns the buffers that a shard may write in place."""
+        return {name for name, _ in self.network.named_buffers()} & self.first.keys()
+
+    def prepare_model(self) -> Watch:
+        """Makes the model that of the settings, and begins to watch it."""
+        stored = set(self.settings["stored"])
+        buffers = self.list_written()
+        if self.slots:
+            apply_settings(self.network, self.settings)
+            for name, first in self.first.items():
+                value = self.slots[name] if name in stored else first
+                replace_tensor(
+                    self.network, name, value.clone() if name in buffers & stored else value
+                )
+            self.release_first()
+        tensors = list_tensors(self.network)[0]
+        self.pristine, self.is_sparing = {}, False
+        for name in buffers:
+            if self.slots and name in stored:
+                self.pristine[name] = self.slots[name]
+            elif self.device != CPU and name not in stored:
+                self.pristine[name] = self.first[name]
+            elif self.careful or not self.slots:
+                self.pristine[name] = tensors[name].detach().clone()
+        self.parameters = {name: tensors[name] for name in self.settings["summed"]}
+        self.flags = {n: (t, t.requires_grad) for n, t in tensors.items() if n not in buffers}
+        watch = Watch(self.network, self.device)
+        if self.slots and not self.careful:
+            watch.protect(watch.held.keys() - stored, read_only=stored - buffers)
+        if self.hooks and not self.spans:
+            for p in self.parameters.values():
+                p.requires_grad_(True)  # for its hook
+            self.spans = Spans(self.parameters, *self.hooks)
+            apply_settings(self.network, self.settings)
+        return watch
+
+    def begin_shard(self, request: ShardRequest) -> None:
+        """Prepares the model and the gradient; see TorchProgram.begin_shard."""
+        is_new, self.lowest = self.watch is None, request["lowest"]
+        if self.watch is None:
+            self.watch = self.prepare_model()
+        elif request["load"] and self.slots:
+            if self.careful:
+                drop_writes(self.memory)
+            self.restore_buffers(self.pristine.keys() & self.settings["stored"])
+        if self.spare_tables(request["step"]) or is_new or (request["load"] and self.slots):
+            self.watch.renew()
+        self.gradients = self.gradient.cut(self.parameters, self.settings.get("tables", ()))
+        if request["clear"] or self.device != CPU:
+            self.gradient.vector.zero_()
+        for name, p in self.parameters.items():
+            p.grad = self.gradients.get(name)
+
+    def spare_tables(self, step: int) -> bool:
+        """Stops the watch from hashing the tables after the first step of this process.
+
+        A write then ends a lane, and the next process finds it in its first step. A GPU has no such
+        protection, so there only writes that PyTorch counts are found. Returns whether it acted.
+        """
+        assert self.watch is not None
+        self.first_step = step if self.first_step is None else self.first_step
+        tables = set(self.settings.get("tables", ())) - self.watch.edges.keys()
+        if step == self.first_step or self.is_sparing or not tables:
+            return False
+        if self.slots:
+            self.watch.protect(tables, read_only=())
+        else:
+            self.watch.counted = tables
+        self.is_sparing = True
+        return True
+
+    def restore_buffers(self, names: Any) -> None:
+        assert self.watch is not None
+        for name in names:
+            self.watch.held[name].copy_(self.pristine[name])
+
+    def propagate(self, loss: Loss, _: Any, early: bool, /) -> None:
+        self.run_backward(loss.total, early)
+
+    def add_gradient(
+        self, loss: Loss, graph: Any, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
+        """Adds the gradient. Returns which parameters have one, and the buffers' new values."""
+        versions = [g._version for g in self.gradients.values()]
+        summed = {name: self.parameters[name] for name in self.gradients}
+        with self.rows.watch(summed) if self.rows else nullcontext():
+            self.propagate(loss, graph, early)
+        touched = (
+            g._version != v and not (self.rows and name in self.rows.aside)
+            for (name, g), v in zip(self.gradients.items(), versions, strict=True)
+        )
+        flags = "".join("1" if t else "0" for t in touched)
+        return {"touched": flags, "buffers": self.take_changes(again)}
+
+    def take_changes(self, again: Callable[[], Any]) -> dict[str, str]:
+        """Returns the buffers' new values and undoes them. Refuses other changes of the model."""
+        function, buffers = self.function, {}
+        for name, (p, flag) in self.flags.items():
+            if p.requires_grad != flag or (p.grad is not None and name not in self.parameters):
+                p.requires_grad_(flag)
+                text = f"{function} changes requires_grad of {name}; want that in update, or undone"
+                raise self.refuse_change(f"{text} before {function} returns", name, again)
+        if self.settings["extra"]["dict"] and read_extra(self.network) != self.settings["extra"]:
+            raise Refused(
+                f"{function} changes get_extra_state() of a layer; want that in update", function
+            )
+        assert self.watch is not None
+        for name, now in self.watch.find_changes().items():
+            held = self.watch.held.get(name)
+            if now is None or held is None or not is_like(now, held) or name not in self.pristine:
+                raise self.refuse_change(self.explain_change(name), name, again)
+            if self.lowest or name in self.running:
+                buffers[name] = base64.b64encode(store_tensor(now).read()).decode()
+            self.restore_buffers([name])
+            replace_tensor(self.network, name, held)
+        return buffers
+
+    def take_attached(self) -> list[bytes]:
+        """Returns what the last shard gives the worker beside its dense gradient."""
+        if self.rows is None:
+            return []
+        tables = {n: p for n, p in self.parameters.items() if n not in self.gradients}
+        return [self.rows.pack(tables, self.function)]
+
+    def explain_change(self, name: str) -> str:
+        if name in self.flags and isinstance(self.flags[name][0], torch.nn.Parameter):
+            return f"{self.function} changes parameters, first {name}; only update may do so"
+        return (
+            f"{self.function} changes {name} in a way that the state cannot follow; "
+            "want a buffer that state_dict has, with the same shape and type in each step"
+        )
+
+    def abandon_shard(self) -> None:
+        """Undoes what a loss that has failed has done to the buffers."""
+        if self.watch is not None:
+            self.restore_buffers(self.pristine)
+
+    def checksum_gradient(self) -> int:
+        return hash_tensors([self.gradient.vector], self.device)[0]
+
+
+def is_like(a: torch.Tensor, b: torch.Tensor) -> bool:
+    return bool(a.shape == b.shape and a.dtype == b.dtype)
