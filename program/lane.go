@@ -68,9 +68,9 @@ type shardRequest struct {
 	Want     *uint32 `json:"want"`     // the checksum of another process; nil: none
 
 	// for a program with its own optimizer
-	Lowest   bool            `json:"lowest"`   // no lower shard has examples in this step
-	Settings json.RawMessage `json:"settings"` // of the keeper; nil: as before
-	Summed   bool            `json:"summed"`   // the process adds the gradient to its own sum
+	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, as those of rank 0 do
+	Settings    json.RawMessage `json:"settings"`     // of the keeper; nil: as before
+	Summed      bool            `json:"summed"`       // the process adds the gradient to its own sum
 
 	// for a program with encode and joint_loss
 	Joint       bool `json:"joint"` // the gradient is that of the joint loss
@@ -94,8 +94,8 @@ func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indi
 // askForShard is newShardRequest for a shard of the training.
 func (p *Program) askForShard(step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	request := newShardRequest(&p.options.What, step, s, indices)
-	request.Lowest, request.Position = p.sampler.isLowest(step, s), p.findPosition(s)
-	request.Repeated = request.Lowest && p.isChecked(step)
+	request.OwnsBuffers, request.Position = p.sampler.isLowest(step, s), p.findPosition(s)
+	request.Repeated = request.OwnsBuffers && p.isChecked(step)
 	return request
 }
 
@@ -184,7 +184,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 	ended := l.process
 	l.process, err = nil, ended.endAfter(ctx, err)
 	if ended.signal == syscall.SIGSEGV {
-		l.program.careful.Store(true)
+		l.program.hashInsteadOfMprotect.Store(true)
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 func (l *Lane) bindProcess(ctx context.Context) error {
 	p := l.program
 	// evaluate and export may write to the model.
-	bind := map[string]any{"op": "bind", "careful": l.grad == nil || p.careful.Load(), "extras": p.Extras, "spans": nil}
+	bind := map[string]any{"op": "bind", "hash_instead_of_mprotect": l.grad == nil || p.hashInsteadOfMprotect.Load(), "extras": p.Extras, "spans": nil}
 	files := []*os.File{l.params}
 	switch {
 	case l.params == nil:

@@ -138,8 +138,8 @@ type Program struct {
 	constants checkpoints.ConstantSource
 	small     atomic.Pointer[[]checkpoints.RawTensor] // the constants that each checkpoint has
 	// A lane has written to protected memory, so new ones compare the model after each shard.
-	careful atomic.Bool
-	printed atomic.Pointer[output] // of opener, whose lock may be held for long
+	hashInsteadOfMprotect atomic.Bool
+	printed               atomic.Pointer[output] // of opener, whose lock may be held for long
 
 	mu          sync.Mutex // of first and the fields below
 	opener      *process

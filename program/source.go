@@ -177,15 +177,15 @@ func (s *Source) Close() {
 type gradients struct {
 	source *Source
 	*Lane
-	isLate bool // it has computed a step after the first
+	releasedInitialWeights bool
 }
 
 // Gradient implements training.Gradients.
 func (g *gradients) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
 ) (training.Result, error) {
-	if step > 0 && !g.isLate {
-		g.isLate = true
+	if step > 0 && !g.releasedInitialWeights {
+		g.releasedInitialWeights = true
 		g.program.forgetFirst()
 	}
 	known := 0 // spans; a process that died may have completed some

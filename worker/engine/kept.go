@@ -96,7 +96,7 @@ func (e *Engine) hashTables() (hash uint64) {
 	return hash
 }
 
-// largeDump is the number of parameters from which on a dump is worth a collection of garbage.
+// largeDump is a number of parameters. Above it, the engine forces a GC after copying the state.
 // Without one, the heap would grow to twice the dump's size.
 const largeDump = 1 << 24
 

@@ -32,7 +32,7 @@ type lane struct {
 	added     int        // buckets of the present shard that are in the lane's sum
 	counted   int        // those of them whose counts have been read
 	cleared   int        // buckets of the lane's sum that this pass has begun
-	wiped     []bool     // by place in buckets: grad is 0 there since its shard was added
+	zeroed    []bool     // zeroed[i]: bucket i of grad was cleared during accumulation
 	hasMean   bool       // grad is the mean gradient of the pass: see checkTotals
 	refused   refusals   // of the present shard, among the counted buckets
 }
@@ -42,7 +42,7 @@ type refusals struct{ nan, large int64 }
 
 // reserve gives the lane what it needs to compute shards. After an error the lane may try again.
 func (l *lane) reserve(e *Engine) (err error) {
-	l.wiped = make([]bool, len(e.sum.buckets))
+	l.zeroed = make([]bool, len(e.sum.buckets))
 	if err = e.sum.reserveLane(l); err == nil {
 		l.grad, err = e.allocVector()
 	}

@@ -59,15 +59,15 @@ func (s *gradientSum) beginPass(working int) {
 		clear(s.counted[l.index])
 		s.engine.exponents.dropOutliers(l)
 		l.added, l.counted, l.cleared, l.hasMean = 0, 0, 0, false
-		clear(l.wiped)
+		clear(l.zeroed)
 	}
 }
 
 // beginShard sets the lane's gradient and counts to 0.
 func (s *gradientSum) beginShard(l *lane) {
-	if slices.Contains(l.wiped, true) {
+	if slices.Contains(l.zeroed, true) {
 		for i, b := range s.buckets {
-			if !l.wiped[i] {
+			if !l.zeroed[i] {
 				device.Zero(l.ops, l.grad.Slice(b.lo, b.hi))
 			}
 		}
@@ -76,7 +76,7 @@ func (s *gradientSum) beginShard(l *lane) {
 	}
 	device.Zero(l.ops, l.counts)
 	l.added, l.counted, l.refused = 0, 0, refusals{}
-	clear(l.wiped)
+	clear(l.zeroed)
 }
 
 func (s *gradientSum) spans() int { return len(s.completeAfter) - 1 }
@@ -121,7 +121,7 @@ func (s *gradientSum) addBucket(l *lane, i int, wipe bool) {
 			device.Zero(l.ops, l.grad.Slice(lo, hi))
 		}
 	}
-	if l.wiped[i] = wipe; first {
+	if l.zeroed[i] = wipe; first {
 		l.cleared = i + 1
 	}
 }

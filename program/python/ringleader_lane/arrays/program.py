@@ -147,13 +147,13 @@ class ArrayProgram:
 
     def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
         """Takes the memory with the parameters, and the memory to which gradients are added."""
-        self.memory, self.careful = parameters, request["careful"]
+        self.memory, self.hash_instead_of_mprotect = parameters, request["hash_instead_of_mprotect"]
         self.parameters = self.fill_form(cut(parameters, self.shapes, writable=False))
         self.gradients = {} if gradient is None else cut(gradient, self.shapes)
 
     def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the gradient. clear: it is not 0."""
-        if request["load"] and self.careful:
+        if request["load"] and self.hash_instead_of_mprotect:
             drop_writes(self.memory)
         if request["clear"]:
             for view in self.gradients.values():

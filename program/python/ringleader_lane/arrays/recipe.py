@@ -32,7 +32,7 @@ class ArrayRecipe(ArrayProgram):
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         super().__init__(functions, config, device)
         self.gradient = ArrayGradient(self.on_gpu)
-        self.careful = False
+        self.hash_instead_of_mprotect = False
         if functions.has("update"):
             text = (
                 "the job does not call update; the object that optimizer returns makes the update"
@@ -62,7 +62,7 @@ class ArrayRecipe(ArrayProgram):
         arrays = self.read_parameters(self.first_values(), state)
         self.parameters = self.fill_form(arrays)
 
-    def bind_lane(self, memory: mmap.mmap, careful: bool) -> None:
+    def bind_lane(self, memory: mmap.mmap, hash_instead_of_mprotect: bool) -> None:
         self.first_values()
         self.parameters = self.fill_form(cut(memory, self.shapes, self.sizes, writable=False))
 

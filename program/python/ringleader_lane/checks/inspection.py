@@ -103,7 +103,7 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
     }
     gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
     private = mmap.mmap(file, 0, access=mmap.ACCESS_COPY)
-    network.bind({"tensors": tensors, "careful": True}, private, gradient)
+    network.bind({"tensors": tensors, "hash_instead_of_mprotect": True}, private, gradient)
     return answer, memoryview(gradient)
 
 

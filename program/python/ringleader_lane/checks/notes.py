@@ -87,7 +87,7 @@ def list_racing_buffers(program: Program, shards: list[ShardRequest]) -> list[st
         return []
     written = []
     for shard in shards:
-        answer = program.add_gradient({**shard, "lowest": True}, program.load_batch(shard))
+        answer = program.add_gradient({**shard, "owns_buffers": True}, program.load_batch(shard))
         written.append(json.loads(answer["extra"])["buffers"])
     averaged = getattr(program.network, "running", ())
     names = sorted({*written[0], *written[1]}.difference(averaged))

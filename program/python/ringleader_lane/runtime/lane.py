@@ -80,9 +80,9 @@ class Lane:
         program = self.program
         program.begin_call(0, program.seed)
         program.has_extras = request["extras"]
-        memory = map_parameters(parameters, request["careful"])
+        memory = map_parameters(parameters, request["hash_instead_of_mprotect"])
         if program.has_recipe:
-            self.recipe.bind_lane(memory, request["careful"])
+            self.recipe.bind_lane(memory, request["hash_instead_of_mprotect"])
         else:
             if self.plain.function == "gradient":
                 program.first_values()  # init may set globals

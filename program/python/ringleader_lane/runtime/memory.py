@@ -41,17 +41,19 @@ def protect_memory(address: int, size: int) -> list[memoryview]:
     return [memory[:first], memory[first + inner :]]
 
 
-def map_parameters(file: int, careful: bool) -> mmap.mmap:
+def map_parameters(file: int, hash_instead_of_mprotect: bool) -> mmap.mmap:
     """Maps parameters that another process writes, and closes the file.
 
-    A write ends this process. If it is careful, a write goes to a private page instead.
+    A write ends this process. With hash_instead_of_mprotect, it goes to a private page.
     """
     with open(file, "rb"):
-        return mmap.mmap(file, 0, access=mmap.ACCESS_COPY if careful else mmap.ACCESS_READ)
+        return mmap.mmap(
+            file, 0, access=mmap.ACCESS_COPY if hash_instead_of_mprotect else mmap.ACCESS_READ
+        )
 
 
 def drop_writes(memory: mmap.mmap) -> None:
-    """Makes the private pages of a careful process show the parameters again."""
+    """Makes the private pages of map_parameters show the parameters again."""
     memory.madvise(mmap.MADV_DONTNEED)
 
 

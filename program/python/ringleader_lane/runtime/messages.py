@@ -113,7 +113,7 @@ class Tensor(_TensorOptions):
 
 
 class BindRequest(TypedDict, total=False):
-    careful: bool  # writes to the parameters go to private pages
+    hash_instead_of_mprotect: bool  # writes to the parameters go to private pages
     extras: bool  # the worker takes extras from shards
     spans: list[int] | None  # see spans.Spans
     tensors: list[Tensor]  # only with a built-in optimizer
@@ -136,7 +136,7 @@ class ShardRequest(TypedDict):
     early: bool
     repeated: bool
     want: int | None
-    lowest: bool
+    owns_buffers: bool
     settings: Settings | None
     summed: bool
     joint: bool

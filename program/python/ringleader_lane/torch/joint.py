@@ -141,7 +141,7 @@ class TorchJoint(TorchRecipe):
         extra = super().add_gradient(loss, graph, early, again)
         written = {name: store_tensor(t) for name, t in self.find_written(graph.buffers).items()}
         if isinstance(graph, Graph):
-            for name in (name for name in written if self.lowest or name in self.running):
+            for name in (name for name in written if self.owns_buffers or name in self.running):
                 extra["buffers"][name] = base64.b64encode(written[name].read()).decode()
             self.attached = []
             return {**extra, "checksum": checksum(graph.packed)}

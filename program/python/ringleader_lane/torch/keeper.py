@@ -71,9 +71,9 @@ class TorchKeeper(Keeper):
         self.rows: Tensors = {}  # the gradients of the tables, for the next update
         self.sparse_layers = list_declared(self.network)
         self.stored = (self.tensors.keys() - self.constants.keys()) | self.tables
-        self.at_home: set[str] = set()  # the tensors that lie in their slots
+        self.in_slots: set[str] = set()  # the tensors that lie in their slots
         self.hashes = self.hash_tensors(self.tensors)
-        self.move_home()
+        self.move_to_shared_memory()
         if not state.tree:
             load_tensors(self.network, state.tensors, more_rows=True)
         returned = self.functions.call("optimizer", self.network, recipe.config)
@@ -90,7 +90,7 @@ class TorchKeeper(Keeper):
         self.stored, self.summed = set(settings["stored"]), set(settings["summed"])
         self.stored |= self.tables
         self.tables.update(settings.get("tables", ()))  # a fork finds its own
-        self.move_home()
+        self.move_to_shared_memory()
         load_tensors(self.network, state.tensors)
         apply_settings(self.network, settings)
 
@@ -145,13 +145,13 @@ class TorchKeeper(Keeper):
     def read_hashes(self) -> dict[str, int]:
         return self.hash_tensors(self.list_published())
 
-    def move_home(self) -> None:
+    def move_to_shared_memory(self) -> None:
         """Moves stored tensors to their slots, unless the program has given them other memory."""
         for name in self.stored if self.recipe.slots else ():
             first, slot = self.recipe.first[name], self.recipe.slots[name]
             if self.tensors[name].data_ptr() == first.data_ptr():
                 replace_tensor(self.network, name, slot.copy_(first))
-                self.at_home.add(name)
+                self.in_slots.add(name)
 
     def publish(self, function: str) -> Settings:
         self.tensors = self.check_form(function)
@@ -198,10 +198,10 @@ class TorchKeeper(Keeper):
         slots = self.recipe.slots
         if not slots:
             return
-        self.move_home()
-        away = [n for n in self.stored if self.tensors[n].data_ptr() != slots[n].data_ptr()]
-        left = [slots[name] for name in away if name in self.at_home]
-        self.at_home.difference_update(away)
+        self.move_to_shared_memory()
+        outside = [n for n in self.stored if self.tensors[n].data_ptr() != slots[n].data_ptr()]
+        left = [slots[name] for name in outside if name in self.in_slots]
+        self.in_slots.difference_update(outside)
         if left:  # another tensor may still use such a slot, as after a swap
 
             def is_left(address: int) -> bool:
@@ -211,9 +211,9 @@ class TorchKeeper(Keeper):
             for name, t in self.tensors.items():
                 if is_left(t.data_ptr()):
                     replace_tensor(self.network, name, t.detach().clone())
-        for name in away:
+        for name in outside:
             slots[name].copy_(self.tensors[name].detach())
-        self.hashes.update(self.hash_tensors({name: slots[name] for name in away}))
+        self.hashes.update(self.hash_tensors({name: slots[name] for name in outside}))
 
     def take_gradient(self, shards: list[ShardExtra]) -> None:
         if not self.recipe.slots:  # loss has run in this process, or not, if its shards were empty

@@ -73,7 +73,7 @@ class TorchProgram(TorchModel):
         self.move_network()
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
         self.statistics = [name for name in shapes if name not in self.parameters]
-        self.memory, self.careful = parameters, request["careful"]
+        self.memory, self.hash_instead_of_mprotect = parameters, request["hash_instead_of_mprotect"]
         self.state = cut_vector(wrap_memory(parameters), shapes)
         if self.device == CPU:
             for name, p in self.parameters.items():
@@ -90,7 +90,7 @@ class TorchProgram(TorchModel):
             p.grad = self.gradients[name] = self.shared[name] if on_cpu else torch.zeros_like(p)
         self.frozen = {n: p for n, p in self.network.named_parameters() if n not in self.parameters}
         self.watch = Watch(self.network, self.device)
-        if self.device == CPU and not self.careful:
+        if self.device == CPU and not self.hash_instead_of_mprotect:
             self.watch.protect(self.watch.held.keys() - self.statistics, read_only=self.parameters)
         self.watch.renew()
 
@@ -99,7 +99,7 @@ class TorchProgram(TorchModel):
         if self.device != CPU:
             for name, p in self.parameters.items():
                 p.data.copy_(self.state[name])
-        elif self.careful:
+        elif self.hash_instead_of_mprotect:
             drop_writes(self.memory)
 
     def load_statistics(self) -> None:
@@ -112,7 +112,7 @@ class TorchProgram(TorchModel):
 
         load: the worker has changed the parameters. clear: the gradient in its memory is not 0.
         """
-        if request["load"] and (self.careful or self.device != CPU):
+        if request["load"] and (self.hash_instead_of_mprotect or self.device != CPU):
             self.load_parameters()
             self.watch.renew()
         self.load_statistics()

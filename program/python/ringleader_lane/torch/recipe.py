@@ -65,7 +65,7 @@ class TorchRecipe(TorchModel):
             if buffer.is_floating_point()
         }
         self.slots: Tensors = {}
-        self.careful = False
+        self.hash_instead_of_mprotect = False
         self.settings: Settings = {}
         self.gradient = TorchGradient(self.device)
         self.watch: Watch | None = None  # None: the next shard prepares the model
@@ -74,7 +74,7 @@ class TorchRecipe(TorchModel):
         self.rows: Rows | None = None  # None: the job makes sparse gradients dense
         self.declared: set[str] = set()  # the tables that the model's layers name
         self.first_step: int | None = None  # that this process has computed
-        self.is_sparing = False  # the watch does not read the tables
+        self.skips_tables = False  # the watch does not read the tables
 
     def keep_sparse(self) -> None:
         """Follows what.program.sparse."""
@@ -125,9 +125,9 @@ class TorchRecipe(TorchModel):
         if state.tree:
             apply_settings(self.network, state.tree["settings"])
 
-    def bind_lane(self, memory: mmap.mmap, careful: bool) -> None:
+    def bind_lane(self, memory: mmap.mmap, hash_instead_of_mprotect: bool) -> None:
         self.map_slots(memory)
-        self.careful = careful
+        self.hash_instead_of_mprotect = hash_instead_of_mprotect
 
     def watch_spans(self, sizes: list[int], tell: Callable[[int], None]) -> None:
         self.hooks = sizes, tell
@@ -152,18 +152,18 @@ class TorchRecipe(TorchModel):
                 )
             self.release_first()
         tensors = list_tensors(self.network)[0]
-        self.pristine, self.is_sparing = {}, False
+        self.pristine, self.skips_tables = {}, False
         for name in buffers:
             if self.slots and name in stored:
                 self.pristine[name] = self.slots[name]
             elif self.device != CPU and name not in stored:
                 self.pristine[name] = self.first[name]
-            elif self.careful or not self.slots:
+            elif self.hash_instead_of_mprotect or not self.slots:
                 self.pristine[name] = tensors[name].detach().clone()
         self.parameters = {name: tensors[name] for name in self.settings["summed"]}
         self.flags = {n: (t, t.requires_grad) for n, t in tensors.items() if n not in buffers}
         watch = Watch(self.network, self.device)
-        if self.slots and not self.careful:
+        if self.slots and not self.hash_instead_of_mprotect:
             watch.protect(watch.held.keys() - stored, read_only=stored - buffers)
         if self.hooks and not self.spans:
             for p in self.parameters.values():
@@ -174,14 +174,14 @@ class TorchRecipe(TorchModel):
 
     def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the model and the gradient; see TorchProgram.begin_shard."""
-        is_new, self.lowest = self.watch is None, request["lowest"]
+        is_new, self.owns_buffers = self.watch is None, request["owns_buffers"]
         if self.watch is None:
             self.watch = self.prepare_model()
         elif request["load"] and self.slots:
-            if self.careful:
+            if self.hash_instead_of_mprotect:
                 drop_writes(self.memory)
             self.restore_buffers(self.pristine.keys() & self.settings["stored"])
-        if self.spare_tables(request["step"]) or is_new or (request["load"] and self.slots):
+        if self.stop_hashing_tables(request["step"]) or is_new or (request["load"] and self.slots):
             self.watch.renew()
         self.gradients = self.gradient.cut(self.parameters, self.settings.get("tables", ()))
         if request["clear"] or self.device != CPU:
@@ -189,7 +189,7 @@ class TorchRecipe(TorchModel):
         for name, p in self.parameters.items():
             p.grad = self.gradients.get(name)
 
-    def spare_tables(self, step: int) -> bool:
+    def stop_hashing_tables(self, step: int) -> bool:
         """Stops the watch from hashing the tables after the first step of this process.
 
         A write then ends a lane, and the next process finds it in its first step. A GPU has no such
@@ -198,13 +198,13 @@ class TorchRecipe(TorchModel):
         assert self.watch is not None
         self.first_step = step if self.first_step is None else self.first_step
         tables = set(self.settings.get("tables", ())) - self.watch.edges.keys()
-        if step == self.first_step or self.is_sparing or not tables:
+        if step == self.first_step or self.skips_tables or not tables:
             return False
         if self.slots:
             self.watch.protect(tables, read_only=())
         else:
             self.watch.counted = tables
-        self.is_sparing = True
+        self.skips_tables = True
         return True
 
     def restore_buffers(self, names: Any) -> None:
@@ -247,7 +247,7 @@ class TorchRecipe(TorchModel):
             held = self.watch.held.get(name)
             if now is None or held is None or not is_like(now, held) or name not in self.pristine:
                 raise self.refuse_change(self.explain_change(name), name, again)
-            if self.lowest or name in self.running:
+            if self.owns_buffers or name in self.running:
                 buffers[name] = base64.b64encode(store_tensor(now).read()).decode()
             self.restore_buffers([name])
             replace_tensor(self.network, name, held)

@@ -25,7 +25,7 @@ class Watch:
     """Remembers the tensors of a model.
 
     To hash a large frozen model after each shard would be slow. So its memory is protected, and a
-    write ends the process. The next process is careful: it protects nothing, and hashes all.
+    write ends the process. The next process protects nothing, and hashes all.
     """
 
     def __init__(self, network: torch.nn.Module, device: torch.device) -> None:
@@ -33,7 +33,7 @@ class Watch:
         stored, self.caches = list_tensors(network)
         self.tensors = {**stored, **self.caches}
         self.held = {name: t.detach() for name, t in self.tensors.items()}  # keeps the memory
-        self.edges: dict[str, list[memoryview]] = {}  # what is open of the protected tensors
+        self.edges: dict[str, list[memoryview]] = {}  # partial pages that mprotect cannot cover
         self.counted: set[str] = set()  # tensors that are judged by PyTorch's count of writes
         self.marks: dict[str, Any] = {}
 
