@@ -146,19 +146,31 @@ func TestHoliday(t *testing.T) {
 	}
 }
 
-// TestZeroMeansZero: flags whose 0 is not their default.
+// TestZeroMeansZero: flags whose 0 is not their default, and flags that have no effect.
 func TestZeroMeansZero(t *testing.T) {
 	slowtest.Mark(t)
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log.csv")
 	noError(t, os.WriteFile(log, []byte("user,time,item,kind\na,2024-01-01,x,buy\na,2024-01-05,y,view\na,2024-01-09,x,buy\n"), 0o644))
-	for flags, want := range map[string]string{
-		"--eval-days 0": "no evaluation", "--min-item-users 0": "2 items",
-		"--eval-days 0 --cut 2024-01-04": "want days to evaluate", "--labels click": "want --requests",
-	} {
-		args := []string{"data", "import", log, "--out", t.TempDir(), "--action", "kind", "--positive", "buy"}
-		if stdout, stderr, _ := runProgram(t, append(args, strings.Fields(flags)...)...); !strings.Contains(stdout+stderr, want) {
-			t.Errorf("%s: %s%s; want %q", flags, stdout, stderr, want)
+	importLog := func(flags string) (meta, output string) {
+		out := t.TempDir()
+		args := []string{"data", "import", log, "--out", out, "--name", "shop", "--action", "kind", "--positive", "buy"}
+		stdout, stderr, err := runProgram(t, append(args, strings.Fields(flags)...)...)
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", flags, err, stderr)
+		}
+		return readFile(t, filepath.Join(out, "dataset.json")), stdout + stderr
+	}
+	for flags, want := range map[string]string{"--eval-days 0": "no evaluation", "--min-item-users 0": "2 items"} {
+		if _, output := importLog(flags); !strings.Contains(output, want) {
+			t.Errorf("%s: %s; want %q", flags, output, want)
+		}
+	}
+	const cut = "--cut 2024-01-04 "
+	want, _ := importLog(cut)
+	for _, flag := range []string{"--eval-days 0", "--labels click", "--rank-cut 2024-01-06", "--rank-until 2024-01-08"} {
+		if meta, output := importLog(cut + flag); meta != want || !strings.Contains(output, strings.Fields(flag)[0]+" has no effect") {
+			t.Errorf("%s: %s%s; want a note, and the data set\n%s", flag, output, meta, want)
 		}
 	}
 }

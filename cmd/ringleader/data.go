@@ -60,8 +60,8 @@ The same files and options always give the same bytes.`,
 			if o.Split == importer.SplitLeaveOneOut && !cmd.Flags().Changed("holdout") {
 				o.Holdout = 0
 			}
-			if o.Requests == "" && (len(o.Labels) > 0 || o.RankCut != "" || o.RankUntil != "") {
-				return exitcode.With(exitcode.Usage, errors.New("--labels, --rank-cut and --rank-until: want --requests with them"))
+			if o.Requests == "" {
+				noteUnused(cmd, "without --requests: the data set cannot train a ranker", "labels", "rank-cut", "rank-until")
 			}
 			if o.Items == "" && len(o.ItemText) == 0 && o.Interest == "" {
 				noteUnused(cmd, "without --items, --item-text or --interest", "item-id")
@@ -134,8 +134,8 @@ func completeOptions(cmd *cobra.Command, o *importer.Options, sources []string, 
 	o.AllItems = cmd.Flags().Changed("min-item-users") && o.MinItemUsers == 0
 	if cmd.Flags().Changed("eval-days") && o.EvalDays == 0 {
 		if o.Cut = cmp.Or(o.Cut, importer.CutAtEnd); o.Cut != importer.CutAtEnd {
-			return exitcode.With(exitcode.Usage, fmt.Errorf("--eval-days 0 with --cut %s: want days to evaluate after the cut, "+
-				"or --where in place of --cut to leave out later actions", o.Cut))
+			noteUnused(cmd, "as 0 with a dated --cut: models are evaluated on the default number of days after it; "+
+				"--where leaves out later actions", "eval-days")
 		}
 	}
 	o.Sources, o.Now = sources, time.Now()
