@@ -29,8 +29,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		}
 		w.Program.Source = string(source)
 	}
-	continues, err := o.pinProject(ctx, spec)
-	if err != nil {
+	if err := o.pinProject(ctx, spec); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	if err := spec.Validate(); err != nil { // the file may be too long
@@ -49,7 +48,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 		o.ProgramDevice, elsewhere = "cuda", false
 	}
 	options := o.programOptions(*spec, data)
-	options.Advise, options.Continues, options.What.Program.DataSample = true, continues, ""
+	options.Advise, options.What.Program.DataSample = true, ""
 	p, err := program.Open(ctx, options)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)

@@ -15,24 +15,22 @@ import (
 )
 
 // pinProject stores the hashes of a project that runs in place, and takes over the versions of the
-// run that the job resumes or finds in its store. It tells whether there is such a run with the
-// same requirements.
-func (o Opener) pinProject(ctx context.Context, spec *job.Spec) (continues bool, err error) {
+// run that the job resumes or finds in its store.
+func (o Opener) pinProject(ctx context.Context, spec *job.Spec) error {
 	p := &spec.What.Program
 	if p.Project != "" {
 		files, err := project.Collect(*p)
 		if err != nil {
-			return false, err
+			return err
 		}
 		files.Describe(p)
 	}
 	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
 		if earlier := o.readEarlierProgram(ctx, run); hasSameRequirements(p, &earlier) {
 			p.Packages = cmp.Or(p.Packages, earlier.Packages)
-			return true, nil
 		}
 	}
-	return false, nil
+	return nil
 }
 
 // readEarlierProgram returns the program of a run. It is empty if the run cannot be read, which

@@ -70,8 +70,7 @@ type Options struct {
 	Environments string // directory for What.Program.Environment; empty: the user's cache
 	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
 	EnvironmentsSize int64
-	// Continues: an earlier run has trained with this environment, so Advise accepts a lock file
-	// that is out of date.
+	// Continues has no effect: Advise accepts a lock file that is out of date for every run.
 	Continues bool
 
 	imports   []string            // names of the packages to hash

@@ -101,7 +101,7 @@ func (p *Program) openEnvironment(ctx context.Context) error {
 		Log: cmp.Or(o.Log, slog.New(slog.NewTextHandler(os.Stderr, nil))),
 	}
 	built, err := cache.Open(ctx, pyenv.Request{
-		Program: *w, Python: o.Python, Access: o.access, Secrets: o.Secrets, CheckLock: o.Advise, KeepLock: o.Continues,
+		Program: *w, Python: o.Python, Access: o.access, Secrets: o.Secrets, CheckLock: o.Advise,
 		ReadSources: func() (map[string][]byte, error) {
 			files, err := project.Collect(*w)
 			if err != nil {

@@ -24,6 +24,8 @@ const (
 	buildLimit = 2 * time.Hour
 	// pollInterval is how often a build advances the heartbeat, and a waiting process tries a lock.
 	pollInterval = 100 * time.Millisecond
+	// interpreterName is a link in the folder of a build to the Python that it was built on.
+	interpreterName = ".interpreter"
 )
 
 // Cache is a directory of shared packages. Each recipe has a folder HASH, which uv writes, a file
@@ -44,6 +46,28 @@ type Cache struct {
 
 // markUsed fails unless the packages in a folder are complete.
 func markUsed(dir string) error { return os.Chtimes(dir+".done", time.Time{}, time.Now()) }
+
+// findInterpreter returns the program to which the Python of an environment links.
+func findInterpreter(dir string) (string, error) {
+	return filepath.EvalSymlinks(filepath.Join(dir, venvName, "bin", "python"))
+}
+
+// skipOrphans returns the folder for the packages of a recipe. It passes over finished folders whose
+// Python is gone or is another program now. A running job may still hold these, so they are left
+// to pruneCache.
+func skipOrphans(dir string) string {
+	for {
+		if _, err := os.Stat(dir + ".done"); err != nil {
+			return dir
+		}
+		now, err := findInterpreter(dir)
+		was, unknown := os.Readlink(filepath.Join(dir, interpreterName)) // earlier versions made no link
+		if err == nil && (unknown != nil || was == now) {
+			return dir
+		}
+		dir += "+"
+	}
+}
 
 // openShared locks the shared packages of an environment, and builds them if necessary.
 func (c Cache) openShared(ctx context.Context, e *Environment, made recipe) (err error) {
@@ -94,6 +118,12 @@ func (c Cache) buildOnce(ctx context.Context, made recipe, e *Environment) error
 	err := errors.Join(os.RemoveAll(e.shared), os.Mkdir(e.shared, 0o700))
 	if err == nil {
 		err = runner{Cache: c, home: e.shared, dir: filepath.Join(e.shared, made.dir), lock: e.lock}.installShared(ctx, made)
+	}
+	if err == nil {
+		var python string
+		if python, err = findInterpreter(e.shared); err == nil {
+			err = os.Symlink(python, filepath.Join(e.shared, interpreterName))
+		}
 	}
 	if err == nil { // after a power cut, a finished environment must be whole
 		size := strconv.AppendInt(nil, measureFolder(e.shared), 10)

@@ -7,7 +7,6 @@ package pyenv
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -28,8 +27,7 @@ type Request struct {
 	Secrets job.Secrets    // for uv
 	// ReadSources returns the files that travel with the program, by name.
 	ReadSources func() (map[string][]byte, error)
-	// With CheckLock, a lock file that is out of date is an error. With KeepLock it gets a note.
-	CheckLock, KeepLock bool
+	CheckLock   bool // a lock file that is out of date gets a note
 }
 
 // Environment is a built environment. It is not removed before Close.
@@ -132,7 +130,7 @@ func (c Cache) fillEnvironment(ctx context.Context, e *Environment, l *Layout, r
 	if err != nil {
 		return err
 	}
-	e.Packages, e.shared = made.packages, filepath.Join(dir, name)
+	e.Packages, e.shared = made.packages, skipOrphans(filepath.Join(dir, name))
 	ways, checks := l.listOwn(&r.Program), r.CheckLock && l.isLocked()
 	if ways == nil && !checks {
 		return c.openShared(ctx, e, made)
@@ -152,9 +150,6 @@ func (c Cache) fillEnvironment(ctx context.Context, e *Environment, l *Layout, r
 			checker, python = withShared, e.Python() // uv need not download one
 		}
 		note, err := checker.checkLock(ctx, l, python)
-		if r.KeepLock && errors.As(err, new(staleError)) {
-			note, err = "the run goes on with its packages, but "+err.Error(), nil
-		}
 		if err != nil {
 			return err
 		} else if note != "" {

@@ -41,14 +41,15 @@ func TestEditsSharePackages(t *testing.T) {
 	}
 }
 
-// TestLocks: only a lock that does not match its project stops a new job.
+// TestLocks: a job gets the packages of its lock, and a note if that does not match its project.
 func TestLocks(t *testing.T) {
 	c, index := startCache(t)
 	index.Publish("rate", "2", "rate.py", "print(2)")
 	const (
-		locked = `uv init --no-package --name study; uv add --frozen 'rate<2'; uv lock; `
-		stale  = locked + `uv add --frozen 'rate>=2'`
-		script = `uv init --script train.py; uv add --script train.py 'rate<2'; uv lock --script train.py; sed -i 's/rate<2/rate>=2/' train.py`
+		locked   = `uv init --no-package --name study; uv add --frozen 'rate<2'; uv lock; `
+		outdated = "the lock file is out of date, and the job gets its packages as they are"
+		stale    = locked + `uv add --frozen 'rate>=2'`
+		script   = `uv init --script train.py; uv add --script train.py 'rate<2'; uv lock --script train.py; sed -i 's/rate<2/rate>=2/' train.py`
 	)
 	local := `mkdir s wheels; W=wheels/rate-1-py3-none-any.whl
 		$UV_PYTHON -c "import urllib.request as u; u.urlretrieve('` + index.URL + `/$W', '$W')"; cd s
@@ -57,19 +58,17 @@ func TestLocks(t *testing.T) {
 		uv lock --script train.py`
 	for name, test := range map[string]struct {
 		script, environment string
-		keeps               bool
 		want                string // the beginning of the version and the notes, or of the error
 	}{
-		"stale":                  {stale, lockFile, false, "the lock file is out of date; run uv lock"},
-		"stale, resumed":         {stale, lockFile, true, "1; the run goes on"},
-		"stale, as a preference": {stale, projectFile, false, "2; the lock file does not match: the job gets rate==2"},
-		"stale, of a script":     {script, "train.py.lock", false, "the lock file is out of date; run uv lock --script train.py"},
-		"the author's settings":  {locked + `uv lock --resolution lowest`, lockFile, false, "1"},
-		"a local index":          {local, "s/train.py.lock", false, "1"},
-		"a local index, stale":   {local + `; sed -i 's/\["rate"]/[]/' train.py`, "s/train.py.lock", false, "the lock file is out of date"},
-		"a path outside": {locked + `uv init --lib ../lib; uv add --no-sync ../lib`, lockFile, false,
+		"stale":                  {stale, lockFile, "1; " + outdated + "; run uv lock"},
+		"stale, as a preference": {stale, projectFile, "2; the lock file does not match: the job gets rate==2"},
+		"stale, of a script":     {script, "train.py.lock", "1; " + outdated + "; run uv lock --script train.py"},
+		"the author's settings":  {locked + `uv lock --resolution lowest`, lockFile, "1"},
+		"a local index":          {local, "s/train.py.lock", "1"},
+		"a local index, stale":   {local + `; sed -i 's/\["rate"]/[]/' train.py`, "s/train.py.lock", "1; " + outdated},
+		"a path outside": {locked + `uv init --lib ../lib; uv add --no-sync ../lib`, lockFile,
 			`1; the environment names "../lib", which is not within the project's folder`},
-		"a project that cannot be built": {`uv init --lib --name study; uv add --no-sync 'rate<2'; rm -r src`, lockFile, false,
+		"a project that cannot be built": {`uv init --lib --name study; uv add --no-sync 'rate<2'; rm -r src`, lockFile,
 			"1; the project itself is not installed: uv:"},
 	} {
 		dir := writeFiles(t, t.TempDir(), "study/a.py", "") + "/study"
@@ -78,7 +77,7 @@ func TestLocks(t *testing.T) {
 		dir = filepath.Join(dir, "../copy")
 		r := ask(t, dir, test.environment)
 		r.Program.File = filepath.Join(dir, filepath.Dir(test.environment), "train.py")
-		r.CheckLock, r.KeepLock = true, test.keeps
+		r.CheckLock = true
 		if got := findVersion(t, c, r); !strings.HasPrefix(got, test.want) || len(test.want) == 1 && got != test.want {
 			t.Errorf("%s: %s; want %s", name, got, test.want)
 		}

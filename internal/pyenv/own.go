@@ -19,8 +19,8 @@ import (
 // ownVariable names the site-packages with a job's own packages to the shared Python.
 const ownVariable = "PROJECT_SITE_PACKAGES"
 
-// checkLock asks uv whether the lock file matches the project. If uv cannot tell, it returns a
-// note.
+// checkLock asks uv whether the lock file matches the project. It returns a note if it does not, or
+// if uv cannot tell. The job gets the locked packages in any case.
 func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note string, err error) {
 	args := append([]string{"lock"}, choosePython(python)...)
 	mend := "uv lock"
@@ -59,20 +59,17 @@ func (r runner) checkLock(ctx context.Context, l *Layout, python string) (note s
 	case !complained:
 		return "", err
 	case (c.matches(lockDiffers) || c.matches(packagesDiffer)) && !c.matches(buildFailed):
-		return "", staleError{fmt.Errorf("the lock file is out of date; run %s (%w)", mend, c)}
+		return fmt.Sprintf("the lock file is out of date, and the job gets its packages as they are; run %s (%v)", mend, c), nil
 	}
 	return fmt.Sprintf("%s is used as it is, and may be out of date: %v", l.main, err), nil
 }
-
-// staleError says that a lock file does not match its project.
-type staleError struct{ error }
 
 // listOwn returns the ways to install the local folders that the shared packages lack, as arguments
 // of uv. Each way has fewer packages than the one before: first all, then all but the project.
 func (l *Layout) listOwn(p *job.Program) (ways [][]string) {
 	if !l.isLocked() {
 		if l.main == projectFile && l.project.isPackage() {
-			ways = append(ways, []string{"pip", "install", "--no-deps", "--editable", "."})
+			ways = append(ways, []string{"pip", "install", "--no-deps", "--no-require-hashes", "--no-system", "--editable", "."})
 		}
 		return ways
 	}

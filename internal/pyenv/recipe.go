@@ -51,6 +51,7 @@ func (l *Layout) readRecipe(r *Request) (recipe, error) {
 		return made, nil
 	}
 	made.packages = r.Program.Packages
+	reducePipSettings(made.files)
 	made.args = slices.Concat(repeatFlag("--extra", r.Program.Extras.List()), repeatFlag("--group", l.listGroups(&r.Program)))
 	if l.needsSources() {
 		sources, err := r.ReadSources()

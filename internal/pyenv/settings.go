@@ -3,6 +3,7 @@ package pyenv
 import (
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -85,6 +86,27 @@ func reduceProject(text []byte) []byte {
 		kept["tool"] = table{"uv": uv}
 	}
 	return kept.format()
+}
+
+// reducePipSettings removes the settings of "uv pip" from the files of a recipe, because "uv run"
+// ignores them. Those that name indexes stay: without them, a private package could come from PyPI.
+func reducePipSettings(files map[string][]byte) {
+	for name, text := range files {
+		var settings table
+		all := parseTable(text)
+		switch path.Base(name) {
+		case projectFile:
+			settings = all.getTable("tool", "uv")
+		case settingsFile:
+			settings = all
+		}
+		pip := settings.getTable("pip")
+		kept := pip.keepKeys("index-url", "extra-index-url", "find-links", "no-index", "index-strategy", "keyring-provider")
+		if len(kept) < len(pip) {
+			settings["pip"] = kept
+			files[name] = all.format()
+		}
+	}
 }
 
 // isPackage tells whether uv installs the project of a pyproject.toml.

@@ -46,7 +46,8 @@ func (c Cache) resolve(ctx context.Context, l *Layout, made recipe, r *Request) 
 			notes = append(notes, fmt.Sprintf("the versions of the lock file are not used: %v", err))
 		}
 	}
-	compile := []string{"pip", "compile", "--no-header", "--no-annotate", "--no-strip-extras", "--python", uv.venv(), "--output-file", output, "./" + made.main}
+	compile := []string{"pip", "compile", "--no-header", "--no-annotate", "--no-strip-extras", "--no-generate-hashes",
+		"--python", uv.venv(), "--output-file", output, "./" + made.main}
 	all, err := uv.runUV(ctx, append(compile, made.args...)...)
 	var changed []string
 	for line := range strings.Lines(all) {
