@@ -52,6 +52,14 @@ chaos: build ## inject random faults into clusters of real processes and compare
 	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED) \
 		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}" --torch "$${RINGLEADER_TORCH:-$$(scripts/program-python.sh)}"
 
+# JOBS selects some of: dense own sparse joint stream jax numpy pinnerformer.
+JOBS ?=
+.PHONY: test-bits
+test-bits: deps ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
+	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh) && \
+		$(call provide,RINGLEADER_RELEASED,released-build.sh) && \
+		go test ./e2e/releases -vet=off -count=1 -timeout 30m -v -run "TestReleasedBits/^($$(echo '$(or $(JOBS),.*)' | tr ' ' '|'))$$"
+
 CUT_EVERY ?= 1
 .PHONY: test-cuts
 test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write, in thousands of jobs (CUT_EVERY=10: at every tenth)

@@ -26,19 +26,30 @@ func (s *site) writeShopLog(name string, from, to int) {
 	s.writeFile(name, text.String())
 }
 
+// importFirstDay writes the data set of shopJob.
+func (s *site) importFirstDay() {
+	s.writeShopLog("day0.csv", 0, 1200)
+	s.runCommand("data import day0.csv --out day0 --cut end")
+}
+
 // recordDailyLoop leaves an import, a data set with an added day, and a warm start on it with its
 // terms. The log of the next day is there to add.
 func (s *site) recordDailyLoop(r *record) {
-	s.writeShopLog("day0.csv", 0, 1200)
+	s.importFirstDay()
 	s.writeShopLog("day1.csv", 1200, 1320)
 	s.writeShopLog("day2.csv", 1320, 1440)
-	s.runCommand("data import day0.csv --out day0 --cut end")
 	s.runCommand("data add day0 day1.csv --out day1")
 	s.writeFile("cold.yaml", shopJob)
 	s.runCommand("local --job cold.yaml --dir " + here + "/cold")
 	s.recordRuns(r, "warm", strings.Replace(shopJob, "/day0", "/day1\n  start: {from: "+here+"/cold}", 1))
 	s.runCommand("checkpoint choose-terms warm --data day1")
 	r.NextDay = s.addNextDay(s.TempDir())
+}
+
+// recordItemIDs leaves a model with learned item vectors, on a leave-one-out split.
+func (s *site) recordItemIDs(r *record) {
+	s.runCommand("data import day0.csv --out last --split leave-one-out")
+	s.recordRuns(r, "ids", strings.NewReplacer("/day0", "/last", "window: 16", "window: 16, item_ids: true").Replace(shopJob))
 }
 
 // addNextDay returns the size of the data set that it writes.
@@ -49,9 +60,7 @@ func (s *site) addNextDay(out string) string {
 // continueDailyLoop resumes the warm start of a release, and goes through the next day.
 func (s *site) continueDailyLoop(r *record, sameClass bool) {
 	s.runCommand("data check day1")
-	if rest := s.resumeRun("warm", "warm-half"); sameClass {
-		s.checkDigest(rest, r.Digests["warm"])
-	}
+	s.checkResumed(r, "warm", sameClass)
 	if got := s.addNextDay("day2"); got != r.NextDay {
 		s.Errorf("the next day has %q, had %q", got, r.NextDay)
 	}

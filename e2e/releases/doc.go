@@ -2,12 +2,16 @@
 // embeddings, keys, and the log of a coordinator. testdata has an archive for each version, which
 // is named after its commit. Since c3b923f1, an archive also has the answers of the version's
 // commands and HTTP API, which later answers may only extend. Since 8589448a, it also has own
-// optimizers, a day of the daily loop, a project and a sweep.
+// optimizers, a day of the daily loop, a project and a sweep. Since a71bce78, it also has large
+// tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
+//
+// TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //
 // testdata also has the Go packages and the protocols of the last release, with which make lint
 // compares those of today.
 //
-// At a release, run these commands on its commit, and add the version to the list `recorded`:
+// At a release, run these commands on its commit, add the version to the list `recorded`, and put
+// the commit into scripts/released-build.sh:
 //
 //	make build tools
 //	TOOLS=.cache/tools scripts/release-files.sh

@@ -26,25 +26,22 @@ type record struct {
 	TokenExpires time.Time
 
 	// Since 8589448a:
-	TorchClass string // like Class, for the runs of ownOptimizers
+	TorchClass string // like Class, for the runs of torchJobs
 	NextDay    string // see addNextDay
 }
 
 // halfway is a step in the middle of an epoch.
 const halfway = 13
 
-// planeJobs has the optimizer and the order of examples of each job that trains plane.py.
-var planeJobs = map[string]struct{ optimizer, shuffle string }{
-	"adamw": {`{lr: 0.05}`, "shard"},
-	"sgd":   {`{name: sgd, lr: 0.2, momentum: 0.8, nesterov: true, schedule: linear, groups: [{params: "h*", lr: 0.1, weight_decay: 0.01}]}`, "shard"},
-	"lion":  {`{name: lion, lr: 0.03, schedule: constant, clip: 0}`, "all"},
-}
+// recordedTorchJobs leaves out the jobs with dense.py, whose checkpoints are large.
+var recordedTorchJobs = []string{"normalized", "scheduled", "tree", "sparse", "joint", "stream"}
 
-// ownOptimizers names the programs that bring their optimizer.
-var ownOptimizers = []string{"scheduled", "tree"}
-
-const jobFile = `what: {program: %s, optimizer: %s, shards: 2, examples_per_shard: 3, steps: 30}
-how: {checkpoint: {every: 10}, deadlines: {hang: 1m, assemble: 2m}}
+// studyProgram is the program of a project. It reads a secret, and writes an output.
+const studyProgram = `import os
+from plane import dataset, gradient, init
+def evaluate(params, config, outputs):
+    (outputs / "greeting.txt").write_text(os.environ.get("GREETING", "").upper())
+    return {"height": float(params["height"][0])}
 `
 
 const submitSweep = "job submit study/job.yaml --key tune --sweep what.seed=1,2 --set how.where.rack=new"
@@ -58,22 +55,17 @@ func TestRecord(t *testing.T) {
 	python, dir := pythontest.NumPy(t), t.TempDir()
 	s := newSite(t, *released, dir, python)
 	r := record{Class: s.describeClass(python), Digests: map[string]string{}}
-	for _, name := range []string{"plane.py", "normalized.py", "scheduled.py", "tree.py"} {
-		source, err := os.ReadFile(filepath.Join("testdata", name))
-		noError(t, err)
-		s.writeFile(name, string(source))
-	}
-	for name, j := range planeJobs {
-		program := fmt.Sprintf("{file: %s/plane.py, config: {points: 35}, shuffle: %s}", here, j.shuffle)
-		s.recordRuns(&r, name, fmt.Sprintf(jobFile, program, j.optimizer))
+	s.copyPrograms()
+	for name := range planeJobs {
+		s.recordRuns(&r, name, describePlaneJob(name))
 	}
 	torch := newSite(t, *released, dir, pythontest.Torch(t))
 	r.TorchClass = torch.describeTorchClass(pythontest.Torch(t))
-	torch.recordRuns(&r, "normalized", fmt.Sprintf(jobFile, "{file: "+here+"/normalized.py}", "{}"))
-	for _, name := range ownOptimizers {
-		torch.recordRuns(&r, name, fmt.Sprintf(jobFile, "{file: "+here+"/"+name+".py}", "{name: program}"))
+	for _, name := range recordedTorchJobs {
+		torch.recordRuns(&r, name, describeTorchJob(name))
 	}
 	s.recordDailyLoop(&r)
+	s.recordItemIDs(&r)
 	s.recordCluster(&r)
 
 	// The answers come from a restarted coordinator on a copy, as they will in later versions.
@@ -86,7 +78,8 @@ func TestRecord(t *testing.T) {
 	noError(t, err)
 	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here))
 
-	archive := filepath.Join("testdata", strings.Fields(s.runCommand("version"))[1]+".tar.gz")
+	_, commit, _ := strings.Cut(strings.Fields(s.runCommand("version"))[1], "+")
+	archive := filepath.Join("testdata", commit+".tar.gz")
 	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
 		"--exclude=report.html", "--exclude=*.log", "--exclude=cache", "-czf", archive, ".").CombinedOutput()
 	if err != nil {
@@ -104,8 +97,8 @@ func (s *site) recordRuns(r *record, name, job string) {
 }
 
 // recordCluster leaves a queue and three copies of the job adamw: one has succeeded, one has failed
-// halfway, and one came over HTTP and waits for a label. A job with a project has succeeded, and
-// a sweep of it waits too. The processes are killed.
+// halfway, and one came over HTTP and waits for a label. A job with a project and a secret has
+// succeeded, and a sweep of it waits too. One job is deleted. The processes are killed.
 func (s *site) recordCluster(r *record) {
 	s.writeFile("token", s.runCommand("token new"))
 	const validity = 2 * 365 * 24 * time.Hour
@@ -119,10 +112,15 @@ func (s *site) recordCluster(r *record) {
 	s.awaitEnd("finished", "succeeded")
 	noError(s.T, os.Mkdir(filepath.Join(s.dir, "study"), 0o755))
 	s.writeFile("study/plane.py", s.readFile("plane.py"))
-	s.writeFile("study/train.py", "from plane import dataset, gradient, init\n")
+	s.writeFile("study/train.py", studyProgram)
 	s.writeFile("study/job.yaml", fmt.Sprintf(jobFile, "{file: train.py, project: ., config: {points: 35}, shuffle: shard}", "{lr: 0.05}"))
-	s.runCommand("job submit study/job.yaml --key project --token-file team.token")
+	setSecret := s.newCommand(s.Context(), "secret set GREETING --token-file team.token")
+	setSecret.Stdin = strings.NewReader("good morning")
+	noError(s.T, setSecret.Run())
+	s.runCommand("job submit study/job.yaml --key project --set how.secrets=[GREETING] --token-file team.token")
 	s.awaitEnd("project", "succeeded")
+	s.runCommand("job submit adamw.yaml --key deleted --wait")
+	s.runCommand("job delete deleted")
 	s.runCommand(submitSweep)
 	s.runCommand("job submit adamw.yaml --key failed --set how.where.mode=failing")
 	stopWorker()

@@ -2,13 +2,14 @@ package releases
 
 import (
 	"encoding/json"
-	"os/exec"
-	"path/filepath"
+	"io"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -20,51 +21,98 @@ var recorded = []string{"c3b923f1", "8589448a"}
 // bits, and its answers have all that those of the release had.
 func TestRecordedVersions(t *testing.T) {
 	slowtest.Mark(t)
-	python, binary := pythontest.NumPy(t), filepath.Join(t.TempDir(), "ringleader")
-	if out, err := exec.Command("go", "build", "-o", binary, "../../cmd/ringleader").CombinedOutput(); err != nil {
-		t.Fatalf("build ringleader: %v\n%s", err, out)
-	}
+	t.Parallel()
 	for _, version := range recorded {
-		open := func(t *testing.T, python string) (*site, *record) {
-			s, r := newSite(t, binary, unpack(t, version), python), &record{}
-			noError(t, json.Unmarshal([]byte(s.readFile("record.json")), r))
-			return s, r
+		run := func(name string, python func(*testing.T) string, test func(s *site, r *record, python string)) {
+			t.Run(version+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				s, r := newSite(t, buildToday(t), unpack(t, version), python(t)), &record{}
+				noError(t, json.Unmarshal([]byte(s.readFile("record.json")), r))
+				test(s, r, python(t))
+			})
 		}
-		t.Run(version+"/runs", func(t *testing.T) {
-			s, r := open(t, python)
+		run("runs", pythontest.NumPy, func(s *site, r *record, _ string) {
 			for dir, digest := range r.Digests {
 				s.runCommand("checkpoint verify --all", dir)
 				s.checkDigest(dir, digest)
 			}
 			for name := range planeJobs {
-				s.checkDigest(s.resumeRun(name, name+"-half"), r.Digests[name])
+				s.checkResumed(r, name, true) // all machines agree on plane.py
 			}
 		})
-		t.Run(version+"/PyTorch", func(t *testing.T) {
-			s, r := open(t, pythontest.Torch(t))
-			sameClass := r.TorchClass == s.describeTorchClass(pythontest.Torch(t))
-			for _, name := range append([]string{"normalized"}, ownOptimizers...) {
-				if r.Digests[name] == "" {
-					continue // the program is newer than the release
-				}
-				if rest := s.resumeRun(name, name+"-half"); sameClass {
-					s.checkDigest(rest, r.Digests[name])
+		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
+			sameClass := r.TorchClass == s.describeTorchClass(python)
+			for name := range torchJobs {
+				if r.Digests[name] != "" {
+					s.checkResumed(r, name, sameClass)
 				}
 			}
 		})
-		t.Run(version+"/daily loop", func(t *testing.T) {
-			if s, r := open(t, python); r.NextDay != "" {
-				s.continueDailyLoop(r, s.describeClass(python) == r.Class)
+		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
+			sameClass := r.Class == s.describeClass(python)
+			if r.NextDay != "" {
+				s.continueDailyLoop(r, sameClass)
+			}
+			if r.Digests["ids"] != "" {
+				s.checkResumed(r, "ids", sameClass)
+				s.runCommand("evaluate ids --data last --no-baselines")
 			}
 		})
-		t.Run(version+"/cluster", func(t *testing.T) {
-			s, r := open(t, python)
+		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
 			s.runCommand("coordinator restore backup --data-dir restored")
 			s.startCoordinator()
 			s.checkAnswers(r)
 			s.finishJobs(r, s.describeClass(python) == r.Class)
 		})
 	}
+}
+
+// checkResumed finishes the run that the release has left halfway, and compares it with the
+// release's own end. Another class of machine rounds differently, so only the weights are compared
+// there, and TestReleasedBits compares the bits.
+func (s *site) checkResumed(r *record, name string, sameClass bool) {
+	s.Helper()
+	rest := s.resumeRun(name, name+"-half")
+	if sameClass {
+		s.checkDigest(rest, r.Digests[name])
+	}
+	// Rounding explains only a small part of the way that the weights went after the resumption.
+	want := s.exportWeights(name)
+	miss, way := measureDistance(s.T, s.exportWeights(rest), want), measureDistance(s.T, s.exportWeights(name+"-half"), want)
+	if !(miss < way/100) {
+		s.Errorf("%s ends at a distance of %g from the release's weights, and was resumed at one of %g", name, miss, way)
+	}
+}
+
+// exportWeights returns the float32 tensors of a run, one after the other.
+func (s *site) exportWeights(run string) (weights []float32) {
+	s.Helper()
+	s.runCommand("checkpoint export", run, "--out", run+".safetensors")
+	file := strings.NewReader(s.readFile(run + ".safetensors"))
+	tensors, err := safetensors.NewReader(file, file.Size())
+	noError(s.T, err)
+	for _, entry := range tensors.Entries() {
+		if entry.Type != safetensors.F32 {
+			noError(s.T, tensors.Copy(io.Discard))
+			continue
+		}
+		values := make(safetensors.Float32s, entry.Len())
+		noError(s.T, tensors.Read(values))
+		weights = append(weights, values...)
+	}
+	return weights
+}
+
+func measureDistance(t *testing.T, a, b []float32) float64 {
+	t.Helper()
+	if len(a) != len(b) {
+		t.Fatalf("%d weights, want %d", len(a), len(b))
+	}
+	var squares float64
+	for i := range a {
+		squares += math.Pow(float64(a[i]-b[i]), 2)
+	}
+	return math.Sqrt(squares)
 }
 
 func (s *site) checkDigest(run, want string) {
@@ -135,6 +183,9 @@ func (s *site) finishJobs(r *record, sameClass bool) {
 func (s *site) finishProject(r *record, sameClass bool) {
 	if time.Now().Before(r.TokenExpires) {
 		s.runCommand("job submit study/job.yaml --key longer --resume project --fork --set what.steps=34 --wait --token-file team.token")
+		if r.Answers["secret list --json"] != nil {
+			s.useSecret()
+		}
 	}
 	if !sameClass {
 		return // the jobs of the sweep were opened with the release's NumPy
@@ -144,5 +195,19 @@ func (s *site) finishProject(r *record, sameClass bool) {
 	noError(s.T, json.Unmarshal([]byte(s.runCommand("job list --sweep tune --json")), &jobs))
 	if len(jobs) != 2 || jobs[0].State != "succeeded" || jobs[1].State != "succeeded" {
 		s.Errorf("the repeated sweep has the jobs %+v, want two that have succeeded", jobs)
+	}
+}
+
+// useSecret trains a job with the secret that the release has stored, and deletes the job.
+func (s *site) useSecret() {
+	const team = " --token-file team.token"
+	s.runCommand("job submit study/job.yaml --key greeted --set how.secrets=[GREETING] --wait" + team)
+	s.runCommand("job outputs greeted --dir greeted" + team)
+	if got := s.readFile("greeted/greeting.txt"); got != "GOOD MORNING" {
+		s.Errorf("the program has made %q of the secret", got)
+	}
+	s.runCommand("job delete greeted" + team)
+	if _, err := s.tryCommand("job show deleted"); err == nil {
+		s.Error("the job that the release has deleted is back")
 	}
 }

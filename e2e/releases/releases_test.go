@@ -10,8 +10,10 @@ import (
 	"io"
 	"math"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -24,7 +26,30 @@ import (
 	"github.com/ringleader-dev/ringleader/serving"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		_ = os.RemoveAll(buildDir) // it is a temporary folder, or empty
+		os.Exit(code)
+	}))
+}
+
+var buildDir string
+
+var compileToday = sync.OnceValues(func() (out []byte, err error) {
+	if buildDir, err = os.MkdirTemp("", "ringleader-releases-"); err != nil {
+		return nil, err
+	}
+	return exec.Command("go", "build", "-o", buildDir, "../../cmd/ringleader").CombinedOutput()
+})
+
+// buildToday returns the path of a build of today's code, which the first call compiles.
+func buildToday(t *testing.T) string {
+	t.Helper()
+	if out, err := compileToday(); err != nil {
+		t.Fatalf("build ringleader: %v\n%s", err, out)
+	}
+	return filepath.Join(buildDir, "ringleader")
+}
 
 var opener = backends.Opener{Getenv: func(string) string { return "" }}
 

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Prints the path of a build of the last release, which is compiled from git into the cache if
+# necessary.
+#
+#   RINGLEADER_RELEASED=$(scripts/released-build.sh) go test ./e2e/releases
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+commit=a71bce784841f628271443cf8fde62ee1bd28121
+name=${commit:0:8}
+binary=$PWD/.cache/ringleader-$name
+
+if [ ! -x "$binary" ]; then
+  echo "released-build.sh: compiling $name" >&2
+  git cat-file -e $commit 2>/dev/null || git fetch --quiet origin $commit # a shallow clone lacks it
+  source=$(mktemp -d)
+  trap 'rm -rf "$source"' EXIT
+  git archive $commit | tar -xC "$source"
+  MAKEFLAGS='' make -C "$source" build VERSION="$name" >&2
+  mkdir -p .cache
+  mv "$source/bin/ringleader" "$binary.$$"
+  mv "$binary.$$" "$binary"
+fi
+echo "$binary"
