@@ -83,7 +83,7 @@ func (w What) Decisive() What {
 	w.Data, w.Model.Preset, w.Start.From = "", "", ""
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
-	w.Program.Stream, w.Program.ShuffleBlock = p.Stream, p.ShuffleBlock
+	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock
 	w.Program.Sparse, w.Program.Joint, w.Program.Env = p.Sparse, p.Joint, p.Env
 	return w
 }

@@ -16,6 +16,8 @@ type Program struct {
 	Env Variables `yaml:"env" json:"env,omitzero"`
 	// dataset returns parts, such as files, and read(part) yields their examples
 	Stream bool `yaml:"stream" json:"stream,omitzero"`
+	// read yields tables of any length, whose rows are the examples
+	Columns bool `yaml:"columns" json:"columns,omitzero"`
 	// shard, all, blocks or none: the order of the examples. Empty means shard, or blocks for a
 	// stream. Submitting a network with running statistics and without a stream fills in all.
 	Shuffle string `yaml:"shuffle" json:"shuffle,omitzero"`
@@ -142,7 +144,7 @@ func (c *checker) checkOrder(w *What) {
 	default:
 		c.checkChoice("what.program.shuffle", p.Shuffle, "shard", ShuffleAll, ShuffleBlocks, ShuffleNone)
 	}
-	switch hasBlocks := p.Shuffle == ShuffleBlocks || p.Stream && p.Shuffle == ""; {
+	switch hasBlocks := p.Shuffle == ShuffleBlocks || p.Stream; {
 	case p.ShuffleBlock != 0 && !hasBlocks:
 		c.addError("what.program.shuffle_block", "is %d without what.program.shuffle blocks; want both, or no value", p.ShuffleBlock)
 	case p.ShuffleBlock != 0:
@@ -152,6 +154,9 @@ func (c *checker) checkOrder(w *What) {
 	}
 	if p.Stream && w.Epochs != 0 {
 		c.addError("what.epochs", "is %d with what.program.stream; want what.steps, because a stream has no length", w.Epochs)
+	}
+	if p.Columns && !p.Stream {
+		c.addError("what.program.columns", "is true without what.program.stream; want both: it says what read yields")
 	}
 	if p.Stream && p.DropLast {
 		c.addError("what.program.drop_last", "is true with what.program.stream; want false: each batch of a stream is full")

@@ -65,8 +65,9 @@ func TestOrderOfExamples(t *testing.T) {
 		"stream: true": "", "stream: true, shuffle: none": "", "stream: true, shuffle_block: 2": "",
 		"shuffle: blocks, shuffle_block: -1":            "what.program.shuffle_block is -1; want 1",
 		"stream: true, shuffle: all":                    `what.program.shuffle is "all"; allowed: blocks, none`,
-		"stream: true, shuffle: none, shuffle_block: 2": "what.program.shuffle_block is 2 without",
-		"stream: true, drop_last: true":                 "what.program.drop_last is true with what.program.stream",
+		"stream: true, shuffle: none, shuffle_block: 2": "", "stream: true, columns: true": "",
+		"columns: true":                 "what.program.columns is true without what.program.stream",
+		"stream: true, drop_last: true": "what.program.drop_last is true with what.program.stream",
 	} {
 		s, err := job.Parse([]byte("what: {steps: 1, program: {file: a.py, "+order+"}}"), "/jobs")
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -1,7 +1,6 @@
 package program
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
@@ -14,10 +13,11 @@ import (
 // A stream has no indices. A request names the shard's position, and the answer has the next one,
 // which the trainer makes part of the state. streams.py has the order of the examples.
 
-// The examples that a reader takes from a part at a time. Both decide the digests of a job.
+// The examples that a reader takes from a part at a time. They decide the digests of a job.
 const (
 	defaultBlock    = 1024
 	unshuffledBlock = 256
+	columnsBlock    = 8192
 )
 
 // streamOptions tell Python how to read a stream.
@@ -26,18 +26,26 @@ type streamOptions struct {
 	Shards   int    `json:"shards"`
 	Batch    int    `json:"batch"`
 	Block    int    `json:"block"`
+	Columns  bool   `json:"columns"`
 	Shuffled bool   `json:"shuffled"`
 	Compared bool   `json:"compared"` // a second reading must give the same examples
 }
 
 func newStreamOptions(w *job.What) streamOptions {
 	o := streamOptions{
-		Seed: seedOf(w), Shards: w.Shards, Batch: w.UsersPerShard, Block: unshuffledBlock,
+		Seed: seedOf(w), Shards: w.Shards, Batch: w.UsersPerShard, Block: w.Program.ShuffleBlock,
+		Columns:  w.Program.Columns,
 		Shuffled: w.Program.Shuffle != job.ShuffleNone,
 		Compared: w.Mixed != "allow", // read may compute
 	}
-	if o.Shuffled {
-		o.Block = cmp.Or(w.Program.ShuffleBlock, defaultBlock)
+	switch {
+	case o.Block != 0:
+	case o.Columns:
+		o.Block = columnsBlock
+	case o.Shuffled:
+		o.Block = defaultBlock
+	default:
+		o.Block = unshuffledBlock
 	}
 	return o
 }
@@ -52,6 +60,8 @@ func NameStreamChange(was, now *job.What) string {
 		return "what.seed"
 	case a.Shuffled != b.Shuffled:
 		return "what.program.shuffle"
+	case a.Columns != b.Columns:
+		return "what.program.columns"
 	case a.Block != b.Block:
 		return "what.program.shuffle_block"
 	case a.Compared != b.Compared:

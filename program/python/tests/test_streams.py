@@ -30,7 +30,7 @@ def read(part: int) -> Iterator[Example]:
 
 def open_stream(shuffled: bool = True) -> Stream:
     options: Any = {"seed": 9, "shards": SHARDS, "batch": BATCH, "block": 8}
-    options |= {"shuffled": shuffled, "compared": True}
+    options |= {"shuffled": shuffled, "compared": True, "columns": False}
     return Stream(StreamParts(range(len(SIZES))), read, options, lambda: None)
 
 

@@ -51,7 +51,9 @@ def add_value(digest: Digest, value: Any) -> None:  # noqa: PLR0912  one for eac
         digest.update(value)
     elif torch is not None and isinstance(value, torch.Tensor):
         add_tensor(digest, value)
-    elif hasattr(value, "tobytes") and str(getattr(value, "dtype", "")) != "object":
+    elif hasattr(value, "tobytes") and has_objects(value) and not getattr(value, "ndim", 1):
+        add_value(digest, value.tolist())
+    elif hasattr(value, "tobytes") and not has_objects(value):
         digest.update(f"{getattr(value, 'dtype', '')} {getattr(value, 'shape', '')} ".encode())
         add_elements(digest, value)
     elif isinstance(digest, Checksum) and type(value) in (list, tuple, dict) and len(value) > LARGE:
@@ -75,17 +77,39 @@ def add_value(digest: Digest, value: Any) -> None:  # noqa: PLR0912  one for eac
         digest.update(type(value).__qualname__.encode())  # its text may have an address
 
 
+def has_objects(array: Any) -> bool:
+    return bool(getattr(getattr(array, "dtype", None), "hasobject", False))
+
+
 def add_elements(digest: Digest, array: Any) -> None:
     """Adds array.tobytes(), if possible without a copy: the array may be a whole data set."""
     numpy = sys.modules.get("numpy")
-    if numpy is None or type(array) not in (numpy.ndarray, numpy.memmap):
+    if numpy and type(array) in (numpy.ndarray, numpy.void) and has_padding(array.dtype):
+        cleared = numpy.zeros(array.shape, array.dtype)
+        copy_fields(cleared, array)
+        digest.update(cleared.tobytes())
+    elif numpy is None or type(array) not in (numpy.ndarray, numpy.memmap):
         digest.update(array.tobytes())
     elif isinstance(digest, Checksum) and getattr(array, "mode", None) == "r":
         return  # the program cannot change this file, which may be larger than the memory
-    elif array.flags.c_contiguous and array.nbytes and not array.dtype.hasobject:
+    elif array.flags.c_contiguous and array.nbytes:
         digest.update(array.reshape(-1).view("uint8"))
     else:
         digest.update(array.tobytes())
+
+
+def has_padding(dtype: Any) -> bool:
+    """Tells whether a structured type has bytes that belong to no field, and may have any value."""
+    fields = [dtype[name] for name in dtype.names or ()]
+    used = sum(field.itemsize for field in fields)
+    return bool(fields) and (used < dtype.itemsize or any(has_padding(f.base) for f in fields))
+
+
+def copy_fields(to: Any, array: Any) -> None:
+    for name in to.dtype.names or ():
+        copy_fields(to[name], array[name])
+    if not to.dtype.names:
+        to[...] = array
 
 
 def add_parts(digest: Checksum, parts: Iterable[Any]) -> None:
@@ -120,16 +144,17 @@ def split_tensor(t: Any) -> list[Any]:
     return [t]
 
 
-def checksum_examples(examples: list[Any], start: int) -> int:
+def checksum_examples(examples: list[Any], start: int, plain: bool = False) -> int:
     """Continues a CRC32 with examples. Equal examples give the same in each process.
 
-    marshal takes plain values and the bytes of arrays many times as fast as add_value.
+    marshal takes plain values and the bytes of arrays many times as fast as add_value. plain
+    says that no example has an array with addresses, which saves the search.
     """
     digest = Checksum()
     digest.value = start
     for first in range(0, len(examples), MARSHALLED):
         some: Any = examples[first : first + MARSHALLED]
-        if not has_addresses(some[0]):
+        if plain or not has_addresses(some):
             with contextlib.suppress(ValueError):
                 some = marshal.dumps(some, 2)
         add_value(digest, some)
@@ -140,7 +165,7 @@ def has_addresses(value: Any) -> bool:
     """Tells whether the bytes of an array in a value may have addresses or padding."""
     if isinstance(value, (list, tuple, dict)):
         return any(map(has_addresses, value.values() if isinstance(value, dict) else value))
-    return getattr(getattr(value, "dtype", None), "kind", "") in ("O", "V")
+    return getattr(getattr(value, "dtype", None), "kind", "") in ("O", "V", "T")
 
 
 def generator_state(value: Any) -> str:

@@ -202,7 +202,8 @@ def blame_data(program: Program, shard: ShardRequest) -> None:
         examples = program.data.read_shard(shard)
         survey = Survey(program.file, [])
         survey.add("data", getattr(program.data, "data", None), 0)
-        return checksum(examples.values), checksum(program.collate(examples.values)), survey.found
+        values = getattr(examples.values, "arrays", examples.values)
+        return checksum(values), checksum(program.collate(examples.values)), survey.found
 
     first, second = read(), read()
     function, gives = "collate", "collate gives another batch for the same examples"

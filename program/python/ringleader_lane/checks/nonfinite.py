@@ -6,6 +6,7 @@ import contextlib
 import math
 import struct
 
+from ..data.dataset import pick_examples
 from ..runtime.errors import Refused, list_some
 from ..runtime.functions import read_number
 from ..runtime.messages import ShardAnswer, ShardRequest
@@ -25,7 +26,7 @@ def blame_examples(program: Program, request: ShardRequest, answer: ShardAnswer)
     examples = program.data.read_shard(request)
 
     def is_finite(places: range) -> bool:
-        batch = program.collate([examples.values[i] for i in places])
+        batch = program.collate(pick_examples(examples.values, places))
         try:
             total = program.call_batch(request, batch)[0].total
         finally:

@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..runtime.errors import ExampleError, Refused, lacks_memory, list_some
+from .columns import Columns
 from .dataset import Examples
 
-Collate = Callable[[list[Any]], Any]
+Collate = Callable[[Any], Any]
 
 MAX_DEPTH, MAX_FIELDS, MAX_TEXT = 4, 32, 200  # of the description of an example
 MAX_NAMED = 9  # one more than list_some shows
@@ -17,7 +18,7 @@ MAX_NAMED = 9  # one more than list_some shows
 
 def collate_examples(collate: Collate, examples: Examples) -> Any:
     """Returns the batch. An error names the examples."""
-    values = list(examples.values)  # collate may sort its list
+    values = [] if isinstance(examples.values, Columns) else list(examples.values)  # it may sort
     try:
         return collate(examples.values)
     except Refused:
@@ -25,33 +26,32 @@ def collate_examples(collate: Collate, examples: Examples) -> Any:
     except Exception as error:
         if lacks_memory(error):
             raise
-        named = examples._replace(values=values)
-        which = name_failing(collate, named) or name_outlier(named) or name_all(named)
-        raise ExampleError(which, error, "collating") from error
+        which = name_failing(collate, values, examples.name) or name_outlier(values, examples.name)
+        raise ExampleError(which or name_all(examples), error, "collating") from error
 
 
-def name_outlier(examples: Examples) -> str:
+def name_outlier(values: list[Any], name: Callable[[int], str]) -> str:
     """Names the first example that lacks the form which most of them have, or returns ""."""
-    forms = [describe_form(value) for value in examples.values]
+    forms = [describe_form(value) for value in values]
     for usual, count in collections.Counter(forms).most_common(1):
         for at, form in enumerate(forms):
             if form != usual and 2 * count > len(forms):
                 return (
-                    f"{examples.name(at)}, which is {form[:MAX_TEXT]}; "
+                    f"{name(at)}, which is {form[:MAX_TEXT]}; "
                     f"most of its batch are {usual[:MAX_TEXT]}"
                 )
     return ""
 
 
-def name_failing(collate: Collate, examples: Examples) -> str:
+def name_failing(collate: Collate, values: list[Any], name: Callable[[int], str]) -> str:
     """Names the only example that fails alone. Several may fail because collate has changed them."""
     failing = []
-    for at, value in enumerate(examples.values):
+    for at, value in enumerate(values):
         try:
             collate([value])
         except Exception:
             failing.append(at)
-    return examples.name(failing[0]) if len(failing) == 1 else ""
+    return name(failing[0]) if len(failing) == 1 else ""
 
 
 def name_all(examples: Examples) -> str:

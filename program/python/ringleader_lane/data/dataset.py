@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
 
 from ..checks.fingerprint import fingerprint
@@ -11,6 +11,7 @@ from ..runtime.errors import ExampleError, Refused, list_some
 from ..runtime.messages import Position, ShardRequest
 from ..runtime.paths import advise_relative
 from ..runtime.seeds import seed_libraries
+from .columns import Columns
 
 SAMPLED = 64  # examples in the fingerprint of a data set
 
@@ -18,9 +19,13 @@ SAMPLED = 64  # examples in the fingerprint of a data set
 class Examples(NamedTuple):
     """The examples of a shard in one step."""
 
-    values: list[Any]
+    values: list[Any] | Columns
     name: Callable[[int], str]  # says which example of the data is at a place in values
     position: Position | None  # where the shard of a stream goes on
+
+
+def pick_examples(values: list[Any] | Columns, places: Sequence[int]) -> list[Any] | Columns:
+    return values.pick(places) if isinstance(values, Columns) else [values[i] for i in places]
 
 
 class IndexedData:

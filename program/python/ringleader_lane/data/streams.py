@@ -12,17 +12,19 @@ from __future__ import annotations
 import functools
 import hashlib
 import inspect
-import itertools
 import zlib
-from collections.abc import Callable, Collection, Iterator, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Sequence
+from typing import TYPE_CHECKING, Any, cast
 
-from ..checks.fingerprint import checksum_examples, fingerprint
-from ..runtime.errors import ExampleError, Refused
+from ..runtime.errors import Refused
 from ..runtime.messages import Position, ShardRequest, StreamOptions
 from ..runtime.seeds import seed_libraries
-from .dataset import Examples
+from .columns import Columns, Form
+from .dataset import Examples, pick_examples
 from .streamparts import StreamParts
+
+if TYPE_CHECKING:
+    from .partreader import PartReader
 
 SAMPLED_PARTS, SAMPLED_EXAMPLES = 4, 16  # of each of them, in the fingerprint of a stream
 MIN_EMPTY = 64  # empty parts in a row that a shard accepts, also if the stream has fewer parts
@@ -40,6 +42,7 @@ class Stream:
     ) -> None:
         self.parts, self.read, self.options = parts, read, options
         self.report_example = report_example
+        self.form: Form = {}  # of a stream of columns
         self.cursors: dict[int, Cursor] = {}  # by shard
         self.deal_parts = functools.lru_cache(4)(lambda pass_: self.draw_order(len(self), pass_))
 
@@ -56,31 +59,30 @@ class Stream:
         import numpy  # after the program's own imports
 
         keys = numpy.frombuffer(self.draw_bytes(8 * size, "order", *purpose), "<u8")
-        order: list[int] = keys.argsort(kind="stable").tolist()
-        return order
+        return cast("Sequence[int]", keys.argsort(kind="stable"))
 
     def read_shard(self, request: ShardRequest) -> Examples:
         """Reads the batch at the request's position. Its indices are places in that batch."""
         cursor = self.seek_position(request["shard"], request["position"])
-        values: list[Any] = []
+        pieces: list[Any] = []
         runs: list[tuple[int, int, Sequence[int]]] = []  # part, beginning of the block, order
-        while wanted := self.options["batch"] - len(values):
+        while wanted := self.options["batch"] - sum(map(len, pieces)):
             if cursor.offset == cursor.loaded:
                 cursor = self.find_block(cursor)
             order = cursor.take_places(wanted)
-            values += [cursor.block[i] for i in order]
+            pieces.append(pick_examples(cursor.block, order))
             runs.append((cursor.part, cursor.loaded - len(cursor.block), order))
         self.cursors[request["shard"]] = cursor
         # collate must get the same numbers however many blocks were read.
         seed_libraries(request["seed"] ^ 1)
-        places = request["indices"]
+        values, places = cursor.reader.join_pieces(pieces), request["indices"]
 
         def name_example(at: int) -> str:
             origins = [(part, first + i) for part, first, order in runs for i in order]
             part, index = origins[places[at]]
             return f"example {index} of {self.parts.name_part(part)}"
 
-        return Examples([values[i] for i in places], name_example, cursor.tell_position())
+        return Examples(pick_examples(values, places), name_example, cursor.tell_position())
 
     def seek_position(self, shard: int, position: Position) -> Cursor:
         """Takes the cursor of a shard, and moves it. After an error the shard has none."""
@@ -113,34 +115,22 @@ class Stream:
             "read",
         )
 
-    def open_part(self, part: int) -> Iterator[Any]:
-        """Yields the examples of a part. So read runs only while examples are taken."""
-        examples = self.read(self.parts.values[part])
-        if examples is None:
-            raise Refused("read returned None; want a function that yields examples", "read")
-        yield from examples
+    def open_part(self, part: int) -> PartReader:
+        from .partreader import PartReader  # it imports NumPy, after the program's own imports
 
-    def read_examples(self, part: int, first: int, examples: Iterator[Any], n: int) -> list[Any]:
-        """Takes n examples. The worker looks for this name in the trace of a process that hangs."""
-        values: list[Any] = []
-        try:
-            for example in itertools.islice(examples, n):
-                values.append(example)
-                self.report_example()
-        except Refused:
-            raise
-        except Exception as error:
-            which = f"example {first + len(values)} of {self.parts.name_part(part)}"
-            raise ExampleError(which, error) from error
-        return values
+        return PartReader(
+            functools.partial(self.read, self.parts.values[part]),
+            functools.partial(self.parts.name_part, part),
+            self.form if self.options["columns"] else None,
+            self.report_example,
+        )
 
     def hash_some(self) -> list[str]:
         """Returns hashes of the parts and of some examples, for the job's digest."""
         hashes = [self.parts.digest]
         for part in range(0, len(self), -(-len(self) // SAMPLED_PARTS)):
             seed_libraries(part)
-            examples = self.read_examples(part, 0, self.open_part(part), SAMPLED_EXAMPLES)
-            hashes.append(fingerprint(examples))
+            hashes.append(self.open_part(part).hash_first(SAMPLED_EXAMPLES))
         return hashes
 
     def keep_shards(self, shards: Collection[int]) -> None:
@@ -154,10 +144,10 @@ class Cursor:
     def __init__(self, stream: Stream, turn: int) -> None:
         self.stream, self.turn = stream, turn
         self.pass_, self.place = divmod(turn, len(stream))
-        self.part = stream.deal_parts(self.pass_)[self.place]
+        self.part = int(stream.deal_parts(self.pass_)[self.place])
         stream.parts.check_sizes(self.part)
-        self.examples = stream.open_part(self.part)
-        self.block: list[Any] = []
+        self.reader = stream.open_part(self.part)
+        self.block: list[Any] | Columns = []
         self.order: Sequence[int] = ()  # of the block
         self.loaded = self.offset = 0  # examples of the part that were read, and taken
         options = stream.options
@@ -171,11 +161,9 @@ class Cursor:
         # Other shards of this process use the generators between two blocks.
         seed_libraries(int.from_bytes(stream.draw_bytes(8, "read", *purpose), "little") >> 1)
         self.block = []  # makes room
-        self.block = stream.read_examples(
-            self.part, self.loaded, self.examples, stream.options["block"]
-        )
+        self.block = self.reader.read_examples(stream.options["block"])
         if stream.options["compared"]:
-            self.hash = checksum_examples(self.block, self.hash)
+            self.hash = self.reader.checksum_block(self.block, self.hash)
         self.order = stream.draw_order(len(self.block), *purpose)
         self.loaded += len(self.block)
         return bool(self.block)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import inspect
 import os
 import sys
@@ -10,6 +9,8 @@ import traceback
 from collections.abc import Sequence
 from types import TracebackType
 from typing import Any
+
+from .outages import is_outage
 
 MODULE = "ringleader_program"  # the name of the program's module
 TEMPORARY = ("/tmp", "/var/tmp")
@@ -220,11 +221,7 @@ def is_local(error: BaseException) -> bool:
 
 def is_away(error: BaseException) -> bool:
     """Tells whether the data set says that it cannot reach its data for now."""
-    cause = error.cause if isinstance(error, ExampleError) else None
-    cause = getattr(cause, "reason", cause)  # urllib.error.URLError
-    lost = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTUNREACH, errno.ENETUNREACH)
-    is_cut = isinstance(cause, (ConnectionError, TimeoutError))
-    return is_cut or (isinstance(cause, OSError) and cause.errno in lost)
+    return isinstance(error, ExampleError) and is_outage(error.cause)
 
 
 def breaks_gpu(error: BaseException) -> bool:

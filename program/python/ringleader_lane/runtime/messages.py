@@ -39,6 +39,7 @@ class StreamOptions(TypedDict):
     shards: int
     batch: int  # examples of a shard in a step
     block: int  # examples that are read at a time
+    columns: bool  # read yields tables, whose rows are the examples
     shuffled: bool
     compared: bool  # a second reading must give the same examples
 

@@ -16,6 +16,7 @@ from ..checks.fingerprint import checksum
 from ..checks.variables import GlobalNumbers
 from ..data.batches import Batch, pack_batch, unpack_batch
 from ..data.collation import collate_examples
+from ..data.columns import Columns
 from ..data.dataset import IndexedData
 from ..data.streamparts import StreamParts
 from ..data.streams import Stream, bind_read
@@ -164,9 +165,12 @@ class Program:
             self.tell({"reading": True})
             self.next_notice = time.monotonic() + PROGRESS_INTERVAL
 
-    def collate(self, examples: list[Any]) -> Any:
+    def collate(self, examples: list[Any] | Columns) -> Any:
         if self.functions.has("collate"):
-            return self.functions.call("collate", examples)
+            given = examples.arrays if isinstance(examples, Columns) else examples
+            return self.functions.call("collate", given)
+        if isinstance(examples, Columns):
+            return examples.arrays if self.functions.has_arrays() else examples.to_tensors()
         return self.network.collate(examples)
 
     def read_batch(self, request: ShardRequest) -> Batch:

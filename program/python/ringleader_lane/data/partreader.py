@@ -1,0 +1,80 @@
+"""One call of the program's function read, from which a stream takes blocks of examples."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ..checks.fingerprint import checksum_examples, fingerprint
+from ..runtime.errors import ExampleError, Refused
+from .columns import ColumnError, ColumnReader, Columns, Form, join_columns
+from .snapshots import Snapshot, keep_example, restore_examples
+
+Block = list[Any] | Columns  # a list has what keep_example returns
+
+
+class PartReader:
+    """Calls read only when examples are taken, so that the caller can seed its random numbers."""
+
+    def __init__(
+        self,
+        read: Callable[[], Any],
+        name_part: Callable[[], str],
+        form: Form | None,
+        report_example: Callable[[], None],
+    ) -> None:
+        """form is None unless read yields columns."""
+        self.name_part, self.report_example = name_part, report_example
+        self.examples = call_read(read)
+        self.columns = None if form is None else ColumnReader(self.examples, form)
+        self.taken = 0  # examples
+
+    def read_examples(self, n: int) -> Block:
+        """Takes n examples. The worker looks for this name in the trace of a process that hangs."""
+        values: list[Any] = []
+        try:
+            if self.columns:
+                for piece in self.columns.take(n):
+                    values.append(piece)
+                    self.taken += len(piece)
+                    self.report_example()
+                return join_columns(values)
+            for example in itertools.islice(self.examples, n):
+                values.append(keep_example(example))
+                self.taken += 1
+                self.report_example()
+        except Refused:
+            raise
+        except ColumnError as error:
+            where = f"at row {self.taken} of {self.name_part()}"
+            raise Refused(
+                f"read yields a table that does not fit {where}: {error}", "read"
+            ) from None
+        except Exception as error:
+            raise ExampleError(f"example {self.taken} of {self.name_part()}", error) from error
+        return values
+
+    def join_pieces(self, pieces: list[Any]) -> Block:
+        """Makes a batch of pieces of blocks. read must not run until collate has got it."""
+        if self.columns:
+            return join_columns(pieces)
+        return restore_examples(list(itertools.chain(*pieces)))
+
+    def checksum_block(self, block: Block, start: int) -> int:
+        if isinstance(block, Columns):
+            return block.checksum(start) if len(block) else start
+        if Snapshot in map(type, block):
+            return checksum_examples(restore_examples(block), start)
+        return checksum_examples(block, start, plain=True)
+
+    def hash_first(self, n: int) -> str:
+        block = self.read_examples(n)
+        return fingerprint(block.arrays if isinstance(block, Columns) else restore_examples(block))
+
+
+def call_read(read: Callable[[], Any]) -> Iterator[Any]:
+    examples = read()
+    if examples is None:
+        raise Refused("read returned None; want a function that yields examples", "read")
+    yield from examples
