@@ -69,7 +69,7 @@ func newSecretSite(t *testing.T, worker, program int) *secretSite {
 	root, err := os.MkdirTemp("", "site") // t.TempDir is closed to others, and too long for sockets
 	noError(t, err)
 	t.Cleanup(func() { noError(t, os.RemoveAll(root)) })
-	s := &secretSite{root: root, python: findPythonFor(t, program), worker: worker, program: program}
+	s := &secretSite{root: root, python: pythontest.NumPyFor(t, program), worker: worker, program: program}
 	s.daemons = startCoordinator(t, "--stores", root+"/stores")
 	s.secrets = map[string]string{
 		"--token-file": "etc/key", "RINGLEADER_TOKEN_FILE": "other/token", "default token file": "home/.config/ringleader/token",
@@ -111,17 +111,6 @@ func runAs(uid int, cmd *exec.Cmd) *exec.Cmd {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid)}}
 	}
 	return cmd
-}
-
-// findPythonFor returns a Python with NumPy that a user can run. One may lie in root's home.
-func findPythonFor(t *testing.T, uid int) string {
-	for _, find := range []func(*testing.T) string{pythontest.NumPy, pythontest.Torch} {
-		if python := find(t); runAs(uid, exec.Command(python, "-c", "import numpy")).Run() == nil {
-			return python
-		}
-	}
-	t.Skipf("user %d can run no Python of the tests", uid)
-	return ""
 }
 
 // trainProbe trains testdata/probe.py on a new worker, and returns what it says about each secret.

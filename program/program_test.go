@@ -383,12 +383,9 @@ func TestAnotherUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can run programs as another user")
 	}
-	o := optionsFor(pythontest.NumPy(t), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [], os.getgroups()"))
+	o := optionsFor(pythontest.NumPyFor(t, 65534), replaced(t, "import numpy as np", "import numpy as np, os\nassert os.getuid() == os.getgid() == 65534 and os.getgroups() == [65534], os.getgroups()"))
 	o.User = "nobody"
 	p, err := Open(t.Context(), o)
-	if errors.Is(err, os.ErrPermission) {
-		t.Skip("another user cannot run this Python:", err)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,8 @@ package pythontest
 
 import (
 	"os"
+	"os/exec"
+	"syscall"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
@@ -20,6 +22,22 @@ func Torch(t *testing.T) string {
 	t.Helper()
 	slowtest.Mark(t)
 	return findPython(t, "RINGLEADER_TORCH", "torch and jax", "program-python.sh")
+}
+
+// NumPyFor returns a Python with NumPy that a user can run. That of [NumPy] may lie in root's home.
+func NumPyFor(t *testing.T, uid int) string {
+	t.Helper()
+	for _, find := range []func(*testing.T) string{NumPy, Torch} {
+		cmd := exec.Command(find(t), "-c", "import numpy")
+		if uid != os.Getuid() {
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid)}}
+		}
+		if cmd.Run() == nil {
+			return cmd.Path
+		}
+	}
+	t.Skipf("user %d can run no Python of the tests", uid)
+	return ""
 }
 
 func findPython(t *testing.T, variable, modules, script string) string {
