@@ -36,8 +36,9 @@ help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
 
 .PHONY: deps
-deps: ## install missing C libraries (oneDNN, the C++ runtime)
+deps: ## install missing C libraries (oneDNN, the C++ runtime), and compile the one that programs load
 	@scripts/deps.sh
+	@scripts/words-library.sh
 
 .PHONY: demo
 demo: build ## train a small job while workers are killed, and compare the bits

@@ -52,15 +52,14 @@ func (s *Source) finishShard(request *shardRequest, answer shardAnswer) (trainin
 		if n := len(answer.parts); n != 2+len(s.joint.encoded) {
 			return training.Result{}, fmt.Errorf("read the program's joint loss: it has %d parts for %d shards", n, len(s.joint.encoded))
 		}
-		s.joint.buffers, s.joint.slices = answer.parts[1], answer.parts[2:]
+		if s.joint.slices == nil { // other lanes may read them while the loss is computed again
+			s.joint.buffers, s.joint.slices = answer.parts[1], answer.parts[2:]
+		}
 	}
 	return answer.result(request.Indices, ringleader.Step(request.Step)), nil
 }
 
-var (
-	_ training.Encoder = (*gradients)(nil)
-	_ training.Encoder = (*gpuLane)(nil)
-)
+var _ training.Encoder = (*gradients)(nil)
 
 // Encode implements training.Encoder.
 func (g *gradients) Encode(ctx context.Context, step ringleader.Step, s ringleader.Shard) (string, error) {
@@ -70,12 +69,3 @@ func (g *gradients) Encode(ctx context.Context, step ringleader.Step, s ringlead
 
 // SetEncoded implements training.Encoder.
 func (g *gradients) SetEncoded(encoded []string) { g.source.joint = jointLoss{encoded: encoded} }
-
-// Encode implements training.Encoder.
-func (l *gpuLane) Encode(ctx context.Context, step ringleader.Step, s ringleader.Shard) (string, error) {
-	_, answer, err := l.askShard(ctx, opEncode, step, s, false)
-	return answer.firstPart(), err
-}
-
-// SetEncoded implements training.Encoder.
-func (l *gpuLane) SetEncoded(encoded []string) { l.keeper.source.joint = jointLoss{encoded: encoded} }

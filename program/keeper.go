@@ -37,8 +37,10 @@ type keeper struct {
 
 // settings are what the lanes need beside the memory of the model.
 type settings struct {
-	text  json.RawMessage // only Python reads it
-	spans []int           // see cutSpans
+	text json.RawMessage // only Python reads it
+	// see cutSpans
+	ranges []training.Span
+	spans  []int
 }
 
 // published is the answer of a process that has written a state.
@@ -87,6 +89,9 @@ func newKeeper(s *Source) (k *keeper, err error) {
 	}
 	return k, err
 }
+
+// isAlone tells whether the keeper's process also computes the shards. k may be nil.
+func (k *keeper) isAlone() bool { return k != nil && k.memory == nil }
 
 // Holds implements training.Keeper.
 func (k *keeper) Holds() bool { return k.holds.Load() }
@@ -151,7 +156,7 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkReq
 	}
 	request := map[string]any{
 		"op": "start", "job": p.options.What.Digest().String(), "constants": constants,
-		"name": KeeperName, "alone": k.memory == nil, "restore": state != nil, "fork": fork,
+		"name": KeeperName, "alone": k.isAlone(), "restore": state != nil, "fork": fork,
 	}
 	var answer published
 	k.process.starting = true
@@ -189,6 +194,27 @@ func (k *keeper) call(ctx context.Context, request, answer any, files ...*os.Fil
 	return err
 }
 
+// compute is call for a request about shards, whose progress t may show.
+func (k *keeper) compute(ctx context.Context, t *tally, request, answer any, files ...*os.File) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if p := k.process; p != nil {
+		p.tally = t
+		defer func() { p.tally = nil }()
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return k.call(ctx, request, answer, files...)
+}
+
+// repeatInReplay makes the next replay compute a shard again: the GPU holds only one process.
+func (k *keeper) repeatInReplay(request shardRequest) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.repeats[request.Shard] = request
+}
+
 // change is call for a request whose failure leaves no state.
 func (k *keeper) change(ctx context.Context, request, answer any, files ...*os.File) error {
 	err := k.call(ctx, request, answer, files...)
@@ -211,6 +237,7 @@ func (k *keeper) follow(answer published) {
 		next := &settings{text: answer.Settings}
 		k.kept.Tensors = layOutTensors(answer.Summed)
 		k.kept.Spans, next.spans = cutSpans(k.kept.Tensors)
+		next.ranges = k.kept.Spans
 		k.settings.Store(next)
 	}
 }
@@ -298,7 +325,7 @@ func (k *keeper) BeginEvaluation(ctx context.Context) (func(context.Context) (tr
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, step := k.source, training.StepOf(ctx)
-	if k.memory == nil && s.program.Evaluates {
+	if k.isAlone() && s.program.Evaluates {
 		var answer evaluated
 		call := s.program.folders.beginCall()
 		err := k.call(ctx, map[string]any{"op": "evaluate_here", "step": step, "outputs": call.path()}, &answer)

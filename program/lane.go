@@ -16,7 +16,8 @@ import (
 )
 
 // Lane computes gradients, one after another, in a process of its own. The process starts with the
-// first gradient. If it dies, another one takes its place.
+// first gradient. If it dies, another one takes its place. On a GPU, the process of the program's
+// own optimizer computes instead.
 type Lane struct {
 	program *Program
 	// params has the parameters, or, with an optimizer of the program, the keeper's memory or a
@@ -27,8 +28,10 @@ type Lane struct {
 	readers      *readers  // nil: the process reads the batches
 	process      *process  // nil: none
 	early        func(span int)
-	patience     patience // of the present request
-	reload       bool     // the parameters may have changed since the last gradient
+	patience     patience          // of the present request
+	progress     *tally            // of the present request; may be nil
+	diedIn       *ringleader.Shard // a process, during AddShards; nil: none has
+	reload       bool              // the parameters may have changed since the last gradient
 
 	// an error that ends the job, and its shard; Reload forgets it
 	failure     error
@@ -70,7 +73,6 @@ type shardRequest struct {
 	// for a program with its own optimizer
 	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, as those of rank 0 do
 	Settings    json.RawMessage `json:"settings"`     // of the keeper; nil: as before
-	Summed      bool            `json:"summed"`       // the process adds the gradient to its own sum
 
 	// for a program with encode and joint_loss
 	Joint       bool `json:"joint"` // the gradient is that of the joint loss
@@ -126,7 +128,7 @@ func (l *Lane) attemptShard(ctx context.Context, request shardRequest, early fun
 	}
 	request.Early, l.early = early != nil, early
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
-	for attempt := 1; ; attempt++ {
+	for attempt := 1 + l.takeDeaths(request.Shard); ; attempt++ {
 		began := time.Now()
 		answer, err := l.computeShard(ctx, request, batch...)
 		if err == nil {
@@ -135,33 +137,69 @@ func (l *Lane) attemptShard(ctx context.Context, request shardRequest, early fun
 				err = l.repeatShard(ctx, request, answer.Checksum)
 			}
 		}
-		// Another process of this machine would not end an endless loop either.
-		if err == nil || ctx.Err() != nil || l.process != nil || l.patience.endsWithin(time.Since(began)) {
+		if again, err := l.judgeAttempt(ctx, err, request, attempt, began); !again {
 			return answer, err
-		}
-		if log := l.program.options.Log; log != nil {
-			log.Warn("a process of the program ended; another one computes the shard again",
-				"step", request.Step, "shard", request.Shard, "attempt", attempt, "error", err)
-		}
-		if attempt == maxAttempts {
-			if !errors.As(err, new(*Error)) {
-				err = &Error{err.Error(), true}
-			}
-			return answer, fmt.Errorf("%w (%d attempts)", err, attempt)
 		}
 		request.Clear = true
 	}
 }
 
+// takeDeaths returns how many processes have died in a shard before attemptShard, once.
+func (l *Lane) takeDeaths(s ringleader.Shard) int {
+	if l.diedIn == nil || *l.diedIn != s {
+		return 0
+	}
+	l.diedIn = nil
+	return 1
+}
+
+// judgeAttempt tells whether another process shall compute a shard after an attempt that has ended
+// with err. If not, it returns the shard's error.
+func (l *Lane) judgeAttempt(ctx context.Context, err error, request shardRequest, attempt int, began time.Time) (again bool, _ error) {
+	// Another process of this machine would not end an endless loop either.
+	if err == nil || ctx.Err() != nil || l.process != nil || l.keeper.isAlone() || l.patience.endsWithin(time.Since(began)) {
+		return false, err
+	}
+	if log := l.program.options.Log; log != nil {
+		log.Warn("a process of the program ended; another one computes the shard again",
+			"step", request.Step, "shard", request.Shard, "attempt", attempt, "error", err)
+	}
+	if attempt < maxAttempts {
+		return true, nil
+	}
+	if !errors.As(err, new(*Error)) {
+		err = &Error{err.Error(), true}
+	}
+	return false, fmt.Errorf("%w (%d attempts)", err, attempt)
+}
+
 // computeShard makes one attempt at a shard.
 func (l *Lane) computeShard(ctx context.Context, request shardRequest, batch ...*os.File) (answer shardAnswer, err error) {
+	request.Settings = l.takeSettings()
+	return answer, l.compute(ctx, nil, request, &answer, batch...)
+}
+
+// takeSettings returns the keeper's settings, if the process that gets the next request lacks them.
+func (l *Lane) takeSettings() json.RawMessage {
 	if l.keeper == nil {
-		return answer, l.ask(ctx, request, &answer, batch...)
+		return nil
 	}
-	if now := l.keeper.settings.Load(); l.process == nil || now != l.settings {
-		l.settings, request.Settings = now, now.text
+	before := l.settings
+	if l.settings = l.keeper.settings.Load(); l.keeper.isAlone() || l.process != nil && l.settings == before {
+		return nil
 	}
-	return answer, l.ask(ctx, request, &answer, append([]*os.File{l.grad}, batch...)...)
+	return l.settings.text
+}
+
+// compute sends a request about shards, with the lane's gradient, to the process that computes
+// them. t, which may be nil, shows their progress.
+func (l *Lane) compute(ctx context.Context, t *tally, request, answer any, files ...*os.File) error {
+	files = append([]*os.File{l.grad}, files...)
+	if l.keeper.isAlone() {
+		return l.keeper.compute(ctx, t, request, answer, files...)
+	}
+	l.progress = t
+	return l.ask(ctx, request, answer, files...)
 }
 
 // ask sends a request to the lane's process, which it starts if there is none. After an error that
@@ -176,7 +214,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 	}
 	l.process.starting = false
 	if err == nil {
-		l.process.early, l.process.patience = l.early, l.patience
+		l.process.early, l.process.patience, l.process.tally = l.early, l.patience, l.progress
 		if err = l.process.call(ctx, request, answer, files...); err == nil || errors.As(err, new(*Error)) {
 			return err
 		}
@@ -193,8 +231,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 func (l *Lane) bindProcess(ctx context.Context) error {
 	p := l.program
 	// evaluate and export may write to the model.
-	bind := map[string]any{"op": "bind", "hash_instead_of_mprotect": l.grad == nil || p.hashInsteadOfMprotect.Load(), "extras": p.Extras, "spans": nil}
-	files := []*os.File{l.params}
+	bind := map[string]any{"op": "bind", "hash_instead_of_mprotect": l.grad == nil || p.hashInsteadOfMprotect.Load(), "trains": l.grad != nil, "extras": p.Extras, "spans": nil}
 	switch {
 	case l.params == nil:
 		return nil
@@ -204,16 +241,15 @@ func (l *Lane) bindProcess(ctx context.Context) error {
 		bind["op"] = "load"
 	case l.grad != nil:
 		_, bind["spans"] = cutSpans(p.ModelTensors())
-		files = append(files, l.grad)
 		fallthrough
 	default:
 		bind["tensors"] = p.Tensors
 	}
-	return l.process.call(ctx, bind, nil, files...)
+	return l.process.call(ctx, bind, nil, l.params)
 }
 
 // Reload implements training.Reloader.
-func (l *Lane) Reload() { l.reload, l.failure = true, nil }
+func (l *Lane) Reload() { l.reload, l.failure, l.diedIn = true, nil, nil }
 
 // Close ends the lane's process.
 func (l *Lane) Close() {

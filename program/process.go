@@ -49,7 +49,8 @@ type process struct {
 	attached []string // the parts that have come before the answer to this call
 
 	patience patience      // of this call
-	waited   time.Duration // how long this call has computed
+	waited   time.Duration // how long this call has computed, since the end of a shard
+	tally    *tally        // shows the ends of shards in this call; may be nil
 
 	activity activity
 	at       time.Time // when the process was last busy
@@ -206,7 +207,10 @@ func (p *process) takeNotice(text []byte) bool {
 	if notice.Span != nil && p.early != nil {
 		p.early(*notice.Span)
 	}
-	p.starting = p.starting || notice.Compiling
+	if notice.Compiling {
+		p.noticeShardEnd() // the shard that compiles has begun since
+		p.starting = true
+	}
 	if notice.Reading {
 		p.waited = 0 // a reader that skips to its position is in no endless loop
 	}
@@ -310,7 +314,7 @@ func (r watchedReader) Read(b []byte) (int, error) {
 // watch advances the heartbeat if the process is busy or starting. It aborts a process that has
 // been idle for too long, or that computes without end.
 func (p *process) watch() error {
-	isBusy := p.sleeps || p.activity.isBusy(p.pid)
+	isBusy := p.noticeShardEnd() || p.sleeps || p.activity.isBusy(p.pid)
 	if isBusy {
 		p.at = time.Now()
 	}
@@ -334,6 +338,16 @@ func (p *process) watch() error {
 			p.patience.limit.Round(time.Second), p.patience.deadline)
 	}
 	return nil
+}
+
+// noticeShardEnd tells whether a shard of the call has ended since the last look. Deadlines count
+// from there.
+func (p *process) noticeShardEnd() bool {
+	ended := p.tally.hasAdvanced()
+	if ended {
+		p.waited, p.starting, p.at = 0, false, time.Now()
+	}
+	return ended
 }
 
 // abort sends a signal that makes Python write where it is, and ends it.

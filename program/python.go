@@ -20,7 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 )
 
-//go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/*/*.py
+//go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/*/*.py python/ringleader_lane/step/words*
 var pythonFiles embed.FS
 
 // pythonArchive returns the folder python as a zip file, which interpreters run.

@@ -36,12 +36,16 @@ func (p *Program) isChecked(step ringleader.Step) bool {
 // repeatShard computes a shard in a new process, which refuses the program if its result has
 // another checksum. It reads the batch itself. The lane's process and gradient stay as they are.
 func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *uint32) error {
+	request.Want, request.Early = checksum, false
+	if l.keeper.isAlone() {
+		l.keeper.repeatInReplay(request)
+		return nil
+	}
 	grad, err := memoryFileLike(l.grad)
 	if err == nil {
 		defer grad.Close()
 		fresh := Lane{program: l.program, params: l.params, grad: grad, keeper: l.keeper, patience: l.patience}
 		defer fresh.Close()
-		request.Want, request.Early = checksum, false
 		_, err = fresh.computeShard(ctx, request)
 	}
 	if failed := (*Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &failed) && !failed.Local {

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -27,6 +28,8 @@ type Source struct {
 	// for a stream, or a keeper that is alone; nil before the first lane
 	readers *readers
 	joint   jointLoss
+	// The program's processes cannot add to words, so the trainer converts each gradient.
+	lacksWords atomic.Bool
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -80,7 +83,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	if s.model.Tables = o.What.Program.Sparse; s.model.Tables {
 		s.model.Trained = training.SizeOf(p.ModelTensors())
 	}
-	s.model.Joint, s.model.SteadyLanes = p.Joint, p.Joint
+	s.model.Joint, s.model.SteadyLanes = p.Joint, true
 	if p.Extras {
 		s.model.Figures = averageSums
 	}
@@ -139,12 +142,8 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	if grad == nil || params == nil && s.keeper == nil {
 		return nil, fmt.Errorf("what.program: other processes cannot map memory of %s; want how.device cpu", l.Device.Name())
 	}
-	isAlone := s.keeper != nil && s.keeper.memory == nil
-	if s.readers == nil && (isAlone || s.model.Seek != nil) {
+	if s.readers == nil && (s.keeper.isAlone() || s.model.Seek != nil) {
 		s.readers = newReaders(s.program, l.Device.Lanes())
-	}
-	if isAlone {
-		return &gpuLane{keeper: s.keeper, grad: grad}, nil
 	}
 	if s.keeper != nil {
 		params = s.keeper.memory
@@ -177,6 +176,8 @@ func (s *Source) Close() {
 type gradients struct {
 	source *Source
 	*Lane
+	tally *tally // nil: AddShards has not needed it
+
 	releasedInitialWeights bool
 }
 
@@ -184,10 +185,7 @@ type gradients struct {
 func (g *gradients) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
 ) (training.Result, error) {
-	if step > 0 && !g.releasedInitialWeights {
-		g.releasedInitialWeights = true
-		g.program.forgetFirst()
-	}
+	g.releaseInitialWeights(step)
 	known := 0 // spans; a process that died may have completed some
 	var early func(span int)
 	if final != nil {
@@ -202,14 +200,24 @@ func (g *gradients) Gradient(
 	if err != nil || request == nil {
 		return training.Result{}, err
 	}
-	spans := len(g.source.model.Spans)
-	if g.settings != nil {
-		spans = len(g.settings.spans)
-	}
-	for ; final != nil && known < spans; known++ {
+	for ; final != nil && known < len(g.listSpans()); known++ {
 		final(known)
 	}
 	return g.source.finishShard(request, answer)
+}
+
+// releaseInitialWeights releases what only step 0 needs.
+func (g *gradients) releaseInitialWeights(step ringleader.Step) {
+	if step > 0 && !g.releasedInitialWeights {
+		g.releasedInitialWeights = true
+		g.program.forgetFirst()
+	}
+}
+
+// Close implements training.Gradients.
+func (g *gradients) Close() {
+	g.Lane.Close()
+	g.tally.close()
 }
 
 // askShard has the lane do an operation on a shard. The request is nil if the shard is empty.
@@ -240,6 +248,13 @@ func (g shardAnswer) result(indices []int, step ringleader.Step) training.Result
 		res.Ledger = ledgerOfStream(g.Position, step)
 	}
 	return res
+}
+
+// hasFailedAt tells whether this machine could not compute a shard of a step.
+func (s *Source) hasFailedAt(step ringleader.Step) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures != nil && s.failedStep == step
 }
 
 // maxFailures is how often this machine may fail to compute a shard until the program is to blame.

@@ -10,6 +10,8 @@ import (
 // such as on a GPU that the trainer cannot reach. A pass then copies one vector to the host,
 // for any number of shards. The words are those of exact32: see exact.ToBlocks. The model must
 // have Outliers and whole blocks. The trainer may call Gradient instead, with the same result.
+//
+// Deprecated: the trainer always calls Gradient instead. Implement Adder.
 type Summer interface {
 	// BeginSum begins a sum of 0, for blocks with these exponents.
 	BeginSum(ctx context.Context, exponents []int8, fraction int) error

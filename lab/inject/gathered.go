@@ -97,6 +97,7 @@ type jointLane interface {
 	training.Gradients
 	training.Reloader
 	training.Encoder
+	training.Adder
 }
 
 type gatheredLane struct {
@@ -111,6 +112,17 @@ func (l gatheredLane) Gradient(
 	res, err := l.jointLane.Gradient(ctx, step, s, final)
 	l.faults.swapRows(res.Rows)
 	return res, err
+}
+
+// AddShards implements training.Adder.
+func (l gatheredLane) AddShards(
+	ctx context.Context, step ringleader.Step, shards []ringleader.Shard, sum training.Words, final training.Final,
+) ([]training.Added, error) {
+	added, err := l.jointLane.AddShards(ctx, step, shards, sum, final)
+	if len(added) > 0 {
+		l.faults.swapRows(added[len(added)-1].Rows)
+	}
+	return added, err
 }
 
 // SetEncoded implements training.Encoder. The gather has checked the values by now.

@@ -22,6 +22,8 @@ type codec interface {
 	// addOutliers adds elements that were too large for addGradient, if the codec can. It returns
 	// their number and the total of their words.
 	addOutliers(l *lane, b bucket) (added, total int64)
+	// shareWords describes the lane's sum for a training.Adder. File is nil if it cannot be shared.
+	shareWords(l *lane) training.Words
 	// limits returns, by element, the magnitude from which on an element cannot be added. maxLimit
 	// is the largest such magnitude that the codec has in any step.
 	limits() func(i int) float32
@@ -68,6 +70,10 @@ func (c fixedPoint) addGradientFused(l *lane, lo, hi int, first bool, counts dev
 	w := c.laneWords(l.index, lo, hi)
 	w.Limit = c.limit
 	return device.AsFused(l.ops).ToWords(w, l.grad.Slice(lo, hi), first, device.I8{}, counts)
+}
+
+func (c fixedPoint) shareWords(l *lane) training.Words {
+	return training.Words{File: device.SharedFile(c.dev, c.lanes[l.index]), Bytes: 8, Limit: c.limit}
 }
 
 func (fixedPoint) addOutliers(*lane, bucket) (added, total int64) { return 0, 0 }
@@ -120,6 +126,17 @@ func (c *blockFloat[W]) blockWords(lane, lo, hi int) device.Words {
 	w := c.laneWords(lane, lo, hi)
 	w.Exponents, w.Fraction = exponentsOf(c.exponents.used, lo, hi), c.fraction
 	return w
+}
+
+func (c *blockFloat[W]) shareWords(l *lane) training.Words {
+	x := c.exponents
+	if x.outliers == nil {
+		return training.Words{}
+	}
+	return training.Words{
+		File: device.SharedFile(c.dev, c.lanes[l.index]), Bytes: device.Buf[W]{N: 1}.Bytes(), Fraction: c.fraction,
+		Exponents: x.forPass(x.wide), Seen: device.View(c.dev, x.seen[l.index]), Carries: x.outliers.carries[l.index],
+	}
 }
 
 func (c *blockFloat[W]) limits() func(int) float32 {

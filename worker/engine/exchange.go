@@ -86,7 +86,7 @@ func (s *gradientSum) takeTotal(total int64) error {
 
 // sumRest sums the other buckets, and writes the totals of all buckets to the trailer.
 func (s *gradientSum) sumRest(ctx context.Context, group *allreduce.Group, tr *exact.Trailer) error {
-	if s.alone = group.Size() == 1; s.alone {
+	if s.alone {
 		return nil // checkTotals adds the lanes
 	}
 	if err := s.sumBuckets(ctx, group); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // TestFloatSumsDependOnMembers shows that TestSameBits can fail: if gradients are summed as floats,
@@ -70,3 +71,5 @@ func (c floatCodec) writeMean(l *lane, grad device.F32, lo, hi int, count int64)
 	}
 	device.Upload(l.ops, grad.Slice(lo, hi), mean)
 }
+
+func (floatCodec) shareWords(*lane) training.Words { return training.Words{} }

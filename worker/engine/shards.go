@@ -22,40 +22,37 @@ func (e *Engine) forgetShards() {
 // shards to the trailer. When ctx ends, it leaves shards unfinished. joint may be nil.
 func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass) error {
 	var mu sync.Mutex // of tr, and of what forgetShards drops
+	// record returns the errors that end the pass. All members must learn of an error of the job.
+	record := func(s ringleader.Shard, res shardResult, err error) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if training.IsJobError(err) {
+			e.recordFailure(tr, s, err)
+			return nil
+		}
+		if err == nil {
+			e.recordResult(tr, s, res)
+		}
+		return err
+	}
 	return e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error {
 		defer e.sum.finishLane(l)
-		summer, err := e.beginSummer(ctx, l)
-		if err != nil {
-			return err
-		}
-		add := func(s ringleader.Shard) (res shardResult, err error) {
-			if summer != nil {
-				res, err = e.addToSummer(ctx, summer, s)
-			} else {
-				res, err = l.addShard(ctx, e, s, isLast)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				e.recordResult(tr, s, res)
-			} else if training.IsJobError(err) {
-				e.recordFailure(tr, s, err)
-			}
+		err := e.awaitJoint(ctx, l, joint, func(s ringleader.Shard) (shardResult, error) {
+			res, err := l.addShard(ctx, e, s, isLast)
+			_ = record(s, res, err) // awaitJoint gets the error
 			return res, err
-		}
-		if err := e.awaitJoint(ctx, l, joint, add); err != nil {
+		})
+		if err != nil || joint != nil && joint.failed {
 			return err
+		}
+		if adder, ok := l.gradients.(training.Adder); ok && e.model.SteadyLanes && !e.keepHashes {
+			return l.addShards(ctx, e, adder, slices.Collect(mine), record)
 		}
 		for s := range mine {
-			if joint != nil && joint.failed {
-				break
-			}
-			if _, err := add(s); err != nil && !training.IsJobError(err) {
+			res, err := l.addShard(ctx, e, s, isLast)
+			if err := record(s, res, err); err != nil {
 				return err
 			}
-		}
-		if summer != nil {
-			return e.takeFromSummer(ctx, l, summer)
 		}
 		return nil
 	})

@@ -33,6 +33,11 @@ func (s *statistics) takeShard(l *lane, examples int) error {
 	values := make([]float32, training.SizeOf(s.tensors))
 	device.Download(l.ops, values, l.grad.Slice(0, len(values)))
 	device.Zero(l.ops, l.grad.Slice(0, len(values)))
+	return s.addShard(values, examples)
+}
+
+// addShard adds the statistics of a shard to the sums.
+func (s *statistics) addShard(values []float32, examples int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tensors {

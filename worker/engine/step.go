@@ -74,6 +74,7 @@ func (e *Engine) sumGradients(
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
 	e.sum.beginPass(len(e.lanesFor(work.Shards)))
+	e.sum.alone = group.Size() == 1
 	e.statistics.beginPass()
 	if err := e.seekPositions(); err != nil {
 		return nil, err

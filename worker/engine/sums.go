@@ -56,11 +56,16 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 func (s *gradientSum) beginPass(working int) {
 	s.next, s.working, s.finished, s.settled = 0, working, make([]int, working), false
 	for _, l := range s.engine.lanes {
-		clear(s.counted[l.index])
-		s.engine.exponents.dropOutliers(l)
-		l.added, l.counted, l.cleared, l.hasMean = 0, 0, 0, false
-		clear(l.zeroed)
+		s.emptyLane(l)
 	}
+}
+
+// emptyLane forgets what the lane has added to its sum.
+func (s *gradientSum) emptyLane(l *lane) {
+	clear(s.counted[l.index])
+	s.engine.exponents.dropOutliers(l)
+	l.added, l.counted, l.cleared, l.hasMean = 0, 0, 0, false
+	clear(l.zeroed)
 }
 
 // beginShard sets the lane's gradient and counts to 0.

@@ -39,6 +39,7 @@ type wordMemory interface {
 // words implements wordMemory.
 type words[T allreduce.Number] struct {
 	dev      device.Device
+	shared   bool // other processes add to the sums of all lanes
 	lanes    []device.Buf[T]
 	totals   device.I64        // room for totalWords, by lane; the spare lane and helpers included
 	host     []T               // the memory of lanes[0], if the host can access it
@@ -49,7 +50,7 @@ type words[T allreduce.Number] struct {
 // reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
 // for their width. The caller calls free after an error too.
 func (w *words[T]) reserve(e *Engine) (err error) {
-	w.dev = e.dev
+	w.dev, w.shared = e.dev, e.model.SharedMemory
 	if e.bucketSize == 0 {
 		e.bucketSize = BucketElements(e.size, device.Buf[T]{N: 1}.Bytes())
 	}
@@ -104,7 +105,11 @@ func (w *words[T]) reservePinnedRegion(pinner device.HostPinner, bytes int) bool
 }
 
 func (w *words[T]) reserveLane(l *lane) (err error) {
-	if l.index > 0 {
+	switch {
+	case l.index == 0:
+	case w.shared:
+		w.lanes[l.index], err = device.AllocShared[T](w.dev, w.lanes[0].N)
+	default:
 		w.lanes[l.index], err = device.Alloc[T](w.dev, w.lanes[0].N)
 	}
 	return err

@@ -125,7 +125,7 @@ class ArrayKeeper(Keeper):
         return {}
 
     def take_gradient(self, shards: list[ShardExtra]) -> None:
-        views = cut(self.gradient.shared, self.recipe.shapes, self.recipe.sizes)
+        views = cut(self.gradient.floats, self.recipe.shapes, self.recipe.sizes)
         self.mean = self.place(views)  # the optimizer may keep it
 
     def compute_update(self, arrays: Arrays, state: Any, mean: Arrays) -> tuple[Arrays, Any]:

@@ -12,12 +12,12 @@ from typing import Any
 
 import numpy
 
-from ..checks.fingerprint import checksum
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions, Loss, split_loss
 from ..runtime.memory import drop_writes
 from ..runtime.messages import BindRequest, Outline, ShardExtra, ShardRequest
 from ..state.tensorfile import TYPES, Stored, store_array
+from .gradient import ArrayGradient
 from .pytrees import map_leaves, name_leaves
 
 Arrays = dict[str, Any]  # by the names of parameters
@@ -49,7 +49,12 @@ class ArrayProgram:
         self.form: Any = None  # the tree without its parameters
         self.stacks = False
         self.parameters: Any = None
-        self.gradients: Arrays = {}
+        self.gradient = ArrayGradient(on_gpu=False)  # only a recipe sums on a GPU
+
+    @property
+    def sizes(self) -> dict[str, int]:
+        """Has the elements of each parameter in the gradient, and in the memory of the lanes."""
+        return {name: math.prod(shape) for name, shape in self.shapes.items()}
 
     def describe_versions(self) -> str:
         """Names what decides the bits of a gradient."""
@@ -86,6 +91,7 @@ class ArrayProgram:
         )
         self.form = map_leaves(tree, lambda name, leaf: TRAINED if name in first else leaf)
         self.shapes = {name: list(value.shape) for name, value in first.items()}
+        self.gradient.arrange(self.shapes, self.sizes)
         return first
 
     def forget_parameters(self) -> None:
@@ -145,19 +151,20 @@ class ArrayProgram:
         )
         self.notes += (("init", f"{name}{more} {text}") for name in unreached[:1])
 
-    def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
-        """Takes the memory with the parameters, and the memory to which gradients are added."""
+    def bind(self, request: BindRequest, parameters: mmap.mmap) -> None:
+        """Takes the memory with the parameters."""
         self.memory, self.hash_instead_of_mprotect = parameters, request["hash_instead_of_mprotect"]
         self.parameters = self.fill_form(cut(parameters, self.shapes, writable=False))
-        self.gradients = {} if gradient is None else cut(gradient, self.shapes)
+
+    def prepare_step(self) -> None:
+        """Does nothing: the parameters are all that a shard needs."""
 
     def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the gradient. clear: it is not 0."""
         if request["load"] and self.hash_instead_of_mprotect:
             drop_writes(self.memory)
         if request["clear"]:
-            for view in self.gradients.values():
-                view[...] = 0
+            self.gradient.floats[:] = 0
 
     def abandon_shard(self) -> None:
         """Does nothing: a shard cannot change the parameters."""
@@ -208,13 +215,11 @@ class ArrayProgram:
     def add_gradient(
         self, loss: Loss, tree: Any, early: bool, again: Callable[[], Any]
     ) -> ShardExtra:
-        for name, value in self.name_gradients(tree).items():
-            view = self.gradients[name]
-            numpy.add(view, numpy.asarray(value), out=view, casting="same_kind")
+        self.gradient.take_arrays(self.name_gradients(tree))
         return {}
 
     def checksum_gradient(self) -> int:
-        return checksum(self.gradients)
+        return self.gradient.hash_vector()
 
     def evaluate(self, config: Any) -> Any:
         return self.functions.call("evaluate", self.parameters, config)

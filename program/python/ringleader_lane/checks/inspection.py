@@ -103,7 +103,8 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
     }
     gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
     private = mmap.mmap(file, 0, access=mmap.ACCESS_COPY)
-    network.bind({"tensors": tensors, "hash_instead_of_mprotect": True}, private, gradient)
+    network.bind({"tensors": tensors, "hash_instead_of_mprotect": True, "trains": True}, private)
+    network.gradient.take_memory(gradient)
     return answer, memoryview(gradient)
 
 

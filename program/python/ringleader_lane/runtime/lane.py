@@ -9,12 +9,10 @@ import numpy
 
 from ..checks.fingerprint import checksum
 from ..checks.inspection import inspect_program
-from ..checks.nonfinite import blame_examples
 from ..state.keeper import Keeper, read_state
 from ..state.keepers import open_keeper
 from ..state.tensorfile import write_file
-from ..step.words import WordSum
-from .channel import map_memory
+from ..step.shards import Shards
 from .errors import Refused, describe_error
 from .memory import map_parameters, release_memory
 from .messages import (
@@ -36,9 +34,9 @@ from .messages import (
     RowsRequest,
     ShardAnswer,
     ShardRequest,
+    ShardsAnswer,
+    ShardsRequest,
     StartRequest,
-    SumAnswer,
-    SumRequest,
     UpdateRequest,
 )
 from .program import Program, read_sequences
@@ -63,7 +61,7 @@ class Lane:
         self.plain = cast("ArrayProgram | TorchProgram", program.network)
         self.recipe = cast("ArrayRecipe | TorchRecipe", program.network)
         self.keeper: Keeper
-        self.sum: WordSum
+        self.shards = Shards(program)
 
     def inspect(self, request: InspectRequest, first_values: int) -> Description:
         return inspect_program(self.program, request, first_values)
@@ -75,8 +73,8 @@ class Lane:
         write_file(file, {name: frozen[name] for name in request["names"]})
         return {}
 
-    def bind(self, request: BindRequest, parameters: int, gradient: int | None = None) -> Empty:
-        """Maps the parameters, and the gradient of a program without its own optimizer."""
+    def bind(self, request: BindRequest, parameters: int) -> Empty:
+        """Maps the parameters."""
         program = self.program
         program.begin_call(0, program.seed)
         program.has_extras = request["extras"]
@@ -86,10 +84,9 @@ class Lane:
         else:
             if self.plain.function == "gradient":
                 program.first_values()  # init may set globals
-            writable = None if gradient is None else map_memory(gradient, writable=True)
-            self.plain.bind(request, memory, writable)
+            self.plain.bind(request, memory)
         if request["spans"]:
-            program.network.watch_spans(request["spans"], lambda span: program.tell({"span": span}))
+            program.network.watch_spans(request["spans"], self.shards.tell_span)
         program.watch_compiler()
         return {}
 
@@ -102,39 +99,24 @@ class Lane:
     def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
         return self.program.write_batch(request, batch)
 
-    def gradient(self, request: ShardRequest, *files: int) -> ShardAnswer:
-        """files has the gradient of a program with its own optimizer, and a batch, if any."""
-        if not self.program.has_recipe:
-            return self._add_gradient(request, *files)
-        gradient, *batch = files
+    def add_shards(self, request: ShardsRequest, gradient: int, *files: int) -> ShardsAnswer:
+        self._follow(request["shards"][0], gradient)
+        return self.shards.add_to_words(request, *files)
+
+    def gradient(
+        self, request: ShardRequest, gradient: int, batch: int | None = None
+    ) -> ShardAnswer:
         self._follow(request, gradient)
-        result = self._add_gradient(request, *batch)
-        if request["summed"]:
-            return {**result, **self.sum.add_gradient()}
-        self.recipe.gradient.store()
-        return result
+        return self.shards.compute(request, batch)
 
     def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
         self._follow(request, gradient)
         return {"attached": [self.program.encode(request, batch)]}
 
     def _follow(self, request: ShardRequest, gradient: int) -> None:
-        self.recipe.gradient.map_file(gradient)
+        self.program.network.gradient.map_file(gradient)
         if request["settings"] is not None:
             self.recipe.follow_settings(request["settings"])
-
-    def _add_gradient(self, request: ShardRequest, batch: int | None = None) -> ShardAnswer:
-        answer = self.program.add_gradient(request, self.program.load_batch(request, batch))
-        blame_examples(self.program, request, answer)
-        return answer
-
-    def begin_sum(self, request: SumRequest, gradient: int) -> Empty:
-        self.recipe.gradient.map_file(gradient)
-        self.sum = WordSum(self.recipe.gradient, request)
-        return {}
-
-    def take_sum(self, _: Empty) -> SumAnswer:
-        return self.sum.take()
 
     def start(self, request: StartRequest, *files: int) -> Published:
         """Makes this process hold the state. files has the lanes' memory, and a state, if any."""

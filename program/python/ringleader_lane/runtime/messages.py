@@ -115,6 +115,7 @@ class Tensor(_TensorOptions):
 
 class BindRequest(TypedDict, total=False):
     hash_instead_of_mprotect: bool  # writes to the parameters go to private pages
+    trains: bool  # the process computes gradients
     extras: bool  # the worker takes extras from shards
     spans: list[int] | None  # see spans.Spans
     tensors: list[Tensor]  # only with a built-in optimizer
@@ -139,7 +140,6 @@ class ShardRequest(TypedDict):
     want: int | None
     owns_buffers: bool
     settings: Settings | None
-    summed: bool
     joint: bool
     keep: bool
     attached: list[bytearray]  # the inspection's requests lack it
@@ -164,7 +164,7 @@ class ShardExtra(TypedDict, total=False):
 
 
 class Unfit(TypedDict, total=False):
-    """The first elements of a gradient that cannot be summed."""
+    """The first elements of a gradient that cannot be added to words; -1: none."""
 
     nan: int
     overflow: int
@@ -186,18 +186,33 @@ class Encoded(TypedDict):
     attached: list[bytes]  # one part: see step/encoded.py
 
 
-class SumRequest(TypedDict):
-    exponents: str  # an int8 for each block, in base64
-    fraction: int  # bits
+class WordsRequest(TypedDict):
+    """See training.Words."""
+
+    bytes: int
+    fraction: int
+    limit: float
+    bucket: int
+    empty: bool
 
 
-class SumAnswer(TypedDict):
-    """See training.Sum. The texts are float32 in base64."""
+class ShardsRequest(TypedDict):
+    """See shardsRequest in adder.go."""
 
-    largest: str
-    total: int
-    blocks: list[int]
-    elements: str
+    shards: list[ShardRequest]
+    words: WordsRequest
+    batches: list[int]  # the places in shards of those whose batches come as files
+    spans: list[int]  # the first elements of the spans of which the worker wants to be told
+    attached: list[bytearray]  # with a joint loss, the slice of each shard
+
+
+class ShardsAnswer(TypedDict, total=False):
+    """Has either the first two fields, or a reason."""
+
+    shards: list[ShardAnswer]
+    attached: list[bytes]  # the rows and the statistics of each shard, and then Words.list_carries
+    one_by_one: str  # why the worker must ask for each gradient instead
+    always: bool  # the reason holds for all steps
 
 
 # The inspection.

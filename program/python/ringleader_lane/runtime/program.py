@@ -270,6 +270,7 @@ class Program:
             result["checksum"] = checksum([result, network.checksum_gradient()])
             if request["want"] not in (None, result["checksum"]):
                 raise refuse_state(network.function)
+        network.gradient.hand_over()
         return result
 
     def check_count(self, loss: Loss) -> int:

@@ -23,22 +23,32 @@ class Spans:
         """
         self.sizes, self.tell = sizes[:-1], tell
         self.missing: list[int] = []  # by span: parameters without their gradient; empty: no watch
+        self.bypassed: set[str] = set()
         self.next = 0  # the first span that the worker does not know
+        self.places: dict[str, int] = {}  # the span of each parameter that is watched
         names = reversed(parameters)
         for span, size in enumerate(self.sizes):
             for _ in range(size):
                 name = next(names)
-                parameters[name].register_post_accumulate_grad_hook(self.make_hook(span, name))
+                self.places[name] = span
+                parameters[name].register_post_accumulate_grad_hook(self.make_hook(name))
 
-    def make_hook(self, span: int, name: str) -> Callable[[torch.Tensor], None]:
-        return lambda _: self.count_gradient(span, name)
+    def make_hook(self, name: str) -> Callable[[torch.Tensor], None]:
+        return lambda _: None if name in self.bypassed else self.count_gradient(name)
 
     def watch(self, wanted: bool) -> None:
         """Begins or ends the watch of a backward pass."""
         self.missing, self.next = list(self.sizes) if wanted else [], 0
+        self.bypassed.clear()
 
-    def count_gradient(self, span: int, name: str) -> None:
-        if not self.missing:
+    def count_bypassed(self, name: str) -> None:
+        """Counts a gradient that has not gone to .grad. Only some PyTorches call the hook then."""
+        self.bypassed.add(name)
+        self.count_gradient(name)
+
+    def count_gradient(self, name: str) -> None:
+        span = self.places.get(name)
+        if span is None or not self.missing:
             return
         self.missing[span] -= 1
         if self.missing[span] < 0:

@@ -1,16 +1,19 @@
-"""The gradient of a PyTorch program that has its own optimizer, and its sum on a GPU."""
+"""The gradient of a PyTorch program, and its sum on a GPU."""
 
 from __future__ import annotations
 
-import os
-from collections.abc import Collection
-from contextlib import suppress
+import itertools
+import mmap
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import torch
 
-from ..runtime.channel import map_memory
-from ..step.words import BLOCK, lay_out
+from ..step.gradient import Gradient
+from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
+from .bypass import Bypass
+from .lookups import gather_lookups
 from .tensors import CPU, Tensors, dense_strides, wrap_memory
 
 CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
@@ -21,29 +24,28 @@ def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int
     return lay_out({name: 0 if name in tables else p.numel() for name, p in parameters.items()})
 
 
-class TorchGradient:
-    """A vector with the gradients of some parameters, in the worker's memory or on a GPU.
+class TorchGradient(Gradient):
+    """A vector with the gradients of some parameters, in the worker's memory or on a GPU."""
 
-    It implements words.Kernel.
-    """
+    def __init__(self, device: torch.device, is_padded: bool) -> None:
+        """is_padded: the vector is that of a program with its own optimizer. It has whole blocks,
+        and each gradient the memory format of its parameter.
+        """
+        super().__init__(on_host=device == CPU, sums_on_device=device != CPU and is_padded)
+        self.device, self.is_padded = device, is_padded
+        self.shared = self.vector = self.sums = torch.empty(0)
+        self.parameters: Tensors = {}  # that have a part of the vector
+        self.starts: dict[str, int] = {}
+        self.views: Tensors = {}  # each counts its writes apart, in _version
+        self.bypass: Bypass | None = None
+        self.may_bypass = True  # False after a program has used a decoy
 
-    def __init__(self, device: torch.device) -> None:
-        self.device = device
-        self.inode = -1  # of the worker's memory
-        self.shared = self.vector = self.words = torch.empty(0)
-        self.views: Tensors = {}
-
-    def map_file(self, file: int) -> None:
-        """Takes the worker's memory, unless it has that already, and closes the file."""
-        inode = os.fstat(file).st_ino
-        if inode == self.inode:
-            os.close(file)
-            return
+    def take_memory(self, memory: mmap.mmap) -> None:
         self.pin(False)
-        self.inode, self.views = inode, {}
-        self.shared = wrap_memory(map_memory(file, writable=True))
+        super().take_memory(memory)
+        self.shared, self.views = wrap_memory(memory), {}
         self.pin(True)
-        if self.device == CPU:
+        if self.on_host:
             self.vector = self.shared
         elif len(self.vector) != len(self.shared):
             self.vector = torch.empty(len(self.shared), device=self.device)
@@ -62,37 +64,96 @@ class TorchGradient:
                 with suppress(RuntimeError):
                     torch.ones(1, device=self.device)
 
-    def cut(self, parameters: Tensors, tables: Collection[str]) -> Tensors:
-        """Returns the gradient of each parameter that is no table, in its memory format.
+    def arrange(self, parameters: Tensors, sizes: dict[str, int]) -> None:
+        """Places tensors of these sizes one behind the other. Some of them are the parameters."""
+        if parameters.keys() != self.parameters.keys():
+            starts = itertools.accumulate(sizes.values(), initial=0)
+            self.starts, self.views = dict(zip(sizes, starts, strict=False)), {}
+        self.parameters = parameters
+        self.drop_bypass()
 
-        Each counts its writes apart, in _version.
-        """
-        if self.views.keys() != parameters.keys() - tables:
-            sizes = lay_out_dense(parameters, tables)
-            parts = self.vector.split(list(sizes.values()))
-            self.views = {
-                name: part.as_strided(p.shape, dense_strides(p)).data
-                for (name, p), part in zip(parameters.items(), parts, strict=True)
-                if name not in tables
-            }
+    def cut(self) -> Tensors:
+        """Returns the part of the vector that each parameter has."""
+        for name, p in self.parameters.items() if not self.views else ():
+            part = self.vector[self.starts[name] :][: p.numel()]
+            view = (
+                part.as_strided(p.shape, dense_strides(p)) if self.is_padded else part.view(p.shape)
+            )
+            self.views[name] = view.data
         return self.views
+
+    def drop_bypass(self) -> None:
+        if self.bypass:
+            self.bypass.close()
+        self.bypass = None
+
+    def list_large(self) -> list[Range]:
+        if self.may_bypass and not self.bypass:
+            trained = ((n, p) for n, p in self.parameters.items() if p.requires_grad)
+            if large := {name: p for name, p in trained if p.numel() >= LARGE}:
+                self.bypass = Bypass(large, self.cut(), self.starts)
+        large = self.bypass.parameters if self.bypass else {}
+        return [(self.starts[name], p.numel()) for name, p in large.items()]
+
+    @contextmanager
+    def add_to(self, words: Words) -> Iterator[None]:
+        try:
+            with super().add_to(words), gather_lookups(self.bypass):
+                yield
+        except Exception:
+            self.check_bypass()  # the program may have failed because of a decoy
+            raise
+
+    def check_bypass(self) -> None:
+        if self.bypass and self.bypass.decoy.is_touched():
+            self.may_bypass = False
+            self.drop_bypass()
+            raise OneByOne("the program uses .grad of a parameter, or adds to it twice in a shard")
+
+    def begin_shard(self, clear: bool) -> Tensors:
+        """Gives each parameter a .grad of 0, and returns these. clear: the vector is not 0."""
+        gradients = self.cut()
+        if self.bypass:
+            self.bypass.taken.clear()
+            self.bypass.gathered.clear()
+            if self.words:
+                gradients = {**gradients, **self.bypass.gradients}
+        if clear or not self.on_host:
+            self.vector.zero_()
+        for name, p in self.parameters.items():
+            if p.grad is not gradients[name]:
+                p.grad = gradients[name]
+        return gradients
+
+    def run_backward(self, backward: Callable[[], None], on_taken: Callable[[str], None]) -> None:
+        """on_taken gets the name of each parameter whose gradient bypasses .grad."""
+        bypass = self.bypass
+        if bypass:
+            bypass.words, bypass.on_taken = self.words, on_taken
+        try:
+            backward()
+        finally:
+            if bypass:
+                bypass.words = None
+
+    def drain(self, first: int) -> None:
+        self.check_bypass()
+        super().drain(first)
 
     def load(self) -> None:
         """Reads what the worker has written."""
-        if self.device != CPU:
+        if not self.on_host:
             self.vector.copy_(self.shared)
 
     def store(self) -> None:
-        """Gives the worker the gradient of a shard."""
-        if self.device != CPU:
-            self.shared.copy_(self.vector)
+        self.shared.copy_(self.vector)
 
     def begin(self, scales: Any, limit: float) -> None:
         self.scales, self.limit = torch.from_numpy(scales).to(self.device), limit
-        if self.words.numel() != len(self.vector):
-            self.words = self.vector.new_empty([len(scales), BLOCK], dtype=torch.int32)
-        self.words.zero_()
-        self.peak = self.words.new_zeros(len(scales))
+        if self.sums.numel() != len(self.vector):
+            self.sums = self.vector.new_empty([len(scales), BLOCK], dtype=torch.int32)
+        self.sums.zero_()
+        self.peak = self.sums.new_zeros(len(scales))
 
     def add(self) -> tuple[Any, Any]:
         chunks = self.vector.view(-1, BLOCK).split(CHUNK)
@@ -102,7 +163,7 @@ class TorchGradient:
         largest = largest.view(torch.float32)
         fits = largest * self.scales < self.limit
         scales = (self.scales * fits)[:, None].split(CHUNK)
-        for words, chunk, scale in zip(self.words.split(CHUNK), chunks, scales, strict=True):
+        for words, chunk, scale in zip(self.sums.split(CHUNK), chunks, scales, strict=True):
             words.add_((chunk * scale).round_().to(torch.int32))
         blocks = (~fits).nonzero()[:, 0]
         return blocks.to(CPU).numpy(), largest[blocks].to(CPU).numpy()
@@ -110,7 +171,7 @@ class TorchGradient:
     def read_blocks(self, blocks: Any) -> Any:
         return self.vector.view(-1, BLOCK)[torch.from_numpy(blocks)].to(CPU).numpy()
 
-    def take(self) -> tuple[Any, int]:
-        self.shared.view(torch.int32).copy_(self.words.view(-1))
-        total = self.words.sum(dtype=torch.int32)
-        return self.peak.view(torch.float32).to(CPU).numpy(), int(total)
+    def take(self) -> tuple[Any, Any, Any]:
+        words = self.shared.view(torch.int32).copy_(self.sums.view(-1))
+        peak, totals = torch.stack([self.peak, self.sums.sum(1, dtype=torch.int32)]).to(CPU).numpy()
+        return words.numpy(), peak.view("float32"), totals

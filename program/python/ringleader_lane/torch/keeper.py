@@ -221,7 +221,8 @@ class TorchKeeper(Keeper):
         self.tensors = list_tensors(self.network)[0]
         parameters = {n: t for n, t in self.tensors.items() if n in self.summed}
         self.recipe.gradient.load()
-        gradients = self.recipe.gradient.cut(parameters, self.tables)
+        self.recipe.arrange_gradient(parameters, self.tables)
+        gradients = self.recipe.gradient.cut()
         touched = 0
         for shard in shards:
             touched |= int(shard["touched"][::-1] or "0", 2)

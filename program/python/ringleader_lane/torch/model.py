@@ -17,11 +17,13 @@ from ..runtime.messages import Outline
 from ..state.tensorfile import Stored
 from ..step.spans import Spans
 from .export import outline_state_dict
+from .gradient import TorchGradient
 from .notes import note_outsiders, note_views
 from .rows import note_sparse
 from .tensors import (
     CPU,
     can_store,
+    hash_tensors,
     is_strided,
     list_aliases,
     list_tensors,
@@ -67,7 +69,7 @@ class TorchModel:
     """
 
     function = "loss"  # computes the loss
-    keeps_modes = False  # of frozen parts; the bits of jobs with a built-in optimizer must stay
+    has_recipe = False  # the program has its own optimizer
 
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         """device is the name of a torch.device."""
@@ -78,7 +80,8 @@ class TorchModel:
                 f"model returned a {type(self.network).__name__}; want a torch.nn.Module", "model"
             )
         resting = [layer for layer in self.network.modules() if not layer.training]
-        kept = list_frozen_parts(self.network) if self.keeps_modes else []
+        # Frozen parts keep their mode, but the bits of jobs with a built-in optimizer must stay.
+        kept = list_frozen_parts(self.network) if self.has_recipe else []
         was_training = self.network.training
         self.network.train()
         for layer in kept:
@@ -108,7 +111,8 @@ class TorchModel:
             )
         self.first = {name: t.detach() for name, t in list_tensors(self.network)[0].items()}
         self.notes += note_views(functions.module, self.network, functions.has("update"))
-        self.gradients: dict[str, torch.Tensor] = {}
+        self.gradient = TorchGradient(self.device, is_padded=self.has_recipe)
+        self.gradients: dict[str, torch.Tensor] = {}  # .grad of the parameters in this shard
         self.spans: Spans | None = None  # set in a lane
 
     def describe_versions(self) -> str:
@@ -196,7 +200,10 @@ class TorchModel:
             self.spans.watch(early)
         # torch.utils.checkpoint computes parts of loss again. Tensor.backward would end the mode.
         with self.make_tensors():
-            torch.autograd.backward(roots, gradients)
+            self.gradient.run_backward(
+                lambda: torch.autograd.backward(roots, gradients),
+                self.spans.count_bypassed if self.spans else lambda _: None,
+            )
         if self.spans:
             self.spans.watch(False)
         for name, gradient in self.gradients.items():
@@ -206,6 +213,9 @@ class TorchModel:
                     "want no zero_grad() and no assignment to .grad",
                     self.function,
                 )
+
+    def checksum_gradient(self) -> int:
+        return hash_tensors([self.gradient.vector], self.device)[0]
 
     def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
         """Returns an error at the line of loss that changes a tensor. again calls loss."""

@@ -8,7 +8,6 @@ from typing import Any
 
 import torch
 
-from ..checks.fingerprint import checksum
 from ..runtime.errors import advise_step
 from ..runtime.functions import Functions, Loss
 from ..runtime.memory import drop_writes, release_memory
@@ -68,8 +67,8 @@ class TorchProgram(TorchModel):
         buffers = {n: b for n, b in self.network.named_buffers() if n not in self.statistics}
         return {**frozen, **buffers}
 
-    def bind(self, request: BindRequest, parameters: mmap.mmap, gradient: mmap.mmap | None) -> None:
-        """Takes the memory with the parameters, and the memory to which gradients are added."""
+    def bind(self, request: BindRequest, parameters: mmap.mmap) -> None:
+        """Takes the memory with the parameters."""
         self.move_network()
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
         self.statistics = [name for name in shapes if name not in self.parameters]
@@ -81,13 +80,10 @@ class TorchProgram(TorchModel):
             release_memory()
         self.load_parameters()
         self.load_statistics()
-        if gradient is None:
+        if not request["trains"]:
             return
-        self.gradient = wrap_memory(gradient)
-        self.shared = cut_vector(self.gradient, shapes)
-        for name, p in self.parameters.items():
-            on_cpu = self.device == CPU
-            p.grad = self.gradients[name] = self.shared[name] if on_cpu else torch.zeros_like(p)
+        sizes = {name: t.numel() for name, t in self.state.items()}
+        self.gradient.arrange(self.parameters, sizes)
         self.frozen = {n: p for n, p in self.network.named_parameters() if n not in self.parameters}
         self.watch = Watch(self.network, self.device)
         if self.device == CPU and not self.hash_instead_of_mprotect:
@@ -107,6 +103,9 @@ class TorchProgram(TorchModel):
         for name in self.statistics:
             self.network.get_buffer(name).copy_(self.state[name])
 
+    def prepare_step(self) -> None:
+        """Does nothing: bind has prepared the model."""
+
     def begin_shard(self, request: ShardRequest) -> None:
         """Prepares parameters and gradient.
 
@@ -116,10 +115,7 @@ class TorchProgram(TorchModel):
             self.load_parameters()
             self.watch.renew()
         self.load_statistics()
-        if self.device != CPU:
-            torch._foreach_zero_(list(self.gradients.values()))
-        elif request["clear"]:
-            self.gradient.zero_()
+        self.gradients = self.gradient.begin_shard(request["clear"])
 
     def abandon_shard(self) -> None:
         """Does nothing: each shard loads the statistics."""
@@ -135,12 +131,13 @@ class TorchProgram(TorchModel):
         """Adds the gradient to the worker's memory. again calls loss with the same examples."""
         self.run_backward(loss.total, early)
         self.check_tensors(again)
-        if self.device != CPU:
-            for name, gradient in self.gradients.items():
-                self.shared[name].copy_(gradient)
-        for name in self.statistics:
-            self.shared[name].copy_(self.network.get_buffer(name))
+        if self.statistics and not self.gradient.words:  # they are the first tensors of the vector
+            values = self.read_statistics()
+            self.gradient.vector[: len(values)] = values
         return {}
+
+    def read_statistics(self) -> torch.Tensor:
+        return torch.cat([self.network.get_buffer(n).reshape(-1).float() for n in self.statistics])
 
     def check_tensors(self, again: Callable[[], Any]) -> None:
         """Refuses what loss has done to the model, and the state would not have."""
@@ -165,6 +162,3 @@ class TorchProgram(TorchModel):
                 )
             text += "; with what.optimizer.name program, the state has all tensors of the model"
             raise self.refuse_change(text, name, again)
-
-    def checksum_gradient(self) -> int:
-        return checksum(self.gradient)

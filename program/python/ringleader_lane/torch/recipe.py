@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import mmap
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import nullcontext
 from typing import Any
 
@@ -16,7 +16,7 @@ from ..runtime.memory import drop_writes, release_memory
 from ..runtime.messages import Settings, ShardExtra, ShardRequest
 from ..state.keeper import State
 from ..step.spans import Spans
-from .gradient import TorchGradient
+from .gradient import lay_out_dense
 from .model import TorchModel
 from .rows import Rows, list_declared
 from .settings import apply_settings, read_extra
@@ -25,7 +25,6 @@ from .tensors import (
     Tensors,
     can_store,
     dense_strides,
-    hash_tensors,
     list_tensors,
     load_tensors,
     replace_tensor,
@@ -43,7 +42,7 @@ class TorchRecipe(TorchModel):
     empty. On a GPU, one process updates and computes all shards, and there are no slots.
     """
 
-    keeps_modes = True
+    has_recipe = True
 
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         super().__init__(functions, config, device)
@@ -67,8 +66,8 @@ class TorchRecipe(TorchModel):
         self.slots: Tensors = {}
         self.hash_instead_of_mprotect = False
         self.settings: Settings = {}
-        self.gradient = TorchGradient(self.device)
         self.watch: Watch | None = None  # None: the next shard prepares the model
+        self.is_new = False  # no shard has begun since the model was prepared
         self.hooks: tuple[list[int], Callable[[int], None]] | None = None  # for Spans
         self.pristine: Tensors = {}  # the values of the buffers at the beginning of the step
         self.rows: Rows | None = None  # None: the job makes sparse gradients dense
@@ -161,6 +160,9 @@ class TorchRecipe(TorchModel):
             elif self.hash_instead_of_mprotect or not self.slots:
                 self.pristine[name] = tensors[name].detach().clone()
         self.parameters = {name: tensors[name] for name in self.settings["summed"]}
+        tables = self.settings.get("tables", ())
+        self.tables = {n: p for n, p in self.parameters.items() if n in tables}
+        self.arrange_gradient(self.parameters, tables)
         self.flags = {n: (t, t.requires_grad) for n, t in tensors.items() if n not in buffers}
         watch = Watch(self.network, self.device)
         if self.slots and not self.hash_instead_of_mprotect:
@@ -172,22 +174,28 @@ class TorchRecipe(TorchModel):
             apply_settings(self.network, self.settings)
         return watch
 
+    def arrange_gradient(self, parameters: Tensors, tables: Collection[str]) -> None:
+        dense = {name: p for name, p in parameters.items() if name not in tables}
+        self.gradient.arrange(dense, lay_out_dense(parameters, tables))
+
+    def prepare_step(self) -> None:
+        if self.watch is None:
+            self.watch, self.is_new = self.prepare_model(), True
+
     def begin_shard(self, request: ShardRequest) -> None:
         """Prepares the model and the gradient; see TorchProgram.begin_shard."""
-        is_new, self.owns_buffers = self.watch is None, request["owns_buffers"]
-        if self.watch is None:
-            self.watch = self.prepare_model()
-        elif request["load"] and self.slots:
+        self.prepare_step()
+        assert self.watch is not None
+        is_new, self.is_new, self.owns_buffers = self.is_new, False, request["owns_buffers"]
+        if request["load"] and self.slots and not is_new:
             if self.hash_instead_of_mprotect:
                 drop_writes(self.memory)
             self.restore_buffers(self.pristine.keys() & self.settings["stored"])
         if self.stop_hashing_tables(request["step"]) or is_new or (request["load"] and self.slots):
             self.watch.renew()
-        self.gradients = self.gradient.cut(self.parameters, self.settings.get("tables", ()))
-        if request["clear"] or self.device != CPU:
-            self.gradient.vector.zero_()
-        for name, p in self.parameters.items():
-            p.grad = self.gradients.get(name)
+        self.gradients = self.gradient.begin_shard(request["clear"])
+        for p in self.tables.values():
+            p.grad = None
 
     def stop_hashing_tables(self, step: int) -> bool:
         """Stops the watch from hashing the tables after the first step of this process.
@@ -220,11 +228,12 @@ class TorchRecipe(TorchModel):
     ) -> ShardExtra:
         """Adds the gradient. Returns which parameters have one, and the buffers' new values."""
         versions = [g._version for g in self.gradients.values()]
-        summed = {name: self.parameters[name] for name in self.gradients}
-        with self.rows.watch(summed) if self.rows else nullcontext():
+        bypass = self.gradient.bypass
+        taken, gathered = (bypass.taken, bypass.gathered) if bypass else ((), ())
+        with self.rows.watch(self.gradient.parameters, gathered) if self.rows else nullcontext():
             self.propagate(loss, graph, early)
         touched = (
-            g._version != v and not (self.rows and name in self.rows.aside)
+            (g._version != v or name in taken) and not (self.rows and name in self.rows.aside)
             for (name, g), v in zip(self.gradients.items(), versions, strict=True)
         )
         flags = "".join("1" if t else "0" for t in touched)
@@ -257,8 +266,7 @@ class TorchRecipe(TorchModel):
         """Returns what the last shard gives the worker beside its dense gradient."""
         if self.rows is None:
             return []
-        tables = {n: p for n, p in self.parameters.items() if n not in self.gradients}
-        return [self.rows.pack(tables, self.function)]
+        return [self.rows.pack(self.tables, self.function)]
 
     def explain_change(self, name: str) -> str:
         if name in self.flags and isinstance(self.flags[name][0], torch.nn.Parameter):
@@ -272,9 +280,6 @@ class TorchRecipe(TorchModel):
         """Undoes what a loss that has failed has done to the buffers."""
         if self.watch is not None:
             self.restore_buffers(self.pristine)
-
-    def checksum_gradient(self) -> int:
-        return hash_tensors([self.gradient.vector], self.device)[0]
 
 
 def is_like(a: torch.Tensor, b: torch.Tensor) -> bool:

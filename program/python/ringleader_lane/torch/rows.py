@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 
 import torch
@@ -33,12 +33,13 @@ class Rows:
     def __init__(self) -> None:
         self.hooked: set[str] = set()
         self.is_open = False  # the hooks leave torch.autograd.grad alone
+        self.gathered: Collection[str] = ()
         self.aside: Tensors = {}
         self.dense: set[str] = set()  # the parameters that have got a dense gradient
 
     def make_hook(self, name: str) -> Callable[[torch.Tensor], torch.Tensor]:
         def take_aside(gradient: torch.Tensor) -> torch.Tensor:
-            if not self.is_open or not gradient.is_sparse:
+            if not self.is_open or not gradient.is_sparse or name in self.gathered:
                 self.dense.add(name)
                 return gradient
             self.aside[name] = self.aside[name] + gradient if name in self.aside else gradient
@@ -47,8 +48,12 @@ class Rows:
         return take_aside
 
     @contextmanager
-    def watch(self, summed: Tensors) -> Iterator[None]:
-        """Surrounds a backward pass. summed are the parameters that are no tables."""
+    def watch(self, summed: Tensors, gathered: Collection[str]) -> Iterator[None]:
+        """Surrounds a backward pass. summed are the parameters that are no tables.
+
+        gathered gets the names of those whose sparse gradients stand for dense ones.
+        """
+        self.gathered = gathered
         for name, p in summed.items():
             if p.requires_grad and name not in self.hooked:
                 p.register_hook(self.make_hook(name))

@@ -1,0 +1,111 @@
+"""The gradient of a NumPy or JAX program, and its sum on a GPU."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import sys
+from typing import Any
+
+import numpy
+
+from ..runtime.memory import KEYS, hash_memory
+from ..step.gradient import Gradient
+from ..step.words import BLOCK, LARGE, Range
+
+
+class ArrayGradient(Gradient):
+    def __init__(self, on_gpu: bool) -> None:
+        super().__init__(on_host=not on_gpu, sums_on_device=on_gpu)
+        self.ranges: dict[str, Range] = {}  # of the parameters in the vector
+        self.vector: Any = None  # on a GPU
+
+    def arrange(self, shapes: dict[str, list[int]], sizes: dict[str, int]) -> None:
+        """Places the parameters one behind the other. sizes include their padding."""
+        starts = itertools.accumulate(sizes.values(), initial=0)
+        self.ranges = {n: (at, math.prod(shapes[n])) for n, at in zip(sizes, starts, strict=False)}
+
+    @property
+    def xp(self) -> Any:
+        """Is the library that computes on the device."""
+        return sys.modules["jax"].numpy if not self.on_host and "jax" in sys.modules else numpy
+
+    def compile(self, function: Any) -> Any:
+        return function if self.xp is numpy else sys.modules["jax"].jit(function, static_argnums=0)
+
+    def list_large(self) -> list[Range]:
+        return [(at, n) for at, n in self.ranges.values() if n >= LARGE]
+
+    def take_arrays(self, arrays: dict[str, Any]) -> None:
+        """Takes the gradient of each parameter, in their order."""
+        if not self.on_host:
+            xp, starts = self.xp, [at for at, _ in self.ranges.values()]
+            ends = [*starts[1:], len(self.floats)]
+            flat = (xp.asarray(x, "float32").reshape(-1) for x in arrays.values())
+            parts = zip(flat, starts, ends, strict=True)
+            self.vector = xp.concatenate([xp.pad(x, (0, hi - lo - len(x))) for x, lo, hi in parts])
+            return
+        for name, given in arrays.items():
+            (at, n), value = self.ranges[name], numpy.asarray(given)
+            is_direct = self.words is not None and n >= LARGE
+            if not (is_direct and value.dtype == numpy.float32 and is_flat(value)):
+                total = numpy.zeros(n, numpy.float32) if is_direct else self.floats[at : at + n]
+                total = total.reshape(value.shape)
+                value = numpy.add(total, value, out=total, casting="same_kind")
+            if is_direct and self.words:
+                self.words.add(value.ctypes.data, at, n)
+
+    def hash_array(self, array: Any) -> int:
+        if self.xp is numpy:
+            return hash_memory(numpy.ascontiguousarray(array).reshape(-1).view(numpy.uint8))
+        return int(self.compile(hash_words)(self.xp, array))
+
+    def hash_vector(self) -> int:
+        return self.hash_array(self.floats if self.on_host else self.vector)
+
+    def store(self) -> None:
+        self.floats[:] = self.vector
+
+    def begin(self, scales: Any, limit: float) -> None:
+        self.scales, self.limit = self.xp.asarray(scales), numpy.float32(limit)
+        self.sums = self.xp.zeros((len(scales), BLOCK), "int32")
+        self.peak = self.xp.zeros(len(scales), "int32")
+
+    def add(self) -> tuple[Any, Any]:
+        with numpy.errstate(all="ignore"):
+            self.sums, largest, fits = self.compile(add_blocks)(
+                self.xp, self.sums, self.vector, self.scales, self.limit
+            )
+        self.peak = self.xp.maximum(self.peak, largest)
+        blocks = numpy.flatnonzero(~numpy.asarray(fits))
+        # JAX would compile a selection for each number of blocks.
+        return blocks, numpy.asarray(largest).view("float32")[blocks] if len(blocks) else blocks
+
+    def read_blocks(self, blocks: Any) -> Any:
+        padded = numpy.resize(blocks, 1 << (len(blocks) - 1).bit_length())  # for the same reason
+        return numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(blocks)]
+
+    def take(self) -> tuple[Any, Any, Any]:
+        parts = self.sums.reshape(-1), self.peak, self.sums.sum(axis=1, dtype="int32")
+        words, peak, totals = map(numpy.asarray, parts)
+        return words, peak.view("float32"), totals
+
+
+def is_flat(array: Any) -> bool:
+    return bool(array.flags.c_contiguous and array.flags.aligned)
+
+
+def add_blocks(xp: Any, words: Any, vector: Any, scales: Any, limit: Any) -> tuple[Any, Any, Any]:
+    """Returns the new words, the bits of each block's largest magnitude, and which blocks fit."""
+    blocks = vector.reshape(-1, BLOCK)
+    largest = (blocks.view("int32") & 0x7FFFFFFF).max(axis=1)
+    fits = largest.view("float32") * scales < limit
+    scaled = xp.where(fits[:, None], blocks * scales[:, None], 0)
+    return words + xp.round(scaled).astype("int32"), largest, fits
+
+
+def hash_words(xp: Any, array: Any) -> Any:
+    """Returns the sum of the words of a float32 array, each times an odd number, mod 2^32."""
+    words = array.reshape(-1).view("uint32")
+    odd = (2 * xp.arange(len(words), dtype="uint32") + 1) * KEYS[0].astype("uint32")
+    return ((words ^ (words >> 16)) * odd).sum(dtype="uint32")

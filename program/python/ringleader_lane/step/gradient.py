@@ -1,0 +1,95 @@
+"""The way of a shard's gradient to the worker, whatever its library and device."""
+
+from __future__ import annotations
+
+import abc
+import mmap
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import numpy
+
+from ..runtime.channel import SharedFile
+from .devicesum import DeviceSum, Kernel
+from .words import Range, Words, list_gaps
+
+
+class Gradient(Kernel, abc.ABC):
+    """Hands over a vector with the gradient of each shard: as floats, or added to words.
+
+    Floats go to the worker's vector, which the worker has set to 0. For words, that vector is
+    only room to work in, and a large tensor on the host need not pass through it.
+    """
+
+    def __init__(self, on_host: bool, sums_on_device: bool) -> None:
+        """sums_on_device: a sum of exact32 stays on the GPU. The vector must have whole blocks."""
+        self.on_host, self.sums_on_device, self.file = on_host, sums_on_device, SharedFile()
+        self.floats: Any = numpy.empty(0, numpy.float32)  # the worker's vector
+        self.words: Words | None = None  # None: the worker takes floats
+        self.device_sum: DeviceSum | None = None
+        self.large: list[Range] = []  # the tensors that do not pass through the vector
+        self.small: list[Range] = []  # the rest of the vector
+        self.end = 0  # from this element on, the worker has been told that the words are complete
+
+    def map_file(self, file: int) -> None:
+        """Takes the worker's vector, unless it has that already, and closes the file."""
+        if self.file.take(file):
+            self.take_memory(self.file.memory)
+
+    def take_memory(self, memory: mmap.mmap) -> None:
+        self.floats = numpy.frombuffer(memory, numpy.float32)
+        self.address: int = self.floats.ctypes.data
+
+    @contextmanager
+    def add_to(self, words: Words) -> Iterator[None]:
+        """Surrounds the shards whose gradients are added to words."""
+        self.words, self.end = words, words.size
+        try:
+            if self.sums_on_device and words.sum.bytes == 4:
+                self.device_sum, self.large = DeviceSum(self, words), [(0, words.size)]
+            else:
+                self.large = self.list_large() if self.on_host else []
+            self.small = list_gaps(self.large, 0, words.size)
+            for at, n in self.small if self.on_host else ():
+                self.floats[at : at + n] = 0
+            words.clear(self.large)
+            yield
+            if self.device_sum:
+                self.device_sum.finish()
+            words.complete(0)
+        finally:
+            self.words = self.device_sum = None
+
+    def hand_over(self) -> None:
+        """Ends a shard."""
+        if self.device_sum:
+            self.device_sum.add_gradient()
+            return
+        if not self.on_host:
+            self.store()
+        if self.words:
+            self.drain(0)
+
+    def complete(self, first: int) -> None:
+        """Completes the words from the element first on, during the last backward pass."""
+        assert self.words is not None
+        self.drain(first)
+        self.words.complete(first)
+        self.end = first
+
+    def drain(self, first: int) -> None:
+        assert self.words is not None
+        ranges = self.small
+        if first or self.end < self.words.size:
+            borders = ((max(at, first), min(at + n, self.end)) for at, n in ranges)
+            ranges = [(lo, hi - lo) for lo, hi in borders if lo < hi]
+        self.words.drain(self.address, ranges)
+
+    @abc.abstractmethod
+    def list_large(self) -> list[Range]:
+        """Returns the tensors that the coming shards add to the words themselves, ascending."""
+
+    @abc.abstractmethod
+    def store(self) -> None:
+        """Copies the device's vector to the worker's."""
