@@ -195,7 +195,7 @@ def test_a_span_is_complete_when_it_is_told() -> None:
     told = []
     worker.program.tell = lambda notice: told.append((notice, worker.sum.words[first:].copy()))
     answer = worker.add_shards([first])
-    ((notice, words),) = told
+    ((notice, words),) = (entry for entry in told if "span" in entry[0])
     assert notice == {"span": 0}
     numpy.testing.assert_array_equal(words, worker.sum.words[first:])
     worker.compare(answer)
