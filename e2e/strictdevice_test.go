@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
+)
+
+// strictBlocks is the number of convolutions in testdata/layers.py.
+const strictBlocks = 40
+
+// writeStrictJob writes a job with testdata/layers.py and more code behind it, and gives the strict
+// device to the processes of the test.
+func writeStrictJob(t *testing.T, more string) (device *strictdevice.Device, jobFile string) {
+	t.Helper()
+	device, dir := strictdevice.Open(t), t.TempDir()
+	for _, entry := range device.Environment {
+		name, value, _ := strings.Cut(entry, "=")
+		t.Setenv(name, value)
+	}
+	spec := fmt.Sprintf(`what: {program: {file: train.py, config: {blocks: %d}}, optimizer: {name: program}, shards: 2, examples_per_shard: 4, steps: 6}
+how: {python: %s, device: cuda, deadlines: {hang: 1m, assemble: 2m}}
+`, strictBlocks, device.Python)
+	noError(t, os.WriteFile(filepath.Join(dir, "train.py"), []byte(readFile(t, "testdata/layers.py")+more), 0o644))
+	noError(t, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(spec), 0o644))
+	return device, filepath.Join(dir, "job.yaml")
+}
+
+// TestStrictDevice: a program keeps the promise on a device that refuses what a GPU refuses, and an
+// ordinary step asks no more of that device than it has before.
+func TestStrictDevice(t *testing.T) {
+	device, job := writeStrictJob(t, "")
+	_, alone := runLocal(t, job)
+	checkWorkOfAStep(t, device.CountWork(t, "step 3"))
+	_, faulted := runLocal(t, job, "--workers", "2", "--fault", "kill:worker:1@3")
+	if faulted.StateDigest != alone.StateDigest || len(faulted.Generations) != 2 {
+		t.Errorf("state digest %s after the generations %+v, and %s alone", faulted.StateDigest, faulted.Generations, alone.StateDigest)
+	}
+}
+
+func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
+	t.Logf("the program: %v; Ringleader: %v", w.Program, w.Ringleader)
+	for _, function := range slices.Sorted(maps.Keys(w.ByFunction)) {
+		t.Log(function, w.ByFunction[function])
+	}
+	// Each of 2 shards runs the 3 layers of each block forward and backward.
+	if got, least := w.Program["launches"], int64(2*3*2*strictBlocks); got < least {
+		t.Errorf("the program has %d launches, want at least %d", got, least)
+	}
+	// Lower these bounds when the step becomes cheaper.
+	for kind, most := range (strictdevice.Counts{"launches": 10203, "waits": 342}) {
+		if got := w.Ringleader[kind]; got == 0 || got > most {
+			t.Errorf("Ringleader adds %d %s to a step, want 1 to %d", got, kind, most)
+		}
+	}
+}
+
+// TestStrictDeviceRefuses: a tensor that stays on the host fails the job, as it would on a GPU.
+func TestStrictDeviceRefuses(t *testing.T) {
+	_, job := writeStrictJob(t, "MEAN = torch.zeros(8, 1, 1)\ndef loss(model, batch): return model(batch - MEAN).sum()\n")
+	_, stderr, err := runProgram(t, "local", job, "--dir", t.TempDir())
+	if err == nil || !strings.Contains(stderr, "in loss: RuntimeError: Expected all tensors to be on the same device") {
+		t.Errorf("%v\n%s", err, stderr)
+	}
+}

@@ -1,0 +1,47 @@
+"""Writes a line for each launch, wait and copy of the strict device, and says who caused it."""
+
+import ctypes
+import os
+import sys
+from types import FrameType
+
+Callback = ctypes.CFUNCTYPE(None, ctypes.c_char_p, ctypes.c_int64, ctypes.c_char_p)
+
+# What these packages do is the program's work, also if Ringleader calls them: the same calls are
+# in a training loop without Ringleader.
+LOOP = ("torch.optim.", "torch.autograd.")
+
+# These only pass on what their caller wants.
+LIBRARIES = {"torch", "strictdevice", *sys.stdlib_module_names}
+
+
+def find_cause(frame: FrameType | None) -> tuple[str, str]:
+    """Returns "ringleader" or "program", and the function that decides it: the innermost one."""
+    while frame:
+        module, function = frame.f_globals.get("__name__", ""), frame.f_code.co_name
+        package = module.partition(".")[0]
+        is_mode = function in ("__torch_function__", "__torch_dispatch__")
+        if f"{module}.".startswith(LOOP) or not (package in LIBRARIES or is_mode):
+            owner = "ringleader" if package == "ringleader_lane" else "program"
+            return owner, f"{module}.{function}"
+        frame = frame.f_back
+    return "program", "backward"  # the thread of autograd has frames only in hooks
+
+
+class Counts:
+    """Appends each line at once, since several processes share the file, and are killed."""
+
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self.label = ""
+        self.callback = Callback(self.add_line)
+
+    def mark(self, label: str) -> None:
+        self.label = label
+
+    def add_line(self, what: bytes, amount: int, operator: bytes) -> None:
+        owner, function = find_cause(sys._getframe().f_back)
+        fields = self.label, owner, what.decode(), str(amount), function, operator.decode()
+        file = os.open(self.path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+        os.write(file, ("\t".join(fields) + "\n").encode())
+        os.close(file)

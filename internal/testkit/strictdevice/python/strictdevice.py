@@ -1,0 +1,90 @@
+"""Connects torch.cuda to the library of the strict device. README.md has its rules."""
+
+import ctypes
+import os
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import strictcounts
+
+library = ctypes.CDLL(str(Path(__file__).with_name("libstrictdevice.so")))
+
+
+def fail(text: str) -> None:
+    """Lets a kernel fail. The next wait raises the text, and then each operator does."""
+    library.fail_kernel(text.encode())
+
+
+def hang() -> None:
+    """Lets a kernel run for ever, so that the next wait does not return."""
+    library.hang_kernel()
+
+
+class Runtime:
+    """Is what torch.cuda.cudart() returns. The status 0 is success."""
+
+    def cudaHostRegister(self, address: int, size: int, flags: int) -> int:  # noqa: N802
+        library.pin_memory(ctypes.c_void_p(address), ctypes.c_size_t(size))
+        return 0
+
+    def cudaHostUnregister(self, address: int) -> int:  # noqa: N802
+        library.unpin_memory(ctypes.c_void_p(address))
+        return 0
+
+
+def install(torch: Any) -> None:
+    """Adds the functions that a build of PyTorch without CUDA lacks."""
+    library.register_kernels()
+    cuda, native = torch.cuda, torch._C
+
+    def start() -> None:
+        library.start_driver()
+        cuda._tls.is_initializing = True  # a new generator would start CUDA again
+        cuda.default_generators = (torch.Generator("cuda"),)
+        library.set_default_generator(ctypes.c_void_p(cuda.default_generators[0]._cdata))
+
+    def describe(device: Any = None) -> SimpleNamespace:
+        cuda.init()
+        return SimpleNamespace(name="strict device", major=8, minor=0, total_memory=16 << 30)
+
+    def set_device(index: int) -> int:
+        if index > 0:
+            raise RuntimeError("CUDA error: invalid device ordinal")
+        return 0
+
+    native._cuda_init = start
+    native._cuda_getDeviceCount = lambda: int(library.start_driver())
+    cuda._device_count_nvml = lambda: 1  # a process has one device, whichever are visible
+    cuda._is_in_bad_fork = lambda: bool(library.is_started_elsewhere())
+    cuda.get_device_properties = describe
+    native._cuda_getDevice = lambda: 0
+    native._cuda_setDevice = cuda._exchange_device = cuda._maybe_exchange_device = set_device
+
+    native._cuda_synchronize = lambda: torch.accelerator.synchronize(0)
+    native._cuda_getCurrentRawStream = lambda index: 0
+    cuda.current_stream = lambda device=None: torch.accelerator.current_stream(0)
+    cuda.Event = lambda **options: torch.Event("cuda", **options)
+    cuda.graphs._cuda_isCurrentStreamCapturing = lambda: False
+
+    cuda._cudart = Runtime()
+    native._cuda_emptyCache = lambda: None
+    allow_deep_copies(torch)
+
+    counts = strictcounts.Counts(os.environ.get("STRICT_DEVICE_COUNTS", os.devnull))
+    cuda.nvtx.mark = counts.mark
+    if "STRICT_DEVICE_COUNTS" in os.environ:
+        library.set_counter(counts.callback)
+
+
+def allow_deep_copies(torch: Any) -> None:
+    """copy.deepcopy clones storages, whose constructor does not know the device."""
+    clone_on_host = torch.UntypedStorage.clone
+
+    def clone(storage: Any) -> Any:
+        if not storage.is_cuda:
+            return clone_on_host(storage)
+        copy = torch.empty(storage.nbytes(), dtype=torch.uint8, device=storage.device)
+        return copy.untyped_storage().copy_(storage)
+
+    torch.UntypedStorage.clone = clone
