@@ -1,5 +1,5 @@
 # The commands for developers. `make help` lists the targets. Continuous integration (.ci/run) runs
-# `make test test-all lint docs`.
+# the parts of `make test-all`, and `make demo lint docs`.
 
 # Results must not depend on the machine that compiled the program, so all amd64 builds use the same
 # instruction set.
@@ -12,8 +12,13 @@ export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
 # make lint runs go vet. go test would analyze all dependencies again, for each mode.
 RACE := -race -buildmode=default -vet=off
 
+# .ci/run sets GOTEST to a command that keeps the results, and sets REUSE, which leaves out tests that
+# have passed with the same inputs. $(call unless-passed,PACKAGES) precedes the command of a suite.
+GOTEST ?= go test
+unless-passed = $(if $(REUSE),scripts/unless-passed.sh '$(1)')
+
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-CACHE   := $(CURDIR)/.cache
+CACHE   := $(shell realpath -m .cache)
 TOOLS   := $(CACHE)/tools
 BIN     := bin/ringleader
 
@@ -53,14 +58,6 @@ chaos: build ## inject random faults into clusters of real processes and compare
 	RINGLEADER_MINIO=$${RINGLEADER_MINIO:-$$(scripts/minio.sh --cached)} $(BIN) chaos --faults $(FAULTS) --seed $(SEED) \
 		--python "$${RINGLEADER_PYTHON:-$$(scripts/python-venv.sh)}" --torch "$${RINGLEADER_TORCH:-$$(scripts/program-python.sh)}"
 
-# JOBS selects some of: dense own sparse joint stream jax numpy pinnerformer.
-JOBS ?=
-.PHONY: test-bits
-test-bits: deps ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
-	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh) && \
-		$(call provide,RINGLEADER_RELEASED,released-build.sh) && \
-		go test ./e2e/releases -vet=off -count=1 -timeout 30m -v -run "TestReleasedBits/^($$(echo '$(or $(JOBS),.*)' | tr ' ' '|'))$$"
-
 CUT_EVERY ?= 1
 .PHONY: test-cuts
 test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write, in thousands of jobs (CUT_EVERY=10: at every tenth)
@@ -69,7 +66,8 @@ test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at eac
 CLUSTERS ?= 500
 .PHONY: test-scheduler
 test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
-	go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
+	$(call unless-passed,./coordinator/schedule) \
+		go test ./coordinator/schedule -vet=off -count=1 -timeout 1h -run 'TestProperties|TestFailedSeeds' -clusters $(CLUSTERS) -mutants
 
 # With -tags unfenced workers do not compare their states, so that a flipped bit stays in the result. ringleader chaos must find the difference.
 PLANTED := $(CACHE)/chaos-planted
@@ -86,25 +84,59 @@ provide = $(1)=$${$(1):-$$(scripts/$(2))} && export $(1)
 # The tests have two tiers: -short leaves out those that call slowtest.Mark. Results are not cached,
 # because go test does not notice changes of the binary that e2e compiles.
 .PHONY: test
-test: deps ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
-	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q && \
-		go test -short -vet=off -count=1 -timeout 30m ./...
+test: deps test-numpy ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && go test -short -vet=off -count=1 -timeout 30m ./...
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
+.PHONY: test-numpy
+test-numpy: ## the part of test that tests the Python code without PyTorch and JAX
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
+
+# .ci/run lists these targets too.
 .PHONY: test-all
-test-all: test-python test-race test-cuda test-scheduler chaos chaos-planted ## run all tests, with the race detector; installs PyTorch, MinIO, Chromium and nvcc
+test-all: test-numpy test-python test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted ## run all tests; installs PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
 
-.PHONY: test-python
-test-python: ## the part of test-all that tests program/python with PyTorch and JAX
-	$(call provide,RINGLEADER_TORCH,program-python.sh) && "$$RINGLEADER_TORCH" -m pytest -q
+pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)
+all-tools = $(pythons) && $(call provide,RINGLEADER_MINIO,minio.sh) && $(call provide,RINGLEADER_BROWSER,browser.sh)
 
-# e2e and program take longest, so they start first.
+.PHONY: test-tools
+test-tools: ## install what several parts of test-all need: two Pythons, MinIO and Chromium
+	@$(all-tools)
+
+.PHONY: test-python
+test-python: ## the part of test-all that tests the Python code with PyTorch and JAX
+	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q $(if $(RESULTS),--junitxml $(RESULTS)/python.xml)
+
+# Other processes read the inputs of these packages' tests, so the cache of go test misses changes.
+PROGRAMS := ./program/... ./internal/testkit/strictdevice
+BINARIES := ./e2e ./e2e/releases
+
 .PHONY: test-race
-test-race: deps ## the part of test-all that is go test -race ./..., with PyTorch, MinIO and Chromium
-	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh) && \
-		$(call provide,RINGLEADER_MINIO,minio.sh) && $(call provide,RINGLEADER_BROWSER,browser.sh) && \
-		go test $(RACE) -count=1 -timeout 40m ./e2e ./program ./...
+test-race: deps ## the part of test-all that has all other packages, with the race detector
+	@$(all-tools) && $(GOTEST) $(RACE) $(if $(REUSE),,-count=1) -timeout 40m \
+		$$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
+
+.PHONY: test-programs
+test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
+	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 40m $(PROGRAMS)
+
+# The race detector would see only the tests here, and not the processes that they start.
+.PHONY: test-e2e
+test-e2e: deps ## the part of test-all that tests the binary as users run it
+	@$(all-tools) && $(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e
+
+test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
+	$(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
+
+.PHONY: test-releases
+test-releases: deps ## the part of test-all that opens the files of earlier versions, and has test-bits
+	@$(test-releases)
+
+# JOBS selects some of: dense own sparse joint stream jax numpy pinnerformer.
+.PHONY: test-bits
+test-bits: deps ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
+	@$(test-releases) -v -run TestReleasedBits -jobs '$(JOBS)'
 
 .PHONY: test-fast
 test-fast: deps ## run quick and slow tests without the race detector, and skip those whose programs are missing
@@ -144,32 +176,42 @@ bench: build ## compare training steps with PyTorch's, and write docs/records/st
 # The build for GPUs. nvcc and the CUDA headers come from the cache. The program is linked against a
 # stub of the driver, so that machines without a driver can build it. It needs a driver to run.
 CUDA      := $(CACHE)/cuda-build
-cuda-env   = CGO_CFLAGS="-I$(CURDIR)/device/cuda/include -I$(1)/include" CGO_LDFLAGS="-L$(CUDA)/stub"
+cuda-env   = CGO_CFLAGS="-I$(HEADERS) -I$(1)/include" CGO_LDFLAGS="-L$(CUDA)/stub"
+
+# Go compiles all C again if a path in its flags changes. So clones with one cache share a copy of the headers.
+HEADERS := $(CUDA)/include-$(shell cat device/cuda/include/* | sha256sum | cut -c1-8)
+$(HEADERS):
+	mkdir -p $(CUDA) && cp -r device/cuda/include $@
 
 .PHONY: cuda
-cuda: deps ## compile the CUDA kernels and bin/ringleader-cuda; no GPU, driver or toolkit is needed
+cuda: deps $(HEADERS) ## compile the CUDA kernels and bin/ringleader-cuda; no GPU, driver or toolkit is needed
 	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-stub.sh $$toolkit $(CUDA)/stub && \
 		$(call cuda-env,$$toolkit) go build -tags cuda -ldflags '$(LAZY) -X main.version=$(VERSION)' -o bin/ringleader-cuda ./cmd/ringleader
 
 # Built without DuckDB and oneDNN, so that it runs on any Linux with a driver.
 .PHONY: gpu-check
-gpu-check: build ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
+gpu-check: build $(HEADERS) ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
 	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-stub.sh $$toolkit $(CUDA)/stub && export $(call cuda-env,$$toolkit) && \
 		go build -tags cuda,lean -ldflags '$(LAZY) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
 		go test -c -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \
 		scripts/gpu-archive.sh $(BIN) $(CUDA)/gpu-check bin/gpu-check.tar.gz
 
-# The tests always run, because go test does not notice changes of kernels.
-test-cuda = go test -tags cuda -count=1 -timeout 30m
+# go test does not notice changes of kernels, so its cache is off.
+test-cuda = $(GOTEST) -tags cuda -count=1 -timeout 30m
+emulation = toolkit=$$(scripts/cuda-toolkit.sh) && device/cuda/emulation/build.sh $$toolkit $(CUDA)/emulation && \
+	export $(call cuda-env,$$toolkit) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so
 
 .PHONY: test-cuda
 test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
-	toolkit=$$(scripts/cuda-toolkit.sh) && device/cuda/emulation/build.sh $$toolkit $(CUDA)/emulation && \
-		export $(call cuda-env,$$toolkit) LD_LIBRARY_PATH=$(CUDA)/emulation \
-			RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so RINGLEADER_CUDA=$(CURDIR)/bin/ringleader-cuda && \
-		$(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements' ./model && $(test-cuda) -run CUDA ./e2e
-	go test -tags lean -timeout 30m ./device/cpu ./dataset/importer
+	$(call unless-passed,./device/... ./model) $(MAKE) test-cuda-kernels
+	$(emulation) && RINGLEADER_CUDA=$(CURDIR)/bin/ringleader-cuda $(test-cuda) -run CUDA ./e2e
+	$(GOTEST) -tags lean -timeout 30m ./device/cpu ./dataset/importer
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
+
+# The part of test-cuda that needs no worker, after `make cuda`.
+.PHONY: test-cuda-kernels
+test-cuda-kernels:
+	$(emulation) && $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements' ./model
 
 # Flax comes from PyPI: its package of conda-forge does not fit this JAX.
 EXAMPLE_PACKAGES := peft=0.18.1 timm=1.0.27 flax==0.12.6 msgpack==1.1.2 treescope==0.1.10

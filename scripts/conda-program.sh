@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 program=$1 package=$2 version=$3
-environment="$PWD/.cache/$program-$version"
+environment="$(realpath -m .cache)/$program-$version"
 
 if [ ! -e "$environment/.complete" ]; then
   [ "${4:-}" != --cached ] || exit 0

@@ -10,7 +10,7 @@ toolkit=$1
 cd "$(dirname "$0")/.."
 
 requirements=scripts/cublaslt-requirements.txt
-folder="$PWD/.cache/cublaslt-$(sha256sum <"$requirements" | cut -c1-8)"
+folder="$(realpath -m .cache)/cublaslt-$(sha256sum <"$requirements" | cut -c1-8)"
 if [ ! -e "$folder" ]; then
   mkdir -p .cache
   partial=$(mktemp -d "$folder.XXXXXX")

@@ -17,7 +17,7 @@ for installed in "${CUDA_HOME:-}" /usr/local/cuda; do
 done
 
 # The directory name contains a hash of the list of packages.
-folder="$PWD/.cache/cuda-$(sha256sum <"$requirements" | cut -c1-8)"
+folder="$(realpath -m .cache)/cuda-$(sha256sum <"$requirements" | cut -c1-8)"
 if [ ! -e "$folder" ]; then
   command -v python3 >/dev/null || { echo "cuda-toolkit.sh: there is no toolkit of CUDA 12, and no python3 to download one" >&2; exit 1; }
   mkdir -p .cache

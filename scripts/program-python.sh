@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 packages=scripts/program-packages.txt
-environment="$PWD/.cache/torch-$({ cat $packages; printf %s "$*"; } | sha256sum | cut -c1-8)"
+environment="$(realpath -m .cache)/torch-$({ cat $packages; printf %s "$*"; } | sha256sum | cut -c1-8)"
 
 if [ ! -e "$environment/.complete" ]; then
   command -v micromamba >/dev/null || {

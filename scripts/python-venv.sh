@@ -10,7 +10,7 @@ requirements=$(realpath "${1:-$(dirname "$0")/python-requirements.txt}")
 cd "$(dirname "$0")/.."
 
 # The directory name contains a hash of the list of packages.
-venv="$PWD/.cache/python-$(sha256sum <"$requirements" | cut -c1-8)"
+venv="$(realpath -m .cache)/python-$(sha256sum <"$requirements" | cut -c1-8)"
 
 if [ ! -e "$venv/.complete" ]; then
   command -v python3 >/dev/null || { echo "python-venv.sh: python3 is missing" >&2; exit 1; }

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 
 commit=a71bce784841f628271443cf8fde62ee1bd28121
 name=${commit:0:8}
-binary=$PWD/.cache/ringleader-$name
+binary=$(realpath -m .cache)/ringleader-$name
 
 if [ ! -x "$binary" ]; then
   echo "released-build.sh: compiling $name" >&2

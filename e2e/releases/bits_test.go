@@ -1,12 +1,32 @@
 package releases
 
 import (
+	"flag"
+	"maps"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
+
+var selectedJobs = flag.String("jobs", "", "the jobs of TestReleasedBits, with blanks between them (default: all)")
+
+var comparedJobs = map[string]struct {
+	job    string
+	python func(*testing.T) string
+}{
+	"dense":        {describeTorchJob("dense"), pythontest.Torch},
+	"own":          {describeTorchJob("own"), pythontest.Torch},
+	"sparse":       {describeTorchJob("sparse"), pythontest.Torch},
+	"joint":        {describeTorchJob("joint"), pythontest.Torch},
+	"stream":       {describeTorchJob("stream"), pythontest.Torch},
+	"jax":          {describeTorchJob("tree"), pythontest.Torch},
+	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
+	"pinnerformer": {shopJob, pythontest.NumPy},
+}
 
 // TestReleasedBits trains each kind of job with the last release, with today's code, and with a
 // gang of both. All three run on this machine, so their bits must be equal on any processor.
@@ -17,20 +37,16 @@ func TestReleasedBits(t *testing.T) {
 	if release == "" {
 		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-bits sets it")
 	}
-	for _, c := range []struct {
-		name, job string
-		python    func(*testing.T) string
-	}{
-		{"dense", describeTorchJob("dense"), pythontest.Torch},
-		{"own", describeTorchJob("own"), pythontest.Torch},
-		{"sparse", describeTorchJob("sparse"), pythontest.Torch},
-		{"joint", describeTorchJob("joint"), pythontest.Torch},
-		{"stream", describeTorchJob("stream"), pythontest.Torch},
-		{"jax", describeTorchJob("tree"), pythontest.Torch},
-		{"numpy", describePlaneJob("sgd"), pythontest.NumPy},
-		{"pinnerformer", shopJob, pythontest.NumPy},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	names := strings.Fields(*selectedJobs)
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(comparedJobs))
+	}
+	for _, name := range names {
+		c, ok := comparedJobs[name]
+		if !ok {
+			t.Fatalf("-jobs %s: want some of %s", name, slices.Sorted(maps.Keys(comparedJobs)))
+		}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			old := newSite(t, release, t.TempDir(), c.python(t))
 			today := newSite(t, buildToday(t), old.dir, c.python(t))

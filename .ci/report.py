@@ -1,0 +1,106 @@
+"""Reads the results of the tests in .ci/run.
+
+    go test -json ... | report.py follow FOLDER    prints what go test prints, and keeps the results
+    report.py sum FOLDER                           prints the slowest and the skipped tests
+
+The second form also reads pytest's JUnit files in FOLDER. It fails if a test has failed, or was
+skipped without a line in the file expected-skips.
+"""
+
+import json
+import os
+import re
+import sys
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import NamedTuple
+from xml.etree import ElementTree
+
+MODULE = "github.com/ringleader-dev/ringleader/"
+SLOWEST = 25
+
+
+class Result(NamedTuple):
+    name: str  # the package and the test
+    outcome: str  # pass, fail or skip
+    seconds: float
+    reason: str  # of a skip
+
+
+def follow_go(lines: Iterable[str]) -> Iterator[Result]:
+    """Yields the results of go test -json. Prints the output of packages and of failed tests."""
+    outputs: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for line in lines:
+        if not line.startswith("{"):
+            print(line, end="")
+            continue
+        event = json.loads(line)
+        package, test, action = event.get("Package", ""), event.get("Test", ""), event["Action"]
+        if action == "build-output":
+            print(event["Output"], end="")
+        elif action == "output" and not event["Output"].startswith(("=== ", "PASS\n", "?  ")):
+            outputs[package, test].append(event["Output"])
+        elif action in ("pass", "fail", "skip") and test:
+            output = outputs.pop((package, test), [])
+            if action == "fail":
+                print(*output, sep="", end="")
+            said = [text.strip() for text in output if not text.lstrip().startswith("--- ")]
+            reason = re.sub(r"^\w+\.go:\d+: ", "", said[-1]) if action == "skip" and said else ""
+            name = f"{package.removeprefix(MODULE)} {test}"
+            yield Result(name, action, event.get("Elapsed", 0), reason)
+        elif action in ("pass", "fail", "skip"):
+            # After a crash or a timeout, tests that have not ended have the output.
+            for key in [key for key in outputs if key[0] == package]:
+                print(*outputs.pop(key), sep="", end="", flush=True)
+
+
+def read_junit(file: Path) -> Iterator[Result]:
+    for case in ElementTree.parse(file).iter("testcase"):
+        outcome, reason = "pass", ""
+        if (skipped := case.find("skipped")) is not None:
+            outcome, reason = "skip", skipped.get("message", "")
+        if case.find("failure") is not None or case.find("error") is not None:
+            outcome = "fail"
+        name = f"{case.get('classname')} {case.get('name')}"
+        yield Result(name, outcome, float(case.get("time", 0)), reason)
+
+
+def sum_up(results: list[Result], expected: list[str]) -> bool:
+    """Prints the summary, and tells whether all is well. expected has patterns of skips."""
+    print("The slowest tests, in seconds; cached ones have the time of their last run:")
+    whole = [r for r in results if "/" not in r.name.partition(" ")[2]]
+    for r in sorted(whole, key=lambda r: -r.seconds)[:SLOWEST]:
+        print(f"{r.seconds:7.1f}  {r.name}")
+
+    passed = {r.name for r in results if r.outcome == "pass"}
+    failed = {r.name for r in results if r.outcome == "fail"}
+    # A test that one suite skips and another one runs is not left out.
+    ran = passed | failed
+    skips = {r.name: r.reason for r in results if r.outcome == "skip" and r.name not in ran}
+    print("Skipped tests:")
+    unexpected = 0
+    for name, reason in sorted(skips.items()):
+        is_expected = any(re.match(pattern, f"{name}: {reason}") for pattern in expected)
+        unexpected += not is_expected
+        print(f"  {'' if is_expected else 'NOT EXPECTED: '}{name}: {reason}")
+    for name in sorted(failed):
+        print(f"FAILED: {name}")
+    print(f"{len(passed - failed)} passed, {len(failed)} failed, {len(skips)} skipped")
+    return bool(passed) and not failed and not unexpected
+
+
+def main(command: str, folder: Path) -> bool:
+    if command == "follow":
+        with (folder / f"{os.getpid()}.jsonl").open("a") as file:
+            file.writelines(json.dumps(result) + "\n" for result in follow_go(sys.stdin))
+        return True
+    kept = [line for file in folder.glob("*.jsonl") for line in file.read_text().splitlines()]
+    results = [Result(*json.loads(line)) for line in kept]
+    results += [result for file in folder.glob("*.xml") for result in read_junit(file)]
+    lines = Path(__file__).with_name("expected-skips").read_text().splitlines()
+    return sum_up(results, [line for line in lines if line and not line.startswith("#")])
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main(sys.argv[1], Path(sys.argv[2])) else 1)
