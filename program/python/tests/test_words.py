@@ -48,7 +48,7 @@ DEVICES = {"host": lambda sizes: open_arrays(False, sizes), "jax": open_jax, "to
 
 
 class Lane:
-    def __init__(self, device: str, word_bytes: int, isa: int = 2) -> None:
+    def __init__(self, device: str, word_bytes: int, isa: int = 1) -> None:
         sizes = SIZES if device == "host" else lay_out(SIZES)  # the first has a partial block
         self.gradient, self.take = DEVICES[device](sizes)
         self.size, self.starts = sum(sizes.values()), numpy.cumsum([0, *sizes.values()])
@@ -86,7 +86,7 @@ class Lane:
 
 @pytest.mark.parametrize("word_bytes", [2, 4, 8])
 @pytest.mark.parametrize(
-    ("device", "isa"), [("host", 0), ("host", 1), ("host", 2), ("jax", 2), ("torch", 2)]
+    ("device", "isa"), [("host", 0), ("host", 1), ("jax", 1), ("torch", 1)]
 )
 def test_words_are_sums_of_rounded_shards(device: str, isa: int, word_bytes: int) -> None:
     lane = Lane(device, word_bytes, isa)

@@ -4,10 +4,14 @@
 #include <stdint.h>
 #include <string.h>
 
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
 #define INLINE static inline __attribute__((always_inline))
 
 enum { BLOCK = 256, MAX_EXPONENT = 96, FIXED_FRACTION = 48 };
-enum { PLAIN, AVX2, AVX512 };
+enum { PLAIN, AVX2 };
 enum { ADD, STORE, DRAIN }; // STORE takes the words for 0. DRAIN adds, and sets the gradient to 0.
 
 // Sum in words.py has the same fields.
@@ -56,6 +60,13 @@ INLINE float round_even(float y)
 CONVERT(convert16, int16_t, uint32_t)
 CONVERT(convert32, int32_t, uint32_t)
 CONVERT(convert64, int64_t, uint64_t)
+
+// raise_exponent records the largest magnitude of a block, which has these bits.
+INLINE void raise_exponent(sum *s, int64_t block, int32_t bits)
+{
+	int seen = (bits >> 23) - 126;
+	if (seen > s->seen[block]) s->seen[block] = (int8_t)(seen < MAX_EXPONENT ? seen : MAX_EXPONENT);
+}
 
 static void mark_unfit(sum *s, float x, int64_t at)
 {
@@ -109,8 +120,7 @@ INLINE uint64_t add_block(sum *s, const float *x, int64_t at, int n, int store)
 	if (s->bytes == 8) {
 		if (largest < limit) return convert64((int64_t *)words, x, n, scale, store);
 	} else {
-		int seen = (bits >> 23) - 126;
-		if (seen > s->seen[at / BLOCK]) s->seen[at / BLOCK] = (int8_t)(seen < MAX_EXPONENT ? seen : MAX_EXPONENT);
+		raise_exponent(s, at / BLOCK, bits);
 		double unit = (double)((int64_t)1 << s->fraction);
 		scale = power_of_two(s->fraction - s->exponents[at / BLOCK]);
 		if (largest * scale < unit - 0.5)
@@ -123,17 +133,59 @@ INLINE uint64_t add_block(sum *s, const float *x, int64_t at, int n, int store)
 	return 0;
 }
 
-INLINE void add_blocks(sum *s, float *x, int64_t at, int64_t count, int mode)
+#if defined(__x86_64__)
+// prefetch loads the line that lies a page ahead. The processor's own prefetcher stops at the end
+// of each page. The address may be invalid.
+INLINE void prefetch(const void *p) { __builtin_prefetch((const void *)((uintptr_t)p + 4096)); }
+
+// add_usual_blocks is add_block for whole blocks of exact32 that fit, which is nearly all work. It
+// stops before any other block, and returns the number of elements that it has added.
+__attribute__((target("avx2"))) static int64_t add_usual_blocks(sum *s, float *x, int64_t at, int64_t n, int mode, uint64_t *total)
+{
+	__m256i sums = {0}, mask = _mm256_set1_epi32(0x7FFFFFFF);
+	double limit = (double)((int64_t)1 << s->fraction) - 0.5;
+	int64_t done = 0;
+	for (; done + BLOCK <= n; done += BLOCK, x += BLOCK) {
+		int64_t block = (at + done) / BLOCK;
+		int32_t *words = (int32_t *)s->words + block * BLOCK;
+		__m256i a = {0}, b = {0};
+		for (int i = 0; i < BLOCK; i += 16) {
+			prefetch(x + i);
+			a = _mm256_max_epi32(a, (__m256i)_mm256_loadu_ps(x + i) & mask);
+			b = _mm256_max_epi32(b, (__m256i)_mm256_loadu_ps(x + i + 8) & mask);
+		}
+		a = _mm256_max_epi32(a, b);
+		__m128i half = _mm_max_epi32(_mm256_castsi256_si128(a), _mm256_extracti128_si256(a, 1));
+		half = _mm_max_epi32(half, _mm_shuffle_epi32(half, 0x4E));
+		int32_t bits = _mm_cvtsi128_si32(_mm_max_epi32(half, _mm_shuffle_epi32(half, 0xB1)));
+		if (!bits && mode != STORE) continue;
+		float scale = power_of_two(s->fraction - s->exponents[block]);
+		if (!((double)float_of((uint32_t)bits) * scale < limit)) break;
+		raise_exponent(s, block, bits);
+		for (int i = 0; i < BLOCK; i += 8) {
+			if (i % 16 == 0) prefetch(words + i);
+			__m256i k = _mm256_cvtps_epi32(_mm256_loadu_ps(x + i) * scale), *w = (__m256i *)(words + i);
+			sums = _mm256_add_epi32(sums, k);
+			_mm256_storeu_si256(w, mode == STORE ? k : _mm256_add_epi32(k, _mm256_loadu_si256(w)));
+			if (mode == DRAIN) _mm256_storeu_ps(x + i, _mm256_setzero_ps());
+		}
+	}
+	for (int i = 0; i < 8; i++) *total += ((__v8su)sums)[i];
+	return done;
+}
+#else
+#define add_usual_blocks(...) 0
+#endif
+
+INLINE void add_blocks(sum *s, float *x, int64_t at, int64_t count, int mode, int isa)
 {
 	for (int64_t end = at + count; at < end;) {
 		int64_t bucket = at / s->bucket, stop = (bucket + 1) * s->bucket < end ? (bucket + 1) * s->bucket : end;
 		uint64_t total = 0;
-		for (int n; at < stop; at += n, x += n) {
-			n = (int)(BLOCK - at % BLOCK < stop - at ? BLOCK - at % BLOCK : stop - at);
-			// Constant arguments let the compiler unroll the usual cases.
-			if (n < BLOCK) total += add_block(s, x, at, n, mode == STORE);
-			else if (mode == STORE) total += add_block(s, x, at, BLOCK, 1);
-			else total += add_block(s, x, at, BLOCK, 0);
+		for (int64_t n; at < stop; at += n, x += n) {
+			if (isa == AVX2 && s->bytes == 4 && at % BLOCK == 0 && (n = add_usual_blocks(s, x, at, stop - at, mode, &total))) continue;
+			n = BLOCK - at % BLOCK < stop - at ? BLOCK - at % BLOCK : stop - at;
+			total += add_block(s, x, at, (int)n, mode == STORE);
 			if (mode == DRAIN) memset(x, 0, (size_t)n * sizeof *x);
 		}
 		s->totals[bucket] += total;
@@ -143,12 +195,7 @@ INLINE void add_blocks(sum *s, float *x, int64_t at, int64_t count, int mode)
 #if defined(__x86_64__)
 __attribute__((target("avx2"))) static void add_avx2(sum *s, float *x, int64_t at, int64_t n, int mode)
 {
-	add_blocks(s, x, at, n, mode);
-}
-
-__attribute__((target("avx512f,avx512bw,avx512dq,avx512vl"))) static void add_avx512(sum *s, float *x, int64_t at, int64_t n, int mode)
-{
-	add_blocks(s, x, at, n, mode);
+	add_blocks(s, x, at, n, mode, AVX2);
 }
 #endif
 
@@ -157,7 +204,6 @@ int best_isa(void)
 {
 #if defined(__x86_64__)
 	__builtin_cpu_init();
-	if (__builtin_cpu_supports("avx512bw") && __builtin_cpu_supports("avx512dq") && __builtin_cpu_supports("avx512vl")) return AVX512;
 	if (__builtin_cpu_supports("avx2")) return AVX2;
 #endif
 	return PLAIN;
@@ -168,11 +214,11 @@ void add_range(sum *s, float *x, int64_t at, int64_t n, int mode)
 {
 #if defined(__x86_64__)
 	if (s->isa != PLAIN) {
-		(s->isa == AVX512 ? add_avx512 : add_avx2)(s, x, at, n, mode);
+		add_avx2(s, x, at, n, mode);
 		return;
 	}
 #endif
-	add_blocks(s, x, at, n, mode);
+	add_blocks(s, x, at, n, mode, PLAIN);
 }
 
 // add_rows adds count rows of x to those rows of a matrix whose words begin at at.
