@@ -4,6 +4,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // activity tells a process that computes from one that hangs.
@@ -14,8 +15,7 @@ type activity struct {
 // isBusy reports whether a process has used a processor since the last call, or waits for one. The
 // other members of its process group count too: torch.compile waits for a compiler.
 func (a *activity) isBusy(pid int) bool {
-	before, leader := *a, strconv.Itoa(pid)
-	own := readStatus(leader)
+	before, own := *a, readStatus(strconv.Itoa(pid))
 	if a.own = own.times; a.own != before.own || own.runnable {
 		return true
 	}
@@ -23,7 +23,13 @@ func (a *activity) isBusy(pid int) bool {
 	a.group = ""
 	runnable := false
 	for _, entry := range entries {
-		if s := readStatus(entry.Name()); s.group == leader && entry.Name() != leader {
+		// A system call is far cheaper than reading the status of each process.
+		other, err := strconv.Atoi(entry.Name())
+		if err != nil || other == pid {
+			continue
+		}
+		if group, err := syscall.Getpgid(other); err == nil && group == pid {
+			s := readStatus(entry.Name())
 			a.group, runnable = a.group+s.times+"\n", runnable || s.runnable
 		}
 	}
@@ -33,7 +39,6 @@ func (a *activity) isBusy(pid int) bool {
 // status has fields of /proc/PID/stat: see proc_pid_stat(5).
 type status struct {
 	runnable bool
-	group    string // pgrp
 	times    string // utime, stime, and the same of ended children
 }
 
@@ -46,5 +51,5 @@ func readStatus(pid string) status {
 	if len(fields) < 15 {
 		return status{}
 	}
-	return status{fields[0] == "R", fields[2], strings.Join(fields[11:15], " ")}
+	return status{fields[0] == "R", strings.Join(fields[11:15], " ")}
 }

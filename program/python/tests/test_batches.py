@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from ringleader_lane.data.batches import Batch, pack_batch, unpack_batch
@@ -24,3 +26,37 @@ def test_tensors_stay_as_they_are() -> None:
 
 def test_a_view_leaves_its_table_behind() -> None:
     assert len(pack_batch(Batch(torch.zeros(1000, 1000)[:2], None))) < 9000
+
+
+class Doubled(torch.utils.data.TensorDataset):
+    def __getitem__(self, i: int) -> object:
+        return 2 * self.tensors[0][i]
+
+
+IMAGES = torch.rand(6, 4, 4, 3)
+PAIRS = torch.utils.data.TensorDataset(IMAGES[:, 1:, 0].mT, torch.arange(6) > 2)
+
+
+@pytest.mark.parametrize(
+    ("data", "is_selected"),
+    [
+        (PAIRS, True),
+        (IMAGES, True),
+        (IMAGES.bfloat16()[:, 0, 0, 0], True),
+        (torch.utils.data.random_split(PAIRS, [5, 1])[0], True),
+        (torch.utils.data.Subset(PAIRS, range(-5, 0)), False),
+        (IMAGES.permute(0, 3, 1, 2), False),
+        (IMAGES.clone().requires_grad_(), False),
+        (Doubled(IMAGES), False),
+        (list(IMAGES), False),
+    ],
+)
+def test_a_selected_batch_is_the_collated_one(data: Any, is_selected: bool) -> None:
+    from ringleader_lane.torch.batches import select_batch
+
+    got = select_batch(data, [4, 0, 4])
+    assert (got is not None) == is_selected
+    if is_selected:
+        want = torch.utils.data.default_collate([data[i] for i in (4, 0, 4)])
+        assert type(got) is type(want)
+        torch.testing.assert_close(got, want, rtol=0, atol=0, check_stride=True)

@@ -85,9 +85,7 @@ class Lane:
 
 
 @pytest.mark.parametrize("word_bytes", [2, 4, 8])
-@pytest.mark.parametrize(
-    ("device", "isa"), [("host", 0), ("host", 1), ("jax", 1), ("torch", 1)]
-)
+@pytest.mark.parametrize(("device", "isa"), [("host", 0), ("host", 1), ("jax", 1), ("torch", 1)])
 def test_words_are_sums_of_rounded_shards(device: str, isa: int, word_bytes: int) -> None:
     lane = Lane(device, word_bytes, isa)
     for seed in range(3):

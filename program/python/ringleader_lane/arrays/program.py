@@ -178,6 +178,9 @@ class ArrayProgram:
             return tuple(numpy.stack(part) for part in zip(*examples, strict=True))
         return numpy.stack(examples)
 
+    def select_batch(self, data: Any, indices: list[int]) -> Any:
+        """Returns None: each example is read."""
+
     def call(self, batch: Any) -> tuple[Loss, Any]:
         answer = self.functions.call("gradient", self.parameters, batch)
         if not isinstance(answer, tuple) or len(answer) not in (2, 3):

@@ -174,6 +174,11 @@ class Program:
         return self.network.collate(examples)
 
     def read_batch(self, request: ShardRequest) -> Batch:
+        if isinstance(self.data, IndexedData) and not self.functions.has("collate"):
+            selected = self.network.select_batch(self.data.data, request["indices"])
+            if selected is not None:  # no code of the program has run
+                return Batch(selected, None)
+
         def read() -> Batch:
             # Data and model have numbers of their own, so that data may be read ahead.
             self.begin_call(request["step"], request["seed"] ^ 1)

@@ -16,6 +16,7 @@ from ..runtime.functions import Functions, Loss, split_loss
 from ..runtime.messages import Outline
 from ..state.tensorfile import Stored
 from ..step.spans import Spans
+from .batches import select_batch
 from .export import outline_state_dict
 from .gradient import TorchGradient
 from .notes import note_outsiders, note_views
@@ -157,6 +158,9 @@ class TorchModel:
 
     def collate(self, examples: list[Any]) -> Any:
         return torch.utils.data.default_collate(examples)
+
+    def select_batch(self, data: Any, indices: list[int]) -> Any:
+        return select_batch(data, indices)
 
     def call(self, batch: Any) -> tuple[Loss, Any]:
         if self.device != CPU:

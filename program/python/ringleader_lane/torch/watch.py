@@ -21,6 +21,27 @@ from .tensors import CPU, hash_tensors, is_dense, is_strided, list_tensors, repl
 MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
 
 
+class Structure:
+    """Tells quickly that a model has the same layers and tensors as before, in the same memory."""
+
+    def __init__(self, network: torch.nn.Module, tensors: list[torch.Tensor]) -> None:
+        self.layers, self.tensors = list(network.modules()), tensors  # keep their ids taken
+        self.first = self.describe()
+
+    def describe(self) -> list[Any]:
+        found: list[Any] = [(t.data_ptr(), t.shape, t.dtype) for t in self.tensors]
+        for layer in self.layers:
+            for members in layer._parameters, layer._buffers, layer._modules:
+                if members:
+                    found += members.keys()
+                    found += map(id, members.values())
+            found.append(len(layer._non_persistent_buffers_set))
+        return found
+
+    def is_unchanged(self) -> bool:
+        return self.describe() == self.first
+
+
 class Watch:
     """Remembers the tensors of a model.
 
@@ -36,6 +57,7 @@ class Watch:
         self.edges: dict[str, list[memoryview]] = {}  # partial pages that mprotect cannot cover
         self.counted: set[str] = set()  # tensors that are judged by PyTorch's count of writes
         self.marks: dict[str, Any] = {}
+        self.structure: Structure | None = None  # of the model, when it last had no change
 
     def protect(self, names: Collection[str], read_only: Collection[str]) -> None:
         """Protects tensors on the CPU. The memory of those that are read_only is protected."""
@@ -53,8 +75,8 @@ class Watch:
 
     def mark_tensors(self) -> dict[str, Any]:
         whole = [name for name in self.held if name not in self.edges and name not in self.counted]
-        hashes = hash_tensors((self.held[name] for name in whole), self.device)
-        edges = {name: list(map(hash_memory, parts)) for name, parts in self.edges.items()}
+        hashes = hash_tensors((self.held[name] for name in whole), self.device) if whole else []
+        edges = {name: list(map(hash_memory, parts)) for name, parts in self.edges.items() if parts}
         counts = {name: self.held[name]._version for name in self.counted}
         return {**dict(zip(whole, hashes, strict=True)), **edges, **counts}
 
@@ -63,8 +85,10 @@ class Watch:
 
         A buffer outside of state_dict that is new, or has another shape, is a cache and no change.
         """
-        stored, caches = list_tensors(self.network)
         marks = self.mark_tensors()
+        if marks == self.marks and self.structure and self.structure.is_unchanged():
+            return {}
+        stored, caches = list_tensors(self.network)
         changes: dict[str, torch.Tensor | None] = {
             name: t for name, t in stored.items() if name not in self.held
         }
@@ -73,8 +97,11 @@ class Watch:
             if now is None or describe_form(now) != describe_form(held):
                 if name not in self.caches:
                     changes[name] = now
-            elif marks[name] != self.marks[name] or self.is_replaced(name, now):
+            elif marks.get(name) != self.marks.get(name) or self.is_replaced(name, now):
                 changes[name] = now
+        tensors = [*stored.values(), *caches.values()]
+        if not changes and all(map(is_strided, tensors)):
+            self.structure = Structure(self.network, tensors)
         return changes
 
     def is_replaced(self, name: str, now: torch.Tensor) -> bool:
