@@ -157,6 +157,10 @@ BENCH ?=
 bench-allreduce: build ## compare sums over processes with Gloo's, and write docs/records/sums.md; 15 minutes
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
 
+.PHONY: bench-programs
+bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 15 minutes
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
+
 .PHONY: bench-recovery
 bench-recovery: build ## time recovery from faults beside torchft, and write docs/records/recovery.md; 10 minutes
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/recovery.py --ringleader $(BIN) $(BENCH)

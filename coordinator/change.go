@@ -86,7 +86,11 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	if assignments, err = keepLiveFields(spec, assignments); err != nil {
 		return nil, err
 	}
+	before := spec.How
 	if err := job.Set(&spec, assignments...); err != nil {
+		return nil, err
+	}
+	if err := checkStoredSteps(&before, &spec.How.Checkpoint); err != nil {
 		return nil, err
 	}
 	text, err := job.Canonical(spec)
@@ -101,6 +105,19 @@ func changeHow(j *logpb.Job, assignments []string) (*logpb.JobChanged, error) {
 	return &logpb.JobChanged{
 		JobId: j.Id, Spec: text, Demand: to, Text: state.BoundText(strings.Join(assignments, ", ")), Changes: j.Changes,
 	}, nil
+}
+
+// checkStoredSteps refuses to keep checkpoints that a running gang does not write. With
+// how.checkpoint.interval, those that it writes follow from the retention with which it began.
+func checkStoredSteps(before *job.How, now *job.Checkpoint) error {
+	const advice = "the job does not store those steps; want a value whose steps it stores, or a resume with this one"
+	if now.KeepEvery > 0 && !before.StoresStep(now.KeepEvery) {
+		return fmt.Errorf("how.checkpoint.keep_every %d: %s", now.KeepEvery, advice)
+	}
+	if now.KeepBest > 0 && !before.StoresStep(before.Evaluate.Every) {
+		return fmt.Errorf("how.checkpoint.keep_best %d: %s", now.KeepBest, advice)
+	}
+	return nil
 }
 
 // keepLiveFields returns the assignments to live fields. Other fields of "how" may only be given

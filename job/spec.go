@@ -153,6 +153,8 @@ type How struct {
 // Checkpoint says when checkpoints are written, and which ones are kept.
 type Checkpoint struct {
 	Every int64 `yaml:"every" json:"every"` // steps; 0 = only the final one
+	// the longest time of training without a checkpoint; 0 = any
+	Interval Duration `yaml:"interval" json:"interval,omitzero"`
 	// number of the newest checkpoints that are kept
 	Keep int `yaml:"keep" json:"keep"`
 	// checkpoints at multiples of this number of steps are kept for ever; 0 = none
@@ -161,6 +163,14 @@ type Checkpoint struct {
 	KeepBest int `yaml:"keep_best" json:"keep_best"`
 	// the score of a program; empty: the first number of its evaluate
 	Best Best `yaml:"best" json:"best,omitzero"`
+}
+
+// StoresStep tells whether the job wants a checkpoint of a step, whatever the time. It needs one
+// of each step that retention may keep.
+func (h *How) StoresStep(step int64) bool {
+	isMultiple := func(every int64) bool { return every > 0 && step%every == 0 }
+	k := &h.Checkpoint
+	return isMultiple(k.Every) || isMultiple(k.KeepEvery) || k.KeepBest > 0 && isMultiple(h.Evaluate.Every)
 }
 
 // Evaluate says how often the model is evaluated during training. A program's function evaluate is

@@ -301,6 +301,13 @@ func (c *checker) checkRetention(k *Checkpoint, evaluate int64) {
 	c.checkInt("how.checkpoint.keep", int64(k.Keep), 1, 1<<10)
 	c.checkInt("how.checkpoint.keep_every", k.KeepEvery, 0, maxSteps)
 	c.checkInt("how.checkpoint.keep_best", int64(k.KeepBest), 0, 1<<10)
+	if k.Interval != 0 { // the workers then store the steps that may be kept
+		c.checkDuration("how.checkpoint.interval", k.Interval, 24*time.Hour)
+		if k.KeepBest > 0 && evaluate == 0 {
+			c.addError("how.checkpoint.keep_best", "is %d; want 0, or how.evaluate.every", k.KeepBest)
+		}
+		return
+	}
 	multiple := func(x int64) bool { return k.Every > 0 && x > 0 && x%k.Every == 0 }
 	if k.KeepEvery > 0 && !multiple(k.KeepEvery) {
 		c.addError("how.checkpoint.keep_every",

@@ -71,7 +71,7 @@ type shardRequest struct {
 	Want     *uint32 `json:"want"`     // the checksum of another process; nil: none
 
 	// for a program with its own optimizer
-	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, as those of rank 0 do
+	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, like rank 0's
 	Settings    json.RawMessage `json:"settings"`     // of the keeper; nil: as before
 
 	// for a program with encode and joint_loss

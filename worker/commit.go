@@ -22,6 +22,7 @@ func (g *generation) saveCheckpoint(ctx context.Context) error {
 	st, err := g.snapshotState(g.saver.TakeSpare())
 	if err == nil {
 		g.saver.Save(st, digest)
+		g.replica.lastCheckpoint = time.Now()
 	}
 	return err
 }

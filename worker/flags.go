@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/saver"
@@ -58,8 +57,7 @@ func (g *generation) requestChange(action rpcpb.ChangeAction) {
 	}
 }
 
-// raiseFlags returns the flags of this member for the present step. Rank 0 asks for the checkpoints
-// of the whole gang.
+// raiseFlags returns the flags of this member for the present step.
 func (g *generation) raiseFlags() (flags []exact.Flag) {
 	raised := g.flags.Load()
 	for f := exact.Flag(0); raised != 0; f, raised = f+1, raised>>1 {
@@ -67,13 +65,8 @@ func (g *generation) raiseFlags() (flags []exact.Flag) {
 			flags = append(flags, f)
 		}
 	}
-	every := ringleader.Step(g.spec.How.Checkpoint.Every)
-	if next := g.replica.StateStep() + 1; g.rank == 0 && every > 0 && next%every == 0 && next < g.lastStep() {
-		if g.saver.Busy() {
-			g.saver.ReportSkipped(next, saver.ErrBusy)
-		} else {
-			flags = append(flags, exact.FlagCheckpoint)
-		}
+	if g.wantsCheckpoint() {
+		flags = append(flags, exact.FlagCheckpoint)
 	}
 	return flags
 }

@@ -31,6 +31,8 @@ type replica struct {
 	note      func(text string) // see training.Host
 	loss      float64           // of this worker's newest step in which something has counted
 	evaluated atomic.Int64      // the step of this worker's newest evaluation
+	// when this worker last began a checkpoint, or else made its first step
+	lastCheckpoint time.Time
 }
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,

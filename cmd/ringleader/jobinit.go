@@ -21,6 +21,7 @@ import (
 
 func jobInit() *cobra.Command {
 	var project string
+	var workers int
 	cmd := &cobra.Command{
 		Use: "init [PROGRAM]", Short: "Print a job file for a program, a project or the recommender",
 		Long: `
@@ -31,14 +32,22 @@ With --project, the folder's Python files travel with the job. Workers install
 the packages of the first of these that exists: uv.lock, PROGRAM.lock,
 pyproject.toml, requirements.txt, the program's inline metadata.
 
+A step has about 64 examples. Few large shards are faster than many small ones,
+and a job uses at most one worker for each shard. So give --workers the most
+workers that you will use.
+
 The paths in the job file start at the working directory, so save it there.`,
-		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --project . > job.yaml\n" +
+		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
 			"  ringleader job init > job.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if workers < 1 || workers > maxWorkersOfInit {
+				return exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d: want 1 to %d", workers, maxWorkersOfInit))
+			}
 			text := job.Template()
 			if len(args) > 0 {
 				p, err := inspectProgram(args[0], project)
 				if err == nil {
+					p.divideBatch(workers)
 					text, err = p.formatJob()
 				}
 				if err != nil {
@@ -47,12 +56,15 @@ The paths in the job file start at the working directory, so save it there.`,
 				printNotes(cmd.ErrOrStderr(), p.listNotes())
 			} else if project != "" {
 				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init --project . train.py"))
+			} else if cmd.Flags().Changed("workers") {
+				return exitcode.With(exitcode.Usage, errors.New("--workers: want a PROGRAM; the recommender's shards also decide its negatives, so set what.shards in its file"))
 			}
 			_, err := cmd.OutOrStdout().Write(text)
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&project, "project", "", "DIR: folder that contains PROGRAM, its modules and its list of packages")
+	cmd.Flags().IntVar(&workers, "workers", 8, "N: the most workers that will train PROGRAM; the job gets as many shards")
 	return cmd
 }
 
@@ -62,6 +74,24 @@ type programOutline struct {
 	Project, Environment string          // may be empty
 	Functions            map[string]bool // at the top level of the file
 	ConfigKeys           []string        // read without a default
+
+	Shards, ExamplesPerShard int
+}
+
+const (
+	batchOfInit      = 64 // examples of a step
+	maxWorkersOfInit = 1024
+)
+
+// divideBatch gives the job a shard for each worker, and a batch near batchOfInit.
+func (p *programOutline) divideBatch(workers int) {
+	p.Shards, p.ExamplesPerShard = workers, max(1, (batchOfInit+workers/2)/workers)
+}
+
+// MayHaveTables tells whether the program can have sparse gradients: it uses PyTorch, and has its
+// own optimizer.
+func (p *programOutline) MayHaveTables() bool {
+	return p.Functions["optimizer"] && p.Functions["model"] && !p.Functions["init"]
 }
 
 var (
@@ -129,6 +159,9 @@ func nameInFolder(folder, file string) (string, error) {
 func (p *programOutline) listNotes() (notes []string) {
 	if len(p.ConfigKeys) > 0 {
 		notes = append(notes, "give what.program.config the keys that the program reads: "+strings.Join(p.ConfigKeys, ", "))
+	}
+	if batch := p.Shards * p.ExamplesPerShard; batch != batchOfInit {
+		notes = append(notes, fmt.Sprintf("a step has %d examples, since %d shards cannot share %d evenly", batch, p.Shards, batchOfInit))
 	}
 	if p.Project != "" && p.Environment == "" {
 		notes = append(notes, "the project lists no packages, so the job uses those of each worker's python3")

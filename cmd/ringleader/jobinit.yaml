@@ -31,10 +31,13 @@ what:
 {{- if index .Functions "read"}}
     stream: true           # dataset returns parts, and read yields the examples
 {{- end}}
+{{- if .MayHaveTables}}
+    sparse: true           # gradients of layers with sparse=True stay sparse
+{{- end}}
   seed: 1
   steps: 1000              # optimizer updates; or epochs: passes over the data
-  shards: 8                # micro-batches of a step, and the most workers
-  examples_per_shard: 8    # a step has shards x examples_per_shard examples
+  shards: {{printf "%-16d" .Shards}} # micro-batches of a step, and the most workers
+  examples_per_shard: {{printf "%-4d" .ExamplesPerShard}} # a step has shards x examples_per_shard examples
   optimizer:
 {{- if index .Functions "optimizer"}}
     name: program          # the program's function optimizer
@@ -49,7 +52,8 @@ what:
 # Where the job runs, and with which resources. No bit of the result changes.
 how:
   checkpoint:
-    every: 100             # steps; 0 = only the final one
+    interval: 5m           # time between checkpoints
+    every: 0               # or steps between them
     keep: 3                # number of the newest checkpoints that are kept
 {{- if index .Functions "evaluate"}}
   evaluate:
@@ -59,5 +63,5 @@ how:
   # python: python3        # interpreter with the program's packages
 {{- end}}
   # device: cpu            # or cuda
-  # workers: {min: 1, max: 8}
+  # workers: {min: 1, max: {{.Shards}}}
   # queue: ads             # a queue of the cluster

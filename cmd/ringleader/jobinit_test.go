@@ -91,6 +91,27 @@ func TestInitReadsTheProgram(t *testing.T) {
 	}
 }
 
+func TestInitWritesAFastJob(t *testing.T) {
+	const own = "def optimizer(model, config): ...\n"
+	for _, c := range []struct {
+		source, workers  string
+		shards, examples int
+		sparse           bool
+	}{
+		{"def model(config): ...\n", "2", 2, 32, false},
+		{"def model(config): ...\n" + own, "3", 3, 21, true},
+		{"def init(config): ...\n" + own, "1024", 1024, 1, false},
+	} {
+		writeFiles(t, map[string]string{"train.py": c.source})
+		text, notes := initJob(t, "train.py", "--workers", c.workers)
+		s := parseJob(t, text)
+		if w, k := s.What, s.How.Checkpoint; w.Shards != c.shards || w.UsersPerShard != c.examples || w.Program.Sparse != c.sparse ||
+			k.Every != 0 || k.Interval == 0 || (notes != "") != (c.shards*c.examples != 64) {
+			t.Errorf("%+v:\n%s%s", c, notes, text)
+		}
+	}
+}
+
 func TestInitKeepsNames(t *testing.T) {
 	for _, name := range []string{"null", "true", "1e3", "a: b #c", `q"\`, "{x}", "übung", "~"} {
 		writeFiles(t, map[string]string{name + "/" + name + ".py": ""})
@@ -112,6 +133,8 @@ func TestInitRefuses(t *testing.T) {
 		{"train.py --project net", "--project net: want a folder that contains train.py", exitcode.Input},
 		{"train.py --project train.py", "want a folder that contains", exitcode.Input},
 		{"--project .", "want the PROGRAM too", exitcode.Usage},
+		{"train.py --workers 0", "--workers 0: want 1 to 1024", exitcode.Usage},
+		{"--workers 2", "--workers: want a PROGRAM", exitcode.Usage},
 		{"train.py net/a.py", "at most 1 arg", exitcode.Usage},
 	} {
 		out, err := command(t, strings.Fields("job init "+c.args)...)

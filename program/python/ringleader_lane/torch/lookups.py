@@ -105,6 +105,6 @@ def gather_rows(call: dict[str, Any]) -> dict[str, Any] | None:
     return {
         **call,
         "input": places[: ids.numel()].to(ids.dtype).view(ids.shape),
-        "weight": GatherRows.apply(table, rows, place),
+        "weight": GatherRows.apply(table, rows, place),  # type: ignore[no-untyped-call]
         "padding_idx": None if padding is None else int(places[-1]),
     }
