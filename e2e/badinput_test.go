@@ -12,6 +12,7 @@ import (
 // TestBadInput: wrong input is refused before anything starts. The error is one line that names the
 // field, the value and the allowed values. Nothing is left behind.
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	job := writeJob(t, 10)
 	run := filepath.Join(t.TempDir(), "run")
 	occupied := t.TempDir()

@@ -149,6 +149,7 @@ func TestHoliday(t *testing.T) {
 // TestZeroMeansZero: flags whose 0 is not their default, and flags that have no effect.
 func TestZeroMeansZero(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log.csv")
 	noError(t, os.WriteFile(log, []byte("user,time,item,kind\na,2024-01-01,x,buy\na,2024-01-05,y,view\na,2024-01-09,x,buy\n"), 0o644))
@@ -178,6 +179,7 @@ func TestZeroMeansZero(t *testing.T) {
 // TestProgramStartsFrom: with a learning rate near 0, a program ends with the weights of its start.
 func TestProgramStartsFrom(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	const job = "../examples/programs/regression.yaml"
 	flags := []string{"--set", "how.python=" + pythontest.NumPy(t), "--set", "what.epochs=1", "--set", "how.deadlines.hang=20s"}
 	first, _ := runLocal(t, job, flags...)

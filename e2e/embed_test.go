@@ -49,6 +49,7 @@ func dataURL(t *testing.T, run string) string {
 // that are computed in full. Embeddings of another state are refused.
 func TestEmbed(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	job := writeJob(t, 20)
 	run, trained := runLocal(t, job, "--workers", "2")
 	data, out := dataURL(t, run), filepath.Join(t.TempDir(), "vectors")

@@ -53,6 +53,7 @@ print(int(network[0][1].num_batches_tracked), "steps,", "learned" if accuracy > 
 // TestBatchNormalization: running statistics have the same bits on any number of workers, and plain
 // PyTorch classifies with those of a checkpoint.
 func TestBatchNormalization(t *testing.T) {
+	t.Parallel()
 	python := pythontest.Torch(t)
 	dir := trainTwice(t, "resnet.yaml", python, "what.epochs=4")
 	out, err := exec.CommandContext(t.Context(), python, "-c", loadResNet, filepath.Join(dir, "store")).CombinedOutput()

@@ -18,6 +18,7 @@ import (
 // and after one.
 func TestForkWithTheSameDigest(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	job := writeRecipe(t, `
 import settings
 
@@ -55,6 +56,7 @@ def optimizer(config):
 // TestStepWithoutCount: such a step has no loss, in the curves and in loss.csv.
 func TestStepWithoutCount(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	dir, _ := runLocal(t, writeRecipe(t, `
 def gradient(params, batch, step):
     return float(step != 3), {name: 0 * x + (step != 3) for name, x in params.items()}, int(step != 3)

@@ -21,6 +21,7 @@ import (
 // TestPromiseWithItemIDs: the learned vectors of items have the same bits on any cluster.
 func TestPromiseWithItemIDs(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	jobFile := writeJob(t, 20)
 	for _, reduction := range []string{"exact64", "exact32"} {
 		set := []string{"--set", "what.model.item_ids=true", "--set", "what.reduction=" + reduction}
@@ -39,6 +40,7 @@ func TestPromiseWithItemIDs(t *testing.T) {
 // has grown from the same import by other items.
 func TestItemIDsOnOtherData(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	dir := t.TempDir()
 	// makeData runs a command of "data" on a log with 20 items.
 	makeData := func(name string, day int, command ...string) string {

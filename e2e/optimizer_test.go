@@ -42,9 +42,10 @@ for run, make in zip(sys.argv[1:], makers, strict=True):
 
 // TestOptimizersOfTorch: optimizers with groups and a linear schedule follow those of PyTorch.
 func TestOptimizersOfTorch(t *testing.T) {
+	t.Parallel()
 	python := pythontest.Torch(t)
 	train := func(set ...string) string {
-		args := []string{"--set", "how.python=" + python}
+		args := flagsOfExample(python)
 		for _, s := range slices.Concat(set, []string{
 			"epochs=20", "examples_per_shard=250",
 			"optimizer.lr=0.05", "optimizer.weight_decay=0.02", "optimizer.schedule=linear", "optimizer.warmup=0",
@@ -66,6 +67,7 @@ func TestOptimizersOfTorch(t *testing.T) {
 // over its moment.
 func TestLion(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	python := pythontest.NumPy(t)
 	dir := trainTwice(t, "regression.yaml", python, "what.epochs=1", "what.optimizer.name=lion")
 	for want, args := range map[string][]string{

@@ -16,6 +16,7 @@ import (
 // internal packages, and submits a job with the program.
 func TestProgramOfAnotherModule(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	submit := buildOutside(t, filepath.Join("..", "examples", "submit", "main.go"))
 	jobFile := writeJob(t, 30)
 	text := strings.Replace(readFile(t, jobFile), "how:", "how:\n  store: store", 1)

@@ -11,15 +11,20 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
+// flagsOfExample returns the flags that run an example with some settings. The deadlines allow for
+// a machine on which other tests import PyTorch.
+func flagsOfExample(python string, set ...string) (args []string) {
+	for _, s := range append([]string{"how.python=" + python, "how.deadlines.hang=20s", "how.deadlines.assemble=2m"}, set...) {
+		args = append(args, "--set", s)
+	}
+	return args
+}
+
 // trainTwice trains an example on two workers, one of which is killed, and on one worker. Both must
 // end with the same bits. It returns the directory of the second run.
 func trainTwice(t *testing.T, file, python string, set ...string) string {
 	t.Helper()
-	args := []string{"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s"}
-	for _, s := range set {
-		args = append(args, "--set", s)
-	}
-	job := "../examples/programs/" + file
+	job, args := "../examples/programs/"+file, flagsOfExample(python, set...)
 	faulted, r := runLocal(t, job, append(args, "--workers", "2", "--fault", "kill:worker:1@5")...)
 	alone, _ := runLocal(t, job, args...)
 	if len(r.Generations) != 2 {
@@ -74,18 +79,22 @@ func TestProgramIsEvaluatedLast(t *testing.T) {
 	}
 }
 
-// TestTorchPrograms trains the examples that need no download. Most of the time is the import of
-// PyTorch in each process.
+// TestTorchPrograms trains the examples that need no download, and that no other test trains. Most
+// of the time is the import of PyTorch in each process. TestWholeExamples adds faults.
 func TestTorchPrograms(t *testing.T) {
+	t.Parallel()
 	python := pythontest.Torch(t)
-	trainTwice(t, "chars.yaml", python, "what.steps=10")
-	for _, file := range []string{"digits.yaml", "lightning_digits.yaml", "regression_jax.yaml"} {
-		runLocal(t, "../examples/programs/"+file, "--set", "how.python="+python, "--set", "what.epochs=1", "--set", "how.deadlines.hang=20s")
+	for name, length := range map[string]string{"chars": "steps=7", "digits": "epochs=1", "gan": "steps=7", "lightning_digits": "epochs=1", "regression_jax": "epochs=1"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runLocal(t, "../examples/programs/"+name+".yaml", flagsOfExample(python, "what."+length)...)
+		})
 	}
 }
 
 // TestProgramOnData trains SASRec on a data set of Ringleader, and computes with its checkpoint.
 func TestProgramOnData(t *testing.T) {
+	t.Parallel()
 	python := pythontest.Torch(t)
 	data := t.TempDir()
 	if _, err := synth.Write(data, synth.Options{}); err != nil {

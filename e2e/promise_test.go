@@ -14,6 +14,7 @@ import (
 // TestPromise runs one job on several clusters, with faults and without. All results must have the
 // same bits.
 func TestPromise(t *testing.T) {
+	t.Parallel()
 	job := writeJob(t, 60)
 	type result struct{ name, digest, files string }
 	var results []result
@@ -65,6 +66,7 @@ func TestPromise(t *testing.T) {
 // that some gradients exceed their exponents, and steps need a second pass.
 func TestPromiseOfNarrowWords(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	job := writeJob(t, 30)
 	for _, reduction := range []string{"exact32", "exact16"} {
 		set := func(args ...string) []string {

@@ -32,6 +32,7 @@ var shownTensor = regexp.MustCompile(`(?m)^tensor +(\S+) +(\[[0-9 ]*\]) +(\S+)$`
 
 // TestPythonReadsTheModel: Python's safetensors reads the same tensors as checkpoint show.
 func TestPythonReadsTheModel(t *testing.T) {
+	t.Parallel()
 	python := pythontest.NumPy(t)
 	dir, _ := runLocal(t, writeJob(t, 5), "--workers", "2")
 	steps, err := filepath.Glob(filepath.Join(dir, "store", "step-00000005-*"))

@@ -34,6 +34,7 @@ func writeRecipe(t *testing.T, more string) (jobFile string) {
 // flipped bit and the loss of all workers. Its weights can be exported, imported and started from.
 func TestOwnOptimizer(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	job := writeRecipe(t, "\ndef export(params, directory, step):\n    np.save(f'{directory}/outer-{step}', params['outer'])\n")
 	alone, _ := runLocal(t, job)
 	faulted, r := runLocal(t, job, "--workers", "2", "--fault", "join:worker@4", "--fault", "kill-update:worker:0@12",
@@ -75,6 +76,7 @@ func TestOwnOptimizer(t *testing.T) {
 // before it stays.
 func TestFailingUpdate(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	for failure, want := range map[string]string{
 		"raise ValueError('half-way')": "in update: ValueError: half-way",
 		"__import__('os').abort()":     "in update: signal 6",
@@ -90,12 +92,10 @@ func TestFailingUpdate(t *testing.T) {
 	}
 }
 
-// TestTorchRecipeExamples trains the examples with their own optimizer that need only PyTorch.
-func TestTorchRecipeExamples(t *testing.T) {
-	slowtest.Mark(t)
-	for _, name := range []string{"gpt", "gan"} {
-		trainTwice(t, name+".yaml", pythontest.Torch(t), "what.steps=7")
-	}
+// TestGPTExample trains an example with optimizers of its own through a kill.
+func TestGPTExample(t *testing.T) {
+	t.Parallel()
+	trainTwice(t, "gpt.yaml", pythontest.Torch(t), "what.steps=7")
 }
 
 const loadAdapter = `

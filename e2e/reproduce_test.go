@@ -16,6 +16,7 @@ import (
 // gives its job.
 func TestReproduce(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	job := writeJob(t, 20)
 	grid := filepath.Join(t.TempDir(), "grid")
 	args := []string{"reproduce", "staleness", "--job", job, "--data", filepath.Join(filepath.Dir(job), "data"), "--dir", grid, "--seeds", "2",

@@ -20,6 +20,7 @@ import (
 // how often each example was trained. After each pass all counts must be the number of passes.
 func TestStreamThroughFaults(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	source, err := os.ReadFile("../program/testdata/stream.py")
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +82,7 @@ func loadParameter(t *testing.T, run string, step int, name string) []float32 {
 // TestClicksExample trains the example with Parquet files and sparse tables, through a kill.
 func TestClicksExample(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	python, log := pythontest.Torch(t), t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), python, "../examples/programs/clicks.py", log).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -88,7 +90,7 @@ func TestClicksExample(t *testing.T) {
 	train := func(flags ...string) (digest, out string) {
 		dir := t.TempDir()
 		out = mustRun(t, append([]string{"local", "--job", "../examples/programs/clicks.yaml", "--dir", dir,
-			"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s", "--set", "what.steps=40",
+			"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s", "--set", "how.deadlines.assemble=2m", "--set", "what.steps=40",
 			"--set", "what.program.config.folder=" + log, "--set", "what.program.config.rows=50000"}, flags...)...)
 		return digestOf(t, dir), out
 	}

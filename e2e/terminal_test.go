@@ -16,6 +16,7 @@ import (
 // errors.
 func TestTextStaysText(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	dir := t.TempDir()
 	noError(t, os.WriteFile(filepath.Join(dir, "odd.py"), []byte(`import numpy as np
 NAME = "odd\x1b[2J\x9b\u202e\nforged"

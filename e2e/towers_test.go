@@ -12,12 +12,13 @@ import (
 // TestTowersOnGroceries trains the example of docs/guides/trainer/recommenders.md for some steps,
 // and compares it with the baselines.
 func TestTowersOnGroceries(t *testing.T) {
+	t.Parallel()
 	python, data, shipped := pythontest.Torch(t), filepath.Join(t.TempDir(), "data"), "../examples/data/complete-journey/"
 	mustRun(t, "data", "import", shipped+"purchases.parquet", "--out", data, "--user", "household_id", "--item", "product_id",
 		"--time", "unix_s", "--cut", "2017-12-03", "--holdout", "0.25", "--eval-days", "28")
-	dir, _ := runLocal(t, "../examples/programs/towers.yaml", "--set", "what.data="+data, "--set", "what.epochs=0",
-		"--set", "what.steps=20", "--set", "how.python="+python, "--set", "how.deadlines.hang=20s")
+	dir, _ := runLocal(t, "../examples/programs/towers.yaml", flagsOfExample(python, "what.data="+data, "what.epochs=0", "what.steps=20")...)
 	report := mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs")
+	t.Log(report)
 	if !strings.Contains(report, "towers_alone") || !strings.Contains(report, "tifu_knn") {
 		t.Errorf("evaluate printed\n%s", report)
 	}
@@ -26,6 +27,7 @@ func TestTowersOnGroceries(t *testing.T) {
 // TestTowers: a flipped bit in a row that no step touches returns a gang of three to its
 // checkpoint. The checkpoints have version 5.
 func TestTowers(t *testing.T) {
+	t.Parallel()
 	python := pythontest.Torch(t)
 	source, err := filepath.Abs("../lab/chaos/towers.py")
 	if err != nil {

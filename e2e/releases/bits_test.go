@@ -56,7 +56,9 @@ func TestReleasedBits(t *testing.T) {
 				old.importFirstDay()
 			}
 			want := old.runCommand("checkpoint digest", old.trainAlone("old"))
-			today.checkDigest(today.trainAlone("today"), want)
+			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
+				return // a gang would wait in vain for two workers that agree
+			}
 			today.checkDigest(trainTogether(old, today), want)
 		})
 	}
