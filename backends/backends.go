@@ -37,8 +37,10 @@ type Opener struct {
 	Environments string // directory for the environments of programs; empty: the user's cache
 	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
 	EnvironmentsSize int64
-	// Resumed is the run that a job continues, if any. PinData takes over its packages.
+	// Resumed is the run that a job continues, if any. PinData takes over its packages, and its
+	// what.start, whose source may be gone.
 	Resumed string
+	Forks   bool // the job may differ from Resumed
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 	// Log gets what programs print. nil: standard error does.

@@ -147,11 +147,10 @@ func (o Opener) PinData(ctx context.Context, spec *job.Spec) (model.Trainable, e
 	if _, err := training.NewOptimizer(spec.What.Optimizer, m.Tensors()); err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
-	if from := spec.What.Start.From; from != "" {
-		notes, err := o.pinStart(ctx, &spec.What, m)
-		if err != nil {
-			return nil, fmt.Errorf("what.start.from %s: %w", from, err)
-		}
+	notes, err := o.chooseStart(ctx, &spec.What, m)
+	if err != nil {
+		return nil, err
+	} else if notes != nil {
 		m = notedModel{m, notes}
 	}
 	return m, nil

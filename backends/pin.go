@@ -19,7 +19,7 @@ func (o Opener) PinJob(ctx context.Context, spec job.Spec, resume string) (job.P
 // OpenJob is PinJob, also for forks and with a log.
 func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) {
 	spec := r.Spec
-	o.Log, o.Resumed = r.Log, r.Resume
+	o.Log, o.Resumed, o.Forks = r.Log, r.Resume, r.Fork
 	if spec.What.HasProgram() && !o.Programs {
 		return job.Pin{}, errors.New("what.program: " + job.NoPrograms)
 	}

@@ -26,19 +26,19 @@ func (o Opener) pinProject(ctx context.Context, spec *job.Spec) error {
 		files.Describe(p)
 	}
 	if run := cmp.Or(o.Resumed, spec.How.Store); p.Environment != "" && run != "" {
-		if earlier := o.readEarlierProgram(ctx, run); hasSameRequirements(p, &earlier) {
+		if earlier := o.readEarlierJob(ctx, run).Program; hasSameRequirements(p, &earlier) {
 			p.Packages = cmp.Or(p.Packages, earlier.Packages)
 		}
 	}
 	return nil
 }
 
-// readEarlierProgram returns the program of a run. It is empty if the run cannot be read, which
+// readEarlierJob returns "what" of a run. It is empty if the run cannot be read, which
 // FindResume reports.
-func (o Opener) readEarlierProgram(ctx context.Context, run string) job.Program {
+func (o Opener) readEarlierJob(ctx context.Context, run string) job.What {
 	store, dir, err := o.OpenRun(ctx, run)
 	if err != nil {
-		return job.Program{}
+		return job.What{}
 	}
 	defer store.Close()
 	c := &Checkpoint{storeURL: store.URL()}
@@ -54,7 +54,7 @@ func (o Opener) readEarlierProgram(ctx context.Context, run string) job.Program 
 	} else {
 		_, _ = checkpoints.ReadNewest(ctx, store, "", read)
 	}
-	return c.Job.What.Program
+	return c.Job.What
 }
 
 // hasSameRequirements tells whether no file has changed that may name packages.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -136,7 +137,26 @@ func (o Opener) LoadCheckpointWithJob(ctx context.Context, runURL string, warn i
 	if err != nil {
 		return nil, err
 	}
-	return c, o.readJob(ctx, c)
+	if err := o.readJob(ctx, c); err != nil {
+		return c, err
+	}
+	o.preferProjectCopy(ctx, c)
+	return c, nil
+}
+
+// preferProjectCopy lets the job of a checkpoint name the copy of its project in the checkpoint's
+// store, if there is one. The uploaded archive goes with its cluster.
+func (o Opener) preferProjectCopy(ctx context.Context, c *Checkpoint) {
+	p := &c.Job.What.Program
+	if p.Archive == "" {
+		return
+	}
+	if store, _, err := o.reopenCheckpoint(ctx, c); err == nil {
+		defer store.Close()
+		if _, err := store.Stat(ctx, project.NameCopy(p.Archive)); err == nil {
+			p.Archive = JoinURL(store.URL(), project.NameCopy(p.Archive))
+		}
+	}
 }
 
 // readJob reads the job that a checkpoint stores.

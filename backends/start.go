@@ -8,10 +8,44 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/model"
 )
+
+// chooseStart completes what.start, and returns notes for the user. A job that resumes has weights
+// of its own, so it takes what.start from that run, and needs the source no more.
+func (o Opener) chooseStart(ctx context.Context, w *job.What, m model.Trainable) (notes []string, err error) {
+	var earlier job.What
+	if o.Resumed != "" {
+		earlier = o.readEarlierJob(ctx, o.Resumed)
+	}
+	from, taken := w.Start.From, *w
+	taken.Start = earlier.Start
+	canTake := earlier.Start.State != "" && (w.Start.State == "" || w.Start.State == earlier.Start.State)
+	namesNoOther := from == "" || place.Of(earlier.Start.From).Within(place.Of(from))
+	if canTake && namesNoOther && !o.Forks && taken.Digest() == earlier.Digest() {
+		*w = taken
+		return nil, nil
+	}
+	if from == "" {
+		return nil, nil
+	}
+	if notes, err = o.pinStart(ctx, w, m); canTake && isGone(err) {
+		*w = taken
+		return []string{fmt.Sprintf("what.start.from %s is gone; the job goes on with the weights of the run that it resumes, which began with %s",
+			from, earlier.Start.From)}, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("what.start.from %s: %w", from, err)
+	}
+	return notes, nil
+}
+
+func isGone(err error) bool {
+	return errors.Is(err, checkpoints.ErrNotExist) || errors.Is(err, os.ErrNotExist)
+}
 
 // pinStart finds the checkpoint that what.start names, checks it against the job's tensors and
 // data, and stores its place and state digest in the job. It returns notes for the user.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -48,9 +49,9 @@ func Collect(
 		for n < len(objects) && path.Dir(objects[n].Name) == dir {
 			n++
 		}
-		files := objects[:n]
+		files := slices.DeleteFunc(slices.Clone(objects[:n]), func(f Info) bool { return !IsFile(f.Name) })
 		objects = objects[n:]
-		if s, ok := parseDir(dir); !ok || s >= step || dir != prefix+path.Base(dir) {
+		if s, ok := parseDir(dir); !ok || len(files) == 0 || s >= step || dir != prefix+path.Base(dir) {
 			continue
 		}
 		gone, err := removeStale(ctx, store, files, before)

@@ -137,7 +137,8 @@ func IsDamage(err error) bool {
 
 // Delete removes a checkpoint, the manifest first, so that an interrupted deletion leaves no
 // checkpoint that looks complete. A file that cannot be deleted does not keep the others. Deleting
-// again finishes the work. Shared constants go with the last checkpoint that refers to them.
+// again finishes the work. Shared constants go with the last checkpoint that refers to them. Files
+// that people have put into its directory stay.
 func Delete(ctx context.Context, store Store, dir string) error {
 	dir = strings.Trim(dir, "/")
 	if _, ok := parseDir(dir); !ok {
@@ -153,6 +154,9 @@ func Delete(ctx context.Context, store Store, dir string) error {
 	}
 	var errs []error
 	for _, o := range objects {
+		if !IsFile(o.Name) || path.Dir(o.Name) != dir {
+			continue
+		}
 		err := store.Delete(ctx, o.Name)
 		if errs = append(errs, err); errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
 			break
@@ -189,3 +193,12 @@ func listFiles(ctx context.Context, store Store, dir string) ([]Info, error) {
 
 // IsDir reports whether the last element of a path is the name of a checkpoint's directory.
 func IsDir(name string) bool { _, ok := parseDir(name); return ok }
+
+// partName matches the names that modelFile and optimizerFile return.
+var partName = regexp.MustCompile(`^(model|optimizer)-\d{5,}-of-\d{5,}\.safetensors$`)
+
+// IsFile reports whether a path is that of a checkpoint's own file in a checkpoint's directory.
+func IsFile(name string) bool {
+	fixed := []string{ManifestName, IndexName, JobName, TreeName, PositionsName, OutlineName, ConstantsName}
+	return IsDir(path.Dir(name)) && (slices.Contains(fixed, path.Base(name)) || partName.MatchString(path.Base(name)))
+}

@@ -144,12 +144,16 @@ func markOutOfReach(err error) error {
 func (s *Submitter) openHere(ctx context.Context, file string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
 	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.Resume)
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
-	m, err := s.Opener.PinData(ctx, &spec)
+	resuming := s.Opener
+	resuming.Resumed, resuming.Forks = cmp.Or(resume.checkpoint, s.Resume), s.Fork
+	m, err := resuming.PinData(ctx, &spec)
 	if err != nil {
 		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))
 	}
 	s.printNotes(m.Notes())
-	start.checkpoint = spec.What.Start.From
+	if start.run != "" { // else the job has taken it from the run that it resumes
+		start.checkpoint = spec.What.Start.From
+	}
 	if spec.What.DataDigest == "" {
 		return s.leaveToWorker(spec) // only a machine with a GPU opens the program as it is trained
 	}

@@ -106,13 +106,17 @@ func (c *Coordinator) tryAssembleCluster() (done bool, err error) {
 	return false, c.foundCluster(answers)
 }
 
-// compareEncryption warns of members with another --ring-encryption. Once is enough: the value
-// changes only with a restart, and of two nodes the one that starts later finds the other.
-func (c *Coordinator) compareEncryption() {
+// compareFlags warns of members with another --ring-encryption or --keep-ended. Once is enough: the
+// values change only with a restart, and of two nodes the one that starts later finds the other.
+func (c *Coordinator) compareFlags() {
 	for _, n := range c.members() {
 		r, err := c.ask.ClusterAt(c.ctx, string(n.Address))
 		if err == nil && r.RingClear != nil && *r.RingClear != c.cfg.Policy.ClearRing {
 			c.cfg.Log.Warn("another coordinator has another --ring-encryption; the leader's value counts",
+				"coordinator", n.Address)
+		}
+		if err == nil && r.KeepEndedMs != nil && *r.KeepEndedMs != c.cfg.KeepEnded.Milliseconds() {
+			c.cfg.Log.Warn("another coordinator has another --keep-ended; jobs stay for the longest time, and for ever if one lacks the flag",
 				"coordinator", n.Address)
 		}
 	}

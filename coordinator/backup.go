@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -81,6 +82,7 @@ func RestoreDir(dir string, r io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
+	s.MarkRestored()
 	d, err := openDisk(dir, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -107,4 +109,17 @@ func RestoreDir(dir string, r io.Reader) (err error) {
 		return err
 	}
 	return snapshot{s.View()}.Persist(sink)
+}
+
+// onCheckpointsFound records the checkpoints that a restored job has stored after the backup.
+func (l *leadership) onCheckpointsFound(sess *session, m *rpcpb.CheckpointsFound) error {
+	if j := l.jobOfMember(m.JobId, m.Generation, sess.id); !j.GetRestored() {
+		return nil
+	}
+	found := &logpb.CheckpointsFound{JobId: m.JobId, Generation: m.Generation}
+	for _, c := range m.Checkpoints[max(0, len(m.Checkpoints)-state.MaxCheckpoints):] {
+		found.Checkpoints = append(found.Checkpoints,
+			&logpb.Checkpoint{Step: c.Step, Directory: c.Directory, StateDigest: c.StateDigest, ManifestSha256: c.ManifestSha256})
+	}
+	return l.recordCommand(&logpb.Command{Command: &logpb.Command_CheckpointsFound{CheckpointsFound: found}})
 }

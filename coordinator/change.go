@@ -143,7 +143,8 @@ const (
 	ownersVersion   = 3 // JobSubmitted.own_key
 	lockOutVersion  = 3 // TokenRevoked.whole_name
 	secretsVersion  = 4 // SecretChanged
-	logVersion      = secretsVersion
+	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept
+	logVersion      = keepVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

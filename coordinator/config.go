@@ -44,7 +44,7 @@ type Config struct {
 	OpenStore func(ctx context.Context, url string) (checkpoints.Store, error)
 
 	// KeepEnded is the time after which the leader deletes an ended job, with its files. 0: never.
-	// All coordinators should have the same value.
+	// If coordinators differ, the longest time counts.
 	KeepEnded time.Duration
 
 	// Version is that of the program. A worker of another version may not know all fields of a job.

@@ -103,7 +103,7 @@ func (c *Coordinator) startParts() error {
 	}
 	c.serveGRPC(who)
 	c.leads.Go(c.leadTerms)
-	c.running.Go(func() { c.assembleCluster(); c.compareEncryption() })
+	c.running.Go(func() { c.assembleCluster(); c.compareFlags() })
 	c.running.Go(c.adaptElections)
 	c.cfg.Log.Info("coordinator serves", "address", c.addr, "id", c.disk.id)
 	return nil

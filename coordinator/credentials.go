@@ -78,6 +78,9 @@ func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
 	for _, g := range j.Generations {
 		g.Reason = printable.HideCredentials(g.Reason)
 	}
+	if len(j.Spec) > 0 {
+		j.Spec = printable.DropPartNames(j.Spec)
+	}
 	if len(j.Spec) > 0 && (caller.Role == identity.Viewer || caller.Role == identity.Submitter && caller.Name != j.Owner) {
 		j.Spec = secretField.ReplaceAll([]byte(printable.HideCredentials(string(j.Spec))), []byte("${1}"+printable.Hidden))
 	}

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -17,8 +18,10 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// maxDeleted bounds the jobs of a request.
-const maxDeleted = 5000
+const (
+	maxDeleted = 5000 // jobs of a request
+	maxLeft    = 10   // files of a store that a plan names
+)
 
 // PlanDeletion implements the service.
 func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletionRequest) (*rpcpb.PlanDeletionResponse, error) {
@@ -33,13 +36,22 @@ func (s *upkeepService) PlanDeletion(ctx context.Context, req *rpcpb.PlanDeletio
 		if names, err = s.listSweep(ctx, req.Sweep, req.Owner); err != nil {
 			return nil, err
 		}
+	} else if req.Owner != "" {
+		if names, err = findJobsOf(l.c.fsm.View(), req.Owner, names); err != nil {
+			return nil, err
+		}
 	}
 	jobs, err := s.findDeletable(ctx, names, false)
 	if err != nil {
 		return nil, err
 	}
+	for _, j := range jobs {
+		if err := checkNamesakeJob(ctx, j); err != nil && !slices.Contains(req.Jobs, j.Id) {
+			return nil, err
+		}
+	}
 	others := listOthers(l.c.fsm.View(), jobs)
-	stores := l.c.planStores(ctx, jobs, others)
+	stores := l.c.planStores(ctx, jobs, others, l.c.measureStoreClock(ctx))
 	for _, r := range stores {
 		if r.err != nil {
 			return nil, status.Error(codes.FailedPrecondition, r.err.Error())
@@ -69,6 +81,18 @@ func (s *upkeepService) listSweep(ctx context.Context, key, owner string) (ids [
 	}
 	if len(ids) == 0 {
 		return nil, status.Errorf(codes.NotFound, "sweep %.300q: %v", key, state.ErrNotFound)
+	}
+	return ids, nil
+}
+
+// findJobsOf returns the ids of a person's jobs with these ids or keys.
+func findJobsOf(v state.View, owner string, names []string) (ids []string, _ error) {
+	for _, name := range names {
+		j := cmp.Or(v.Job(name), v.JobOf(owner, name))
+		if j == nil || j.Owner != owner {
+			return nil, status.Errorf(codes.NotFound, "job %.300q of %.100q: %v", name, owner, state.ErrNotFound)
+		}
+		ids = append(ids, j.Id)
 	}
 	return ids, nil
 }
@@ -112,9 +136,10 @@ func (c *Coordinator) describePlan(ctx context.Context, stores []*storeRemoval, 
 	sizes.SetLimit(filesAtOnce)
 	for _, s := range stores {
 		for i, j := range s.jobs {
-			d := &rpcpb.Deletion{Id: j.Id, Key: j.Key, Store: &rpcpb.Removal{Url: j.Demand.Store, Kept: s.kept}}
+			d := &rpcpb.Deletion{Id: j.Id, Key: j.Key, Owner: j.Owner, Queue: j.Demand.Queue, Store: &rpcpb.Removal{Url: j.Demand.Store, Kept: s.kept}}
 			out.Jobs = append(out.Jobs, d)
 			if i == 0 {
+				d.Store.Left, d.Store.LeftCount = s.left[:min(len(s.left), maxLeft)], int64(len(s.left))
 				for _, f := range s.files {
 					d.Store.Bytes += f.Size
 				}
@@ -156,7 +181,7 @@ func (s *upkeepService) DeleteJobs(ctx context.Context, req *rpcpb.DeleteJobsReq
 	if err != nil {
 		return nil, err
 	}
-	if err := l.beginDeletion(jobs); err != nil {
+	if err := l.beginDeletion(jobs, false); err != nil {
 		return nil, grpcError(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, deletionWait)

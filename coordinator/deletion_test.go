@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -34,10 +35,20 @@ type failingStore struct {
 }
 
 func (s failingStore) Delete(ctx context.Context, name string) error {
-	if err := s.before(); err != nil {
-		return err
+	if !strings.HasPrefix(name, clockProbe) {
+		if err := s.before(); err != nil {
+			return err
+		}
 	}
 	return s.Store.Delete(ctx, name)
+}
+
+// Put gives the file the time of the test's clock.
+func (s failingStore) Put(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
+	if err := s.Store.Put(ctx, name, body, size, sum, ifAbsent); err != nil {
+		return err
+	}
+	return os.Chtimes(filepath.Join(strings.TrimPrefix(s.URL(), "file://"), name), time.Now(), time.Now())
 }
 
 // storesCluster is a cluster with --stores, and a person who submits.
@@ -101,7 +112,7 @@ func (c *storesCluster) endJob(key, folder string, change func(*job.Spec)) (id, 
 	if store = filepath.Join(c.stores, folder); folder == "" {
 		store = filepath.Join(c.stores, id)
 	}
-	for _, name := range []string{storedStep + "/" + checkpoints.ManifestName, storedStep + "/model", "logs/w.jsonl"} {
+	for _, name := range []string{storedStep + "/" + checkpoints.ManifestName, storedStep + "/" + checkpoints.IndexName, "logs/w.jsonl"} {
 		writeStored(c.t, filepath.Join(store, name), []byte("12345"))
 	}
 	writeStored(c.t, filepath.Join(store, claim.FileName), fmt.Appendf(nil, `{"owner": "ada", "job": %q}`, id))

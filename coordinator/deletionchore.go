@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,8 +15,8 @@ import (
 )
 
 // beginDeletion marks jobs, and wakes the chore that completes their deletion.
-func (l *leadership) beginDeletion(jobs []*logpb.Job) error {
-	v, began := l.c.fsm.View(), &logpb.DeletionBegan{}
+func (l *leadership) beginDeletion(jobs []*logpb.Job, expired bool) error {
+	v, began := l.c.fsm.View(), &logpb.DeletionBegan{Expired: expired}
 	for _, j := range jobs {
 		if !j.Deleting {
 			began.JobIds = append(began.JobIds, j.Id)
@@ -54,7 +53,7 @@ func (l *leadership) completeDeletions(ctx context.Context) error {
 	if err := l.c.awaitLastWrites(ctx, marked); err != nil {
 		return err
 	}
-	stores := l.c.planStores(ctx, marked, listOthers(l.c.fsm.View(), nil))
+	stores := l.c.planStores(ctx, marked, listOthers(l.c.fsm.View(), nil), l.c.measureStoreClock(ctx))
 	projects, err := l.planProjects(ctx, stores, listOthers(l.c.fsm.View(), nil))
 	var removals errgroup.Group
 	removals.SetLimit(filesAtOnce)
@@ -106,6 +105,10 @@ func (l *leadership) completeDeletion(ctx context.Context, r *storeRemoval, proj
 		ended.JobIds = append(ended.JobIds, j.Id)
 		if p := projects[j.Id]; p != nil && p.kept == "" {
 			files = append(files, p.place)
+		} else if p != nil && p.marks {
+			if err := l.c.markProject(ctx, p.place); err != nil {
+				return fmt.Errorf("job %s: %w", j.Id, err)
+			}
 		}
 		if l.c.hasStores() {
 			files = append(files, place.Of(l.c.cfg.Stores).Join(recordsFolder).Join(recordName(j.Id)))
@@ -122,35 +125,4 @@ func (l *leadership) completeDeletion(ctx context.Context, r *storeRemoval, proj
 	}
 	_, err := l.c.proposeOne(&logpb.Command{Command: &logpb.Command_DeletionEnded{DeletionEnded: ended}})
 	return err
-}
-
-// expireJobs is the chore that begins to delete the jobs that ended more than Config.KeepEnded ago.
-// A job that another one needs waits.
-func (l *leadership) expireJobs(ctx context.Context) error {
-	v, limit := l.c.fsm.View(), l.c.cfg.Now().Add(-l.c.cfg.KeepEnded).UnixMilli()
-	var expired []*logpb.Job
-	for j := range v.Jobs() {
-		if state.Ended(j) && !j.Deleting && j.EndedMs < limit && len(expired) < maxDeleted {
-			expired = append(expired, j)
-		}
-	}
-	if len(expired) == 0 || !v.HasUpkeep() {
-		return nil
-	}
-	var free []*logpb.Job
-	var problem error
-	for _, r := range l.c.planStores(ctx, expired, listOthers(v, expired)) {
-		if r.err == nil {
-			free = append(free, r.jobs...)
-		} else if !errors.Is(r.err, state.ErrState) {
-			problem = r.err
-		}
-	}
-	// A job may have been retried, and have ended again, while the stores were read.
-	v = l.c.fsm.View()
-	free = slices.DeleteFunc(free, func(j *logpb.Job) bool { return v.Job(j.Id).GetEndedMs() != j.EndedMs })
-	for _, j := range free {
-		l.c.cfg.Log.Info("deleting a job that has expired", "job", j.Id, "owner", j.Owner, "store", j.Demand.Store)
-	}
-	return errors.Join(problem, l.beginDeletion(free))
 }

@@ -72,7 +72,7 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 		SubmittedMs: j.SubmittedMs, EndedMs: j.EndedMs, Progress: newestProgress(j, p.progress[j.Id]),
 		Owner: j.Owner, Key: j.Key, Queue: j.Demand.Queue,
 		MaxWorkers: j.Demand.MaxWorkers, Unpinned: j.Demand.Unpinned,
-		Archived: state.IsArchived(j), Deleting: j.Deleting,
+		Archived: state.IsArchived(j), Deleting: j.Deleting, Kept: j.Kept, ExpiresMs: l.findExpiry(j),
 	}
 	if m := j.Metric; m != nil {
 		i.Metric = &rpcpb.Metric{Name: m.Name, Lowest: m.Lowest, Guessed: m.Guessed}

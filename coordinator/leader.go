@@ -25,6 +25,7 @@ type leadership struct {
 	c      *Coordinator
 	term   uint64
 	since  time.Time
+	began  time.Time     // as since, by the clock that only measures durations
 	events chan event    // shared; bounded, so that workers wait in their streams
 	done   chan struct{} // shared; closed when the term is over
 	// shared; calls that wait for proof that this node leads
@@ -34,6 +35,8 @@ type leadership struct {
 	deletions   chan struct{} // shared; wakes the chore that completes deletions
 	undeleted   sync.Map      // shared; by job: why the last attempt at its deletion failed
 	oldProjects sync.Map      // shared; by job: see findProject
+
+	keepEnded atomic.Pointer[time.Duration] // shared; see agreeOnExpiry; nil: not asked yet
 
 	admissions admissions // shared
 
@@ -118,7 +121,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		return true // leadership was lost and won again before the barrier
 	}
 	l := &leadership{
-		c: c, term: term, since: c.cfg.Now(), events: make(chan event, maxEvents),
+		c: c, term: term, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
 		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{},

@@ -78,6 +78,12 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 		return checkStep(m.CheckpointFailed.GetStep(), 0)
 	case *rpcpb.AttachRequest_CheckpointUnusable:
 		return checkText("resume URL", m.CheckpointUnusable.GetResumeUrl(), maxURL)
+	case *rpcpb.AttachRequest_CheckpointsFound:
+		for _, c := range m.CheckpointsFound.GetCheckpoints() {
+			if err := checkManifest(c); err != nil {
+				return err
+			}
+		}
 	case *rpcpb.AttachRequest_Evaluated:
 		return checkStep(m.Evaluated.GetStep(), 0)
 	case *rpcpb.AttachRequest_Prepared:

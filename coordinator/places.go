@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -75,10 +74,8 @@ func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spe
 	if err != nil {
 		return err
 	}
-	a := &logpb.Admission{Limited: guard.Limited, Guest: verdict.Guest, Round: schedule.ChooseRound(n.view, c.Owner, c.Demand)}
-	if t := n.caller.Token; t != nil {
-		a.TokenQueue = t.Queue
-	}
+	a := &logpb.Admission{Guest: verdict.Guest, Round: schedule.ChooseRound(n.view, c.Owner, c.Demand)}
+	grantRights(a, n.caller)
 	for _, h := range verdict.Ancestors {
 		a.Ancestors = append(a.Ancestors, &logpb.Holder{Owner: h.Owner, Queue: h.Queue})
 	}
@@ -87,24 +84,6 @@ func (n *submission) admitPlaces(ctx context.Context, c *logpb.JobSubmitted, spe
 	}
 	a.Sources, err = n.chooseSources()
 	return err
-}
-
-// checkRetry refuses to queue a job again if it is not the caller's, if its places no longer
-// are, or if it would lack a secret.
-func (c *Coordinator) checkRetry(ctx context.Context, j *logpb.Job) error {
-	if err := checkOwner(ctx, j); err != nil || !state.Ended(j) || j.State == logpb.JobState_JOB_STATE_SUCCEEDED {
-		return err
-	}
-	named := claim.Places{Store: j.Demand.Store}
-	if spec, err := job.FromCanonical(j.Spec); err == nil && state.NewestCheckpoint(j) == nil {
-		named.Resume, named.Start, named.Data = j.ResumeUrl, spec.What.Start.From, spec.What.Data
-	}
-	ctx, cancel := context.WithTimeout(ctx, claimsLimit)
-	defer cancel()
-	if _, err := c.newGuard(c.fsm.View(), identity.CallerOf(ctx)).Check(ctx, named); err != nil {
-		return grpcError(fmt.Errorf("retry job %s: %w", j.Id, err))
-	}
-	return c.checkSecrets(j.Owner, j.Demand)
 }
 
 // newClearance tells a worker what to check before it touches the places of a job. A gang that

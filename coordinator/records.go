@@ -146,6 +146,6 @@ func (c *Coordinator) recallJob(ctx context.Context, j *logpb.Job) *logpb.Job {
 	if record == nil || record.EndedMs != j.EndedMs {
 		return j
 	}
-	record.Key, record.Deleting, record.SpecSha256 = j.Key, j.Deleting, j.SpecSha256
+	record.Key, record.Deleting, record.Kept, record.SpecSha256 = j.Key, j.Deleting, j.Kept, j.SpecSha256
 	return record
 }

@@ -16,8 +16,10 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // storeRemoval says what a deletion does to one store. A dry run and the deletion make it alike.
@@ -26,10 +28,14 @@ type storeRemoval struct {
 	jobs  []*logpb.Job // that are deleted, and have this store
 	err   error        // why these jobs cannot be deleted now
 
-	kept  string             // why the files stay; empty: they are removed
-	heir  *claim.Claim       // replaces the claim of a store that stays, or nil
-	files []checkpoints.Info // to remove, without the claim
-	alone bool               // no other files lie in or below the place
+	kept string       // why all files stay; empty: those of the jobs are removed
+	heir *claim.Claim // replaces the claim of a store that stays, or nil
+
+	files           []checkpoints.Info // to remove, without the claim
+	left            []*rpcpb.LeftFile  // the other files
+	keepsCheckpoint bool               // one of the other files is a checkpoint
+
+	lastWrite time.Time // of the jobs, by the clock of the store; may be zero
 }
 
 // locateStore returns the place of a URL without links, other than those in Config.Stores itself.
@@ -39,7 +45,8 @@ func (c *Coordinator) locateStore(url string) place.Place {
 }
 
 // planStores decides about the stores of the jobs that are deleted. others are the jobs that stay.
-func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job) (removals []*storeRemoval) {
+// ahead is the result of measureStoreClock.
+func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job, ahead time.Duration) (removals []*storeRemoval) {
 	byPlace := map[place.Place]*storeRemoval{}
 	for _, j := range jobs {
 		p := c.locateStore(j.Demand.Store)
@@ -66,7 +73,7 @@ func (c *Coordinator) planStores(ctx context.Context, jobs, others []*logpb.Job)
 	reads.SetLimit(filesAtOnce)
 	for _, r := range removals {
 		reads.Go(func() error {
-			if r.err = c.planStore(ctx, r, users[r.place]); r.err != nil {
+			if r.err = c.planStore(ctx, r, users[r.place], ahead); r.err != nil {
 				r.err = fmt.Errorf("job %s: store %s: %w", r.jobs[0].Id, r.place, r.err)
 			}
 			// A worker looks for a checkpoint in the place that a job names, and below it.
@@ -94,7 +101,7 @@ func listNeeded(j *logpb.Job) (urls []string) {
 }
 
 // planStore reads a store and decides about it. users are the remaining jobs that name it.
-func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*logpb.Job) error {
+func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*logpb.Job, ahead time.Duration) error {
 	if !c.managesStore(r.place) {
 		r.kept = "it is not below the coordinators' --stores"
 		return nil
@@ -104,39 +111,59 @@ func (c *Coordinator) planStore(ctx context.Context, r *storeRemoval, users []*l
 		return err
 	}
 	defer store.Close()
-	all, err := store.List(ctx, "")
-	if err != nil {
+	held, unclaimed := claim.Read(ctx, store)
+	if errors.Is(unclaimed, checkpoints.ErrCorrupt) {
+		r.kept = "its " + claim.FileName + " is damaged"
+		return nil
+	} else if unclaimed != nil && !checkpoints.IsDamage(unclaimed) {
+		return unclaimed
+	}
+	content := storeContent{deleted: held.Deleted}
+	if content.files, err = store.List(ctx, ""); err != nil {
 		return err
 	}
-	files := listOwnFiles(all)
-	held, err := claim.Read(ctx, store)
-	if err != nil && !checkpoints.IsDamage(err) {
+	content.files = slices.DeleteFunc(content.files, func(f checkpoints.Info) bool { return f.Name == claim.FileName })
+	if content.lists, err = written.Read(ctx, store); errors.Is(err, checkpoints.ErrCorrupt) {
+		r.kept = "a list of its files is damaged: " + err.Error()
+		return nil
+	} else if err != nil {
 		return err
 	}
+	for _, j := range r.jobs {
+		content.deleted = slices.DeleteFunc(content.deleted, func(d claim.Deleted) bool { return d.Job == j.Id })
+		content.addJob(j, j.Id == r.place.Base(), ahead)
+	}
+	r.lastWrite = content.findLastWrite()
+	r.decide(&content, held, users)
+	return nil
+}
+
+// decide chooses the files that are removed. held is zero if the store has no claim.
+func (r *storeRemoval) decide(content *storeContent, held claim.Claim, users []*logpb.Job) {
 	holder := slices.IndexFunc(r.jobs, func(j *logpb.Job) bool { return j.Id == held.Job && j.Owner == held.Owner })
 	// Another person's job that was refused this store has nothing in it.
 	users = slices.DeleteFunc(users, func(j *logpb.Job) bool {
 		return j.Owner != r.jobs[max(holder, 0)].Owner && state.Ended(j) && !state.IsArchived(j) && len(j.Checkpoints) == 0
 	})
 	switch {
-	case errors.Is(err, checkpoints.ErrCorrupt):
-		r.kept = "its " + claim.FileName + " is damaged"
-	case err == nil && holder < 0:
+	case held.Job != "" && holder < 0:
 		r.kept = fmt.Sprintf("it belongs to job %.100q", held.Job)
 	case len(users) > 0:
 		r.kept = "job " + users[len(users)-1].Id + " has it too"
-		for _, j := range users {
-			if holder >= 0 && j.Owner == held.Owner { // so that the store goes with its last job
-				r.heir, held.Job = &held, j.Id
-			}
-		}
-	case err != nil && !hasWritten(r, files):
+	case held.Job == "" && !r.hasWritten(content):
 		r.kept = "it has no " + claim.FileName + ", and may have files of another job"
 	default:
-		r.files = files
-		r.alone = len(files) == len(all) || err == nil && len(files) == len(all)-1
+		if r.kept = content.findContinuation(); r.kept == "" {
+			r.files, r.left, r.keepsCheckpoint = content.sortFiles()
+		}
 	}
-	return nil
+	// The claim remembers the deleted jobs, so that their files go with the last job of the store.
+	for _, j := range users {
+		if held.Job != "" && j.Owner == held.Owner && (holder >= 0 || j.Id == held.Job) {
+			r.heir = &claim.Claim{Holder: held.Holder, Job: j.Id, Ancestors: held.Ancestors}
+			r.heir.Deleted = content.deleted[max(0, len(content.deleted)-claim.MaxDeleted):]
+		}
+	}
 }
 
 // managesStore reports whether the coordinators may read and remove the store at a place.
@@ -145,27 +172,12 @@ func (c *Coordinator) managesStore(p place.Place) bool {
 	return c.hasStores() && p.Below(root) && !claim.IsReserved(p, root)
 }
 
-// listOwnFiles returns the files that workers have written into a store. A folder with a claim is
-// another store.
-func listOwnFiles(all []checkpoints.Info) []checkpoints.Info {
-	inner := map[string]bool{}
-	for _, f := range all {
-		if dir, name := path.Split(f.Name); name == claim.FileName {
-			inner[dir] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(f checkpoints.Info) bool {
-		dir, _ := path.Split(f.Name)
-		return !isJobFile(f.Name) || inner[dir]
-	})
-}
-
-// hasWritten reports whether the files of a store without a claim, as earlier versions left it, are
-// those of the deleted jobs: the store was new for one of them, or they list each checkpoint in it.
-func hasWritten(r *storeRemoval, files []checkpoints.Info) bool {
+// hasWritten reports whether a store without a claim, as earlier versions left it, is that of the
+// deleted jobs: it was new for one of them or has its list, or they know each checkpoint in it.
+func (r *storeRemoval) hasWritten(content *storeContent) bool {
 	listed, trained := map[string]bool{}, false
 	for _, j := range r.jobs {
-		if j.Id == r.place.Base() {
+		if j.Id == r.place.Base() || content.lists.HasJob(j.Id) {
 			return true
 		}
 		for _, c := range state.ListCheckpoints(j) {
@@ -173,15 +185,13 @@ func hasWritten(r *storeRemoval, files []checkpoints.Info) bool {
 		}
 		trained = trained || len(j.Generations) > 0 || len(listed) > 0
 	}
-	return !slices.ContainsFunc(files, func(f checkpoints.Info) bool {
-		return !trained || isManifest(f) && !listed[path.Dir(f.Name)]
+	return !slices.ContainsFunc(content.files, func(f checkpoints.Info) bool {
+		return !trained && isOwnName(f.Name) || isManifest(f) && !listed[path.Dir(f.Name)]
 	})
 }
 
-func isManifest(f checkpoints.Info) bool { return path.Base(f.Name) == checkpoints.ManifestName }
-
-// removeStore carries out a removal. The manifests go first, so that no reader finds half a
-// checkpoint. The claim goes last, so that the next leader decides as this one has.
+// removeStore carries out a removal. The claim goes last, so that the next leader decides as this
+// one has. It stays with a checkpoint, which still has its owner.
 func (l *leadership) removeStore(ctx context.Context, r *storeRemoval) error {
 	if r.heir != nil {
 		return l.c.useStore(ctx, r.place, func(store checkpoints.Store) error { return claim.Write(ctx, store, *r.heir, false) })
@@ -192,25 +202,20 @@ func (l *leadership) removeStore(ctx context.Context, r *storeRemoval) error {
 	// Through the store of all stores, the emptied folders go too.
 	root := place.Of(l.c.cfg.Stores)
 	prefix := strings.TrimPrefix(r.place.String()[len(root.String()):], "/") + "/"
-	var manifests, rest []string
+	slices.SortStableFunc(r.files, func(a, b checkpoints.Info) int { return rankRemoval(a) - rankRemoval(b) })
+	var names []string
 	for _, f := range r.files {
-		if isManifest(f) {
-			manifests = append(manifests, prefix+f.Name)
-		} else {
-			rest = append(rest, prefix+f.Name)
-		}
+		names = append(names, prefix+f.Name)
+	}
+	if !r.keepsCheckpoint {
+		names = append(names, prefix+claim.FileName)
 	}
 	return l.c.useStore(ctx, root, func(store checkpoints.Store) error {
-		if s, ok := store.(checkpoints.Sweeper); ok && r.alone {
+		if s, ok := store.(checkpoints.Sweeper); ok && len(r.left) == 0 {
 			// Unfinished writes need another permission in S3, and are no reason to keep a job.
 			_, _ = s.Sweep(ctx, prefix, time.Now())
 		}
-		for _, names := range [][]string{manifests, rest, {prefix + claim.FileName}} {
-			if err := l.removeFiles(ctx, store, names); err != nil {
-				return err
-			}
-		}
-		return nil
+		return l.removeFiles(ctx, store, names)
 	})
 }
 

@@ -17,6 +17,33 @@ import (
 type projectRemoval struct {
 	place place.Place
 	kept  string // why the archive stays; empty: it is removed
+	marks bool   // it stays for a store that no job will name any more
+}
+
+// keptSuffix makes the name of a file that keeps an archive from all later deletions. A store of an
+// earlier version has no copy of its project.
+const keptSuffix = ".kept"
+
+const neededByStore = "checkpoints that stay may need it"
+
+func (c *Coordinator) markProject(ctx context.Context, archive place.Place) error {
+	text := "A store that has outlived its job may need the archive beside this file.\n"
+	return c.useStore(ctx, archive.Parent(), func(store checkpoints.Store) error {
+		return checkpoints.WriteObject(ctx, store, archive.Base()+keptSuffix, []byte(text), false)
+	})
+}
+
+// spareMarked keeps an archive that markProject has marked.
+func (c *Coordinator) spareMarked(ctx context.Context, r *projectRemoval) error {
+	return c.useStore(ctx, r.place.Parent(), func(store checkpoints.Store) error {
+		_, err := store.Stat(ctx, r.place.Base()+keptSuffix)
+		if err == nil {
+			r.kept = neededByStore
+		} else if !errors.Is(err, checkpoints.ErrNotExist) {
+			return err
+		}
+		return nil
+	})
 }
 
 // planProjects decides about the archives of the deleted jobs, and returns them by job. others are
@@ -40,8 +67,10 @@ func (l *leadership) planProjects(ctx context.Context, stores []*storeRemoval, o
 			switch {
 			case !l.c.hasStores() || !p.Below(place.Of(l.c.cfg.Stores).Join(claim.ProjectsFolder)):
 				r.kept = "it is not among the coordinators' projects"
-			case s.err != nil, s.kept != "" && (state.IsArchived(j) || len(j.Generations) > 0):
-				r.kept = "checkpoints that stay may need it"
+			case s.err != nil:
+				r.kept = neededByStore
+			case s.keepsCheckpoint, s.kept != "" && (state.IsArchived(j) || len(j.Generations) > 0 || j.Restored):
+				r.kept, r.marks = neededByStore, r.marks || s.heir == nil
 			}
 		}
 	}
@@ -59,6 +88,13 @@ func (l *leadership) planProjects(ctx context.Context, stores []*storeRemoval, o
 		} else if !known {
 			for _, r := range owners[j.Owner] {
 				r.kept = "job " + j.Id + ", which an earlier version has archived, may have it too"
+			}
+		}
+	}
+	for _, r := range byPlace {
+		if r.kept == "" {
+			if err := l.c.spareMarked(ctx, r); err != nil {
+				return nil, err
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/pins"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -130,7 +131,7 @@ func repeatSample(spec job.Spec, old *logpb.Job) string {
 			break
 		}
 	}
-	if first, err := job.FromCanonical(old.Spec); err == nil && strings.HasPrefix(first.What.Program.DataSample, own) {
+	if first, err := job.FromCanonical(old.Spec); err == nil && strings.HasPrefix(first.What.Program.DataSample, printable.KeepHashes(own)) {
 		return first.What.Program.DataSample
 	}
 	return own

@@ -39,6 +39,9 @@ func (s *secretService) SetSecret(ctx context.Context, req *rpcpb.SetSecretReque
 	}
 	sealer, now := c.cfg.Keys.Sealer(), c.cfg.Now().UnixMilli()
 	secret.Seals, secret.SetBy, secret.SetMs = sealer.Seal(labelOf(secret), req.Value), identity.CallerOf(ctx).Name, now
+	if caller := identity.CallerOf(ctx); secret.Person == caller.Name {
+		secret.TokenQueue = queueOf(caller)
+	}
 	if _, err := c.proposeOne(secretCommand(now, &logpb.SecretChanged{Secret: secret})); err != nil {
 		return nil, grpcError(err)
 	}
@@ -70,6 +73,9 @@ func (s *secretService) beginChange(ctx context.Context, person, queue, name str
 	caller := identity.CallerOf(ctx)
 	if person == "" && queue == "" {
 		person = caller.Name
+		if err := checkNamesakeSecret(caller, s.jobs.c.fsm.View().Secret(person, "", name)); err != nil {
+			return nil, err
+		}
 	}
 	secret, err := &logpb.Secret{Person: person, Queue: queue, Name: name}, job.CheckVariableName(name)
 	switch {
@@ -137,7 +143,8 @@ func (c *Coordinator) resealSecrets(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		next := &logpb.Secret{Person: s.Person, Queue: s.Queue, Name: s.Name, Index: s.Index, Seals: sealer.Seal(labelOf(s), value)}
+		next := &logpb.Secret{Person: s.Person, Queue: s.Queue, Name: s.Name, Index: s.Index, TokenQueue: s.TokenQueue}
+		next.Seals = sealer.Seal(labelOf(s), value)
 		// The state refuses the command if a person has changed the secret meanwhile.
 		if _, err := c.propose(secretCommand(0, &logpb.SecretChanged{Secret: next, Resealed: true})); err != nil {
 			return err
@@ -176,6 +183,10 @@ func (c *Coordinator) openSecrets(owner string, d *logpb.Demand) (map[string]str
 		}
 		if s == nil {
 			return nil, explainMissing(owner, queue, d.Queue, name)
+		}
+		if revoked := v.Revocation(d.Admission.GetTokenSerial()); revoked != nil && s.Queue != "" && s.SetMs >= revoked.TimeMs {
+			return nil, fmt.Errorf("how.secrets: %s of queue %s was set after the token of the job had been revoked; "+
+				"want the owner to resume or retry the job with a valid token of that queue", name, queue)
 		}
 		value, err := sealer.Open(labelOf(s), s.Seals)
 		if err != nil {

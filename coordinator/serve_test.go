@@ -38,7 +38,7 @@ func BenchmarkFindReadableJob(b *testing.B) {
 		ctx := peer.NewContext(b.Context(), &peer.Peer{AuthInfo: identity.Caller{Role: identity.Submitter, Name: "ada"}})
 		b.Run(fmt.Sprint("jobs=", jobs), func(b *testing.B) {
 			for b.Loop() {
-				if _, err := s.findReadableJob(ctx, "job-5"); err != nil {
+				if _, err := s.findReadableJob(ctx, "job-5", false); err != nil {
 					b.Fatal(err)
 				}
 			}

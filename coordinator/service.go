@@ -119,24 +119,35 @@ func (s *service) commandOwnJob(
 	return l.describeJob(r.Job), nil
 }
 
-// ControlJob implements the service. It refuses to resume a job that has used up its time limit.
+// ControlJob implements the service.
 func (s *service) ControlJob(ctx context.Context, req *rpcpb.ControlJobRequest) (*rpcpb.ControlJobResponse, error) {
 	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
-		if req.Action == rpcpb.JobAction_JOB_ACTION_RESUME && schedule.IsPausedAtLimit(j) {
-			return nil, status.Errorf(codes.FailedPrecondition,
-				"%s; first raise the limit, or remove it: ringleader job set %s how.time_limit=none", j.Reason, j.Id)
-		}
 		c := &logpb.JobControlled{JobId: j.Id, Action: loggedAction(req.Action), Person: person}
-		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}, nil
+		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}, s.c.admitControl(ctx, j, req.Action)
 	})
 	return &rpcpb.ControlJobResponse{Job: j}, err
+}
+
+// admitControl checks what the state cannot know about an action.
+func (c *Coordinator) admitControl(ctx context.Context, j *logpb.Job, action rpcpb.JobAction) error {
+	switch action {
+	case rpcpb.JobAction_JOB_ACTION_RESUME:
+		if schedule.IsPausedAtLimit(j) {
+			return status.Errorf(codes.FailedPrecondition,
+				"%s; first raise the limit, or remove it: ringleader job set %s how.time_limit=none", j.Reason, j.Id)
+		}
+		return c.admitResumption(ctx, j)
+	case rpcpb.JobAction_JOB_ACTION_KEEP, rpcpb.JobAction_JOB_ACTION_UNKEEP:
+		return c.requireLogVersion(ctx, keepVersion)
+	}
+	return nil
 }
 
 // RetryJob implements the service.
 func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rpcpb.RetryJobResponse, error) {
 	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
 		c := &logpb.JobRetried{JobId: j.Id, Person: person}
-		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, s.c.checkRetry(ctx, j)
+		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, s.c.admitRetry(ctx, j, false)
 	})
 	return &rpcpb.RetryJobResponse{Job: j}, err
 }
@@ -208,7 +219,7 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 	out := &rpcpb.ClusterResponse{
 		LeaderId: string(id), LeaderAddress: string(addr), SelfId: s.c.disk.id, Member: len(servers) > 0,
 		Peers: s.c.cfg.Peers, AppliedIndex: s.c.raft.AppliedIndex(), LogVersion: logVersion,
-		RingClear: new(s.c.cfg.Policy.ClearRing),
+		RingClear: new(s.c.cfg.Policy.ClearRing), KeepEndedMs: new(s.c.cfg.KeepEnded.Milliseconds()), NowMs: s.c.cfg.Now().UnixMilli(),
 	}
 	for _, n := range servers {
 		out.Coordinators = append(out.Coordinators,

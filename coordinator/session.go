@@ -175,6 +175,8 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		return l.onCheckpointFailed(sess, m.CheckpointFailed)
 	case *rpcpb.AttachRequest_CheckpointUnusable:
 		return l.onCheckpointUnusable(sess, m.CheckpointUnusable)
+	case *rpcpb.AttachRequest_CheckpointsFound:
+		return l.onCheckpointsFound(sess, m.CheckpointsFound)
 	case *rpcpb.AttachRequest_Evaluated:
 		if j := l.jobOfMember(m.Evaluated.JobId, m.Evaluated.Generation, sess.id); j != nil {
 			return l.onEvaluated(j, m.Evaluated)

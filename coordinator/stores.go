@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/place"
+	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
@@ -39,19 +40,27 @@ func (s *storeService) FindStore(ctx context.Context, req *rpcpb.FindStoreReques
 	if _, err := s.jobs.confirmLeader(ctx); err != nil {
 		return nil, err
 	}
-	j, err := s.findReadableJob(ctx, req.Id)
+	j, err := s.findReadableJob(ctx, req.Id, req.CurvesOnly)
 	return &rpcpb.FindStoreResponse{Id: j.GetId(), Url: j.GetDemand().GetStore()}, err
 }
 
-// findReadableJob returns the job with this id or key if the caller may read its files.
-func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb.Job, error) {
+// isAmongCurves reports whether a name is that of a file of curves, or of their folder.
+func isAmongCurves(name string) bool { return name == storedcurves.Dir+"/" || written.IsCurve(name) }
+
+// findReadableJob returns the job with this id or key if the caller may read its files. All people
+// may read its curves, as they may see the job.
+func (s *storeService) findReadableJob(ctx context.Context, name string, curvesOnly bool) (*logpb.Job, error) {
 	j, err := s.jobs.findJob(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	c, storeURL := s.jobs.c, j.Demand.Store
 	guard := c.newGuard(c.fsm.View(), identity.CallerOf(ctx))
-	if !guard.MayRead(holderOf(j)) {
+	switch {
+	case curvesOnly:
+	case identity.CallerOf(ctx).Role == identity.Viewer:
+		return nil, status.Errorf(codes.PermissionDenied, "a viewer may read only the curves of job %s; the token is of %s", j.Id, identity.CallerOf(ctx))
+	case !guard.MayRead(holderOf(j)):
 		return nil, checkOwner(ctx, j)
 	}
 	if !c.hasStores() {
@@ -64,7 +73,7 @@ func (s *storeService) findReadableJob(ctx context.Context, name string) (*logpb
 			"coordinators read only stores below %s (--stores), without links and outside of its folders %s and %s; the store is %s",
 			c.cfg.Stores, claim.ProjectsFolder, claim.RecordsFolder, storeURL)
 	}
-	if err := guard.CheckServing(ctx, store); err != nil {
+	if err := guard.CheckServing(ctx, store); err != nil && !curvesOnly {
 		return nil, grpcError(err)
 	}
 	return j, nil
@@ -83,7 +92,7 @@ func isJobFile(name string) bool {
 
 // ListFiles implements the service.
 func (s *storeService) ListFiles(req *rpcpb.ListFilesRequest, stream rpcpb.StoreService_ListFilesServer) error {
-	j, err := s.findReadableJob(stream.Context(), req.Id)
+	j, err := s.findReadableJob(stream.Context(), req.Id, isAmongCurves(req.Prefix))
 	if err != nil {
 		return err
 	}
@@ -111,7 +120,7 @@ func (s *storeService) ListFiles(req *rpcpb.ListFilesRequest, stream rpcpb.Store
 
 // ReadFile implements the service.
 func (s *storeService) ReadFile(req *rpcpb.ReadFileRequest, stream rpcpb.StoreService_ReadFileServer) error {
-	j, err := s.findReadableJob(stream.Context(), req.Id)
+	j, err := s.findReadableJob(stream.Context(), req.Id, isAmongCurves(req.Name))
 	if err != nil {
 		return err
 	}

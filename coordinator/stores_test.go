@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
@@ -38,7 +39,8 @@ func testStores(t *testing.T, n int, f func(t *testing.T, c *cluster, stores str
 
 func writeStored(t *testing.T, name string, content []byte) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o777), os.WriteFile(name, content, 0o666)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o777), os.WriteFile(name, content, 0o666),
+		os.Chtimes(name, time.Now(), time.Now())); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -75,7 +75,7 @@ func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry
 	}
 	defer done()
 	n := &submission{req, spec, identity.CallerOf(ctx), l, s.c.fsm.View()}
-	submitted, old, err := n.makeEntry(ctx)
+	submitted, old, err := n.makeEntry(ctx, dry)
 	if err != nil {
 		return nil, grpcError(err)
 	}
@@ -91,6 +91,8 @@ func (s *service) admitJob(ctx context.Context, req *rpcpb.SubmitJobRequest, dry
 	}
 	if dry && old != nil {
 		r.Job = old
+	} else if !dry && old == nil {
+		s.c.noteNamesakeSecrets(n.caller, r.Job)
 	}
 	return &rpcpb.SubmitJobResponse{Job: l.describeJob(r.Job), Existed: old != nil}, nil
 }
@@ -110,7 +112,7 @@ func assignQueue(ctx context.Context, spec *job.Spec, text []byte) ([]byte, erro
 }
 
 // makeEntry returns the entry of the log for a submission, and the job that it repeats, if any.
-func (n *submission) makeEntry(ctx context.Context) (_ *logpb.JobSubmitted, old *logpb.Job, err error) {
+func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmitted, old *logpb.Job, err error) {
 	if old, err = n.findRepeated(); err != nil {
 		return nil, nil, err
 	}
@@ -123,8 +125,9 @@ func (n *submission) makeEntry(ctx context.Context) (_ *logpb.JobSubmitted, old 
 		return nil, nil, err
 	}
 	if old != nil {
-		if c.Retry {
-			err = n.l.c.checkRetry(ctx, old)
+		// A submission that is no repetition must not change the job's rights.
+		if _, refused := n.view.Try(submitCommand(c)); c.Retry {
+			err = n.l.c.admitRetry(ctx, old, dry || refused != nil)
 		}
 		return c, old, err
 	}

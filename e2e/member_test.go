@@ -138,13 +138,13 @@ func openStore(t *testing.T, url string) checkpoints.Store {
 }
 
 // readStore returns the content of the files of a store, without logs and curves, which workers
-// store late.
+// store late, and without the lists that name them.
 func readStore(t *testing.T, url string) map[string]string {
 	store, content := openStore(t, url), map[string]string{}
 	files, err := store.List(t.Context(), "")
 	noError(t, err)
 	for _, f := range files {
-		if !strings.HasPrefix(f.Name, "logs/") && !strings.HasPrefix(f.Name, "metrics/") {
+		if !strings.HasPrefix(f.Name, "logs/") && !strings.HasPrefix(f.Name, "metrics/") && !strings.HasPrefix(f.Name, "written/") {
 			text, err := checkpoints.ReadObject(t.Context(), store, f.Name, f.Size)
 			noError(t, err)
 			content[f.Name] = string(text)

@@ -118,7 +118,7 @@ func TestBadRequests(t *testing.T) {
 		{"GET", "/v1/jobs?limit=0", "", 400, "1 to 1000"},
 		{"GET", "/v1/jobs/job-none", "", 404, "not found"},
 		{"POST", "/v1/jobs/job-none/pause", "", 404, "not found"},
-		{"POST", "/v1/jobs/job-none/stop", "", 404, "pause, resume, cancel or retry"},
+		{"POST", "/v1/jobs/job-none/stop", "", 404, "pause, resume, cancel, retry, keep or unkeep"},
 		{"POST", "/v1/workers/w/drain", "", 404, "not attached"},
 		{"POST", "/v1/workers/w/undrain", "", 404, "no drained worker"},
 		{"PATCH", "/v1/jobs/job-none", `{"how": {"priority": 1}}`, 404, "not found"},

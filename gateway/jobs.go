@@ -154,6 +154,8 @@ var actions = map[string]rpcpb.JobAction{
 	"pause":  rpcpb.JobAction_JOB_ACTION_PAUSE,
 	"resume": rpcpb.JobAction_JOB_ACTION_RESUME,
 	"cancel": rpcpb.JobAction_JOB_ACTION_CANCEL,
+	"keep":   rpcpb.JobAction_JOB_ACTION_KEEP,
+	"unkeep": rpcpb.JobAction_JOB_ACTION_UNKEEP,
 }
 
 func controlJob(r *http.Request, s *session) (any, error) { return describeJob(changeJob(r, s)) }
@@ -168,8 +170,8 @@ func changeJob(r *http.Request, s *session) (*rpcpb.JobInfo, error) {
 	if !known {
 		return nil, &problem{
 			Status: http.StatusNotFound,
-			Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel or retry",
-			Field:  "action", Value: name, Allowed: "pause, resume, cancel, retry",
+			Detail: "action " + strconv.Quote(name) + ": want pause, resume, cancel, retry, keep or unkeep",
+			Field:  "action", Value: name, Allowed: "pause, resume, cancel, retry, keep, unkeep",
 		}
 	}
 	return s.Control(r.Context(), id, action)

@@ -105,7 +105,7 @@ func readPageSelection(r *http.Request) (selection, error) {
 		return selection{}, refuse(http.StatusBadRequest, "form: %v", err)
 	}
 	b := selection{Jobs: r.Form["job"], Sweep: r.Form.Get("sweep"), Owner: r.Form.Get("owner"), DryRun: r.Method != http.MethodPost}
-	if len(b.Jobs) == 0 && b.Sweep == "" {
+	if len(b.Jobs) == 0 && b.Sweep == "" && b.Owner == "" {
 		return b, refuse(http.StatusBadRequest, "No job is chosen. Tick some in the list of jobs.")
 	}
 	return b, nil

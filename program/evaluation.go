@@ -48,7 +48,8 @@ func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]
 	defer file.Close()
 	call := p.folders.beginCall()
 	defer call.close()
-	return p.evaluateFile(ctx, file, call)
+	numbers, err := p.evaluateFile(ctx, file, call)
+	return hideInNumbers(p.options.redactor, numbers), err
 }
 
 // evaluateFile calls evaluate with the model in a file, as shareModel writes it.
@@ -89,6 +90,7 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 	defer call.close()
 	p := s.program
 	e, err := s.judgeNumbers(numbers, err)
+	call.hideNames(p.options.redactor)
 	if err != nil {
 		call.dropFiles(errFailed, call.order...)
 	} else if use := p.options.UseStore; use != nil {
@@ -100,7 +102,7 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 		return e, err
 	}
 	for _, text := range call.listNotes() {
-		if p.folders.admitNote(text) {
+		if text = p.options.redactor.Hide(text); p.folders.admitNote(text) {
 			p.note(text)
 		} else if log := p.options.Log; log != nil {
 			log.Warn(text)
@@ -127,7 +129,8 @@ func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluatio
 	}
 	var texts []string
 	e.Figures = map[string]float64{}
-	for _, n := range numbers {
+	shown := hideInNumbers(s.program.options.redactor, numbers)
+	for _, n := range shown {
 		texts = append(texts, fmt.Sprintf("%s %.4g", n.Name, n.Value))
 		if !curves.IsScore(n.Name) {
 			n.Name = "evaluated " + n.Name // the job has another curve of this name
@@ -137,10 +140,14 @@ func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluatio
 		}
 	}
 	var remark string
+	// The real names choose the score, so that no secret changes what is best.
 	e.Score, e.Metric, remark = s.chooseScore(numbers)
+	if i := slices.IndexFunc(numbers, func(n Number) bool { return n.Name == e.Metric.Name }); i >= 0 {
+		e.Metric.Name = shown[i].Name
+	}
 	e.Text = strings.Join(texts, ", ")
 	if remark != "" && s.program.options.Checkpoint.KeepBest > 0 {
-		e.Text += "; " + remark
+		e.Text += "; " + s.program.options.redactor.Hide(remark)
 	}
 	return e, nil
 }

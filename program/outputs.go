@@ -46,6 +46,7 @@ type outputFile struct {
 var (
 	errOutputName  = errors.New("want " + outputs.NameRule)
 	errOutputLimit = fmt.Errorf("a job keeps at most %d files and %s", outputs.MaxFiles, printable.Bytes(outputs.MaxBytes))
+	errOutputTaken = errors.New("the store has a file of this name that no job has written; want another name, or that file removed")
 	errFailed      = errors.New("evaluate has failed, so they may be incomplete")
 )
 
@@ -108,6 +109,15 @@ func (c *outputCall) addFiles(root *os.Root, folder string, stamps fileStamps, n
 	}
 }
 
+// hideNames gives the files whose names have a secret other names.
+func (c *outputCall) hideNames(r *printable.Redactor) {
+	hidden, files := hideInNames(r, c.order), map[string]outputFile{}
+	for i, name := range hidden {
+		files[name] = c.files[c.order[i]]
+	}
+	c.order, c.files = hidden, files
+}
+
 func (c *outputCall) dropFiles(reason error, names ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,10 +163,16 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser) string {
 	var removed []string
 	err := useStore(ctx, func(ctx context.Context, store checkpoints.Store) error {
 		outputs.Sweep(ctx, store)
+		origins, err := outputs.ReadOrigins(ctx, store)
+		if err != nil {
+			return err
+		}
 		uploads, uploading := errgroup.WithContext(ctx)
 		uploads.SetLimit(uploadsAtOnce)
 		for _, name := range chosen {
-			if _, found := done.Load(name); !found { // in an earlier attempt
+			if !origins.MayReplace(name) {
+				done.Store(name, errOutputTaken)
+			} else if _, found := done.Load(name); !found { // in an earlier attempt
 				uploads.Go(func() error {
 					reason, err := c.files[name].putFile(uploading, store, name)
 					if err == nil {
@@ -166,8 +182,7 @@ func (c *outputCall) keepFiles(ctx context.Context, useStore storeUser) string {
 				})
 			}
 		}
-		err := uploads.Wait()
-		if err == nil {
+		if err = uploads.Wait(); err == nil {
 			removed, err = outputs.Trim(ctx, store, func(name string) bool { _, found := done.Load(name); return found })
 		}
 		return err

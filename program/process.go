@@ -142,6 +142,7 @@ func (p *process) endAfter(ctx context.Context, err error) error {
 	if ctx.Err() != nil || errors.As(err, new(*Error)) {
 		return err
 	}
+	c.place = p.redactor.Hide(c.place)
 	if !errors.Is(err, errEnded) {
 		how = err.Error()
 	}
@@ -191,7 +192,7 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	if a, ok := answer.(interface{ attach([]string) }); ok {
 		a.attach(p.attached)
 	}
-	return p.decodeAnswer(text, answer)
+	return p.decodeAnswer(hideInAnswer(p.redactor, text), answer)
 }
 
 // takeNotice reports whether a message is one that comes before the answer, and acts on it.
@@ -228,7 +229,6 @@ func (p *process) decodeAnswer(text []byte, answer any) error {
 	if err := json.Unmarshal(text, &failed); err != nil {
 		return fmt.Errorf("read the program's answer: %w", err)
 	}
-	failed.Error = printable.HideCredentials(p.redactor.Hide(failed.Error)) // it becomes an event
 	if failed.Away {
 		return awayError{&Error{failed.Error, true}}
 	}

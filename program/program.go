@@ -296,9 +296,6 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		return d, nil, lane.endAfter(ctx, err)
 	}
 	d.inspection = time.Since(began)
-	for i, note := range d.Notes {
-		d.Notes[i] = o.redactor.Hide(note)
-	}
 	lane.end()
 	if o.Advise && left.Sockets > 0 {
 		d.Notes = append(d.Notes, filepath.Base(w.File)+" keeps a socket open, which all lanes share; "+

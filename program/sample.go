@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // A data sample has hashes of ever more examples: "64:1a2b 256:3c4d". See job.Program.DataSample.
@@ -22,12 +24,17 @@ func sampledExamples(sample string) (n int) {
 }
 
 // SameData tells whether two data samples agree, as far as both go. An empty one agrees with all.
-func SameData(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
+// Only the hashes count, since names may be hidden in one and not in the other.
+func SameData(a, b string) bool {
+	a, b = printable.KeepHashes(a), printable.KeepHashes(b)
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
+}
 
 // listSizes returns the names in the data sample of a stream, in order, and their sizes.
 func listSizes(sample string) (names []string, sizes map[string]string) {
 	sizes = map[string]string{}
-	for field := range strings.FieldsSeq(sample) {
+	var known *printable.Redactor // none; the sample of an earlier version may have queries
+	for field := range strings.FieldsSeq(known.HideInSample(sample)) {
 		if at := strings.LastIndexByte(field, '='); at >= 0 {
 			names, sizes[field[:at]] = append(names, field[:at]), field[at+1:]
 		}

@@ -85,7 +85,9 @@ func newSource(p *Program) (_ *Source, err error) {
 	}
 	s.model.Joint, s.model.SteadyLanes = p.Joint, true
 	if p.Extras {
-		s.model.Figures = averageSums
+		s.model.Figures = func(extras []string, count int64) map[string]float64 {
+			return hideInKeys(p.options.redactor, averageSums(extras, count))
+		}
 	}
 	if s.keeper != nil {
 		s.model.Keeper, s.model.OneLane = s.keeper, !o.isOnHost()

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,9 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 // Summary is what a run says about itself.
@@ -77,6 +80,33 @@ func Summarize(ctx context.Context, opener backends.Opener, runURL string) (*Sum
 	return s, damage
 }
 
+// SummarizeCurves is Summarize for a job of whose store only the curves can be read.
+func SummarizeCurves(ctx context.Context, store checkpoints.Store, j api.Job) (*Summary, error) {
+	s := &Summary{Run: j.ID, Name: j.Name, Store: store.URL(), What: map[string]any{}, Scores: map[string]Estimate{}}
+	var err error
+	if s.Curves, err = curves.Read(ctx, store); err != nil && !errors.Is(err, checkpoints.ErrCorrupt) {
+		return nil, backends.WithStoreCode(err)
+	}
+	if n := len(j.Checkpoints); n > 0 {
+		s.Steps, s.JobDigest, s.StateDigest = ringleader.Step(j.Checkpoints[n-1].Step), j.JobDigest, j.Checkpoints[n-1].StateDigest
+	} else if len(s.Curves) == 0 {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("job %s: has no curves and no checkpoint", j.ID))
+	}
+	s.readScores()
+	return s, err
+}
+
+// ShowAs takes the settings from a job's spec as the coordinators have shown it to the caller, so
+// that the summary hides what they hide. A job that has ended long ago may have no spec.
+func (s *Summary) ShowAs(spec []byte) {
+	if len(spec) == 0 {
+		maps.DeleteFunc(s.What, func(field string, _ any) bool { return strings.HasPrefix(field, "what.program.") })
+		return
+	}
+	clear(s.What)
+	s.readWhat(spec)
+}
+
 // readCheckpoint reads the manifest and the job of the checkpoint in a directory, or else of the
 // newest one, if there is one.
 func (s *Summary) readCheckpoint(ctx context.Context, store checkpoints.Store, dir string) error {
@@ -107,7 +137,7 @@ func (s *Summary) readWhat(spec []byte) {
 		Name string         `json:"name"`
 		What map[string]any `json:"what"`
 	}
-	numbers := json.NewDecoder(bytes.NewReader(spec))
+	numbers := json.NewDecoder(bytes.NewReader(printable.DropPartNames(spec)))
 	numbers.UseNumber()
 	if numbers.Decode(&content) == nil { // a text that is no job has no fields
 		s.Name = content.Name

@@ -36,7 +36,7 @@ type started struct {
 	training.Source
 	weights *model.StartWeights
 	// err says why there are no weights. It counts only at step 0: a job that has a state of its
-	// own goes on after the checkpoint was deleted.
+	// own goes on after the checkpoint was deleted, and on workers that may not read it.
 	err error
 }
 
@@ -50,7 +50,7 @@ func startSource(ctx context.Context, source training.Source, w job.What, host t
 	if err != nil {
 		err = fmt.Errorf("what.start.from %s: %w", w.Start.From, err)
 	}
-	if errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, checkpoints.ErrDenied) || err != nil && ctx.Err() != nil {
+	if errors.Is(err, checkpoints.ErrUnavailable) || err != nil && ctx.Err() != nil {
 		source.Close()
 		return nil, err // another worker, or a later attempt, may succeed
 	}

@@ -29,6 +29,7 @@ type agent struct {
 	peers       *peers
 	cleaner     *saver.Cleaner
 	curves      curves.Recorder
+	stores      *jobStores
 	lines       *jobLog
 	heartbeat   heartbeat
 	attachment  *client.Attachment

@@ -33,7 +33,7 @@ func (a *agent) clearJob(ctx context.Context, id string, spec job.Spec, c *rpcpb
 	switch {
 	case claim.IsRefusal(err), errors.Is(err, checkpoints.ErrOtherJob):
 		return &training.JobError{Err: err}
-	case errors.Is(err, checkpoints.ErrUnavailable) && c.Limited:
+	case (errors.Is(err, checkpoints.ErrUnavailable) || errors.Is(err, claim.ErrUnreadable)) && c.Limited:
 		return err // the store may be another person's
 	case err != nil: // probeStore decides whether the job can train without this store
 		a.cfg.Log.Warn("claim the store of the job", "job", id, "error", err)

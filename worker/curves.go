@@ -20,9 +20,9 @@ func (g *generation) beginCurves() (end func()) {
 	if g.rank != 0 {
 		return func() {}
 	}
-	how := g.spec.How
+	how, open := g.spec.How, g.agent.stores.openerFor(g.assign.JobId)
 	return recorder.Store(curves.Target{
-		Open:       func(ctx context.Context) (checkpoints.Store, error) { return g.agent.cfg.OpenStore(ctx, how.Store) },
+		Open:       func(ctx context.Context) (checkpoints.Store, error) { return open(ctx, how.Store) },
 		Limit:      time.Duration(how.Deadlines.Store),
 		Generation: ringleader.Generation(g.assign.Generation),
 		Step:       step,

@@ -60,7 +60,7 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	how := g.spec.How
 	g.saver = saver.New(g.ctx, saver.Config{
 		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
-		Store: saver.Store{URL: how.Store, Open: a.cfg.OpenStore, Limit: time.Duration(how.Deadlines.Store)},
+		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.copyProject,
 		Manifest: checkpoints.Manifest{
 			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
 			Volatile: checkpoints.Volatile{
@@ -71,6 +71,8 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	})
 	return g
 }
+
+func (g *generation) storeLimit() time.Duration { return time.Duration(g.spec.How.Deadlines.Store) }
 
 // Tell implements saver.Gang.
 func (g *generation) Tell(m *rpcpb.AttachRequest) { g.agent.sendToLeader(m) }

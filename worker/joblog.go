@@ -21,6 +21,7 @@ import (
 // prepare and end.
 type jobLog struct {
 	cfg     *Config
+	stores  *jobStores
 	own     *slog.Logger             // without the job's log
 	place   atomic.Pointer[logPlace] // nil: the worker has no job
 	step    atomic.Int64
@@ -46,8 +47,8 @@ type logPlace struct {
 }
 
 // openJobLog makes cfg.Log write to the log of the job too.
-func openJobLog(cfg *Config) *jobLog {
-	l := &jobLog{cfg: cfg, own: cfg.Log}
+func openJobLog(cfg *Config, stores *jobStores) *jobLog {
+	l := &jobLog{cfg: cfg, stores: stores, own: cfg.Log}
 	both := slog.NewMultiHandler(cfg.Log.Handler(), daemonlog.NewJSON(l).Handler())
 	cfg.Log = slog.New(&placeHandler{Handler: both, own: l.own.Handler(), log: l})
 	return l
@@ -86,7 +87,7 @@ func (l *jobLog) enterLocked(p *logPlace, how job.How, barred bool) {
 		p.lines, p.barred = old.lines, old.barred
 	} else {
 		l.endLocked()
-		before := l.closing
+		before, openStore := l.closing, l.stores.openerFor(p.job)
 		p.barred = new(atomic.Bool)
 		p.barred.Store(barred)
 		open := func(ctx context.Context) (checkpoints.Store, error) {
@@ -100,7 +101,7 @@ func (l *jobLog) enterLocked(p *logPlace, how job.How, barred bool) {
 					return nil, ctx.Err()
 				}
 			}
-			return l.cfg.OpenStore(ctx, how.Store)
+			return openStore(ctx, how.Store)
 		}
 		p.lines = runlog.New(runlog.Target{
 			Open: open, Limit: time.Duration(how.Deadlines.Store), Worker: ringleader.WorkerID(l.cfg.ID), Log: l.own,

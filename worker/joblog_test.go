@@ -19,7 +19,7 @@ func TestLogOfAnotherJob(t *testing.T) {
 		ID: "w", Log: slog.New(slog.DiscardHandler),
 		OpenStore: func(context.Context, string) (checkpoints.Store, error) { return store, nil },
 	}
-	l := openJobLog(cfg)
+	l := openJobLog(cfg, &jobStores{open: cfg.OpenStore})
 	l.begin("held", 1, job.How{Deadlines: job.Deadlines{Store: job.Duration(time.Minute)}}, false)
 	for _, id := range []string{"held", "next"} {
 		cfg.Log.With("job", id).Info("printed by " + id)

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -11,10 +13,11 @@ import (
 const maxNotes = 32
 
 // newNoter returns a function that adds a note to a job's history and log, once for each text.
-func (a *agent) newNoter(id ringleader.JobID) func(text string) {
+func (a *agent) newNoter(id ringleader.JobID, secrets job.Secrets) func(text string) {
 	var mu sync.Mutex
-	sent := map[string]bool{}
+	sent, redactor := map[string]bool{}, printable.NewRedactor(secrets.Entries())
 	return func(text string) {
+		text = redactor.Hide(text)
 		mu.Lock()
 		defer mu.Unlock()
 		if sent[text] || len(sent) == maxNotes {

@@ -37,12 +37,13 @@ type replica struct {
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,
 // it is a *training.JobError.
-func openReplica(ctx context.Context, cfg *Config, h *heartbeat, id ringleader.JobID, spec job.Spec, secrets job.Secrets, note func(string)) (*replica, error) {
+func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.Spec, secrets job.Secrets) (*replica, error) {
+	cfg, h, note := &a.cfg, &a.heartbeat, a.newNoter(id, secrets)
 	if err := checkISA(spec.What.ISA, cfg.Device.Class()); err != nil {
 		return nil, err
 	}
 	log := cfg.Log.With("job", string(id))
-	store := &saver.Store{URL: spec.How.Store, Open: cfg.OpenStore, Limit: time.Duration(spec.How.Deadlines.Store)}
+	store := &saver.Store{URL: spec.How.Store, Open: a.stores.outputsOpenerFor(string(id)), Limit: time.Duration(spec.How.Deadlines.Store)}
 	source, err := cfg.OpenSource(ctx, spec, training.Host{
 		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets,
 	})
@@ -111,7 +112,7 @@ func (a *agent) ensureReplica(ctx context.Context, id ringleader.JobID, spec job
 	if err := a.probeStore(ctx, spec.How); err != nil {
 		return nil, err
 	}
-	r, err := openReplica(ctx, &a.cfg, &a.heartbeat, id, spec, secrets, a.newNoter(id))
+	r, err := a.openReplica(ctx, id, spec, secrets)
 	if err != nil {
 		return nil, err
 	}

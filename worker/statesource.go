@@ -7,11 +7,11 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // obtainState gives the replica the state at the generation's first step: from the members that the
@@ -26,13 +26,22 @@ func (g *generation) obtainState(ctx context.Context) error {
 	if len(g.assign.Holders) > 0 {
 		return g.fetchState(ctx, step)
 	}
+	if g.assign.Restored {
+		if err := g.seekLaterCheckpoints(ctx); err != nil {
+			return err
+		}
+	}
 	if g.assign.ResumeUrl != "" {
 		return g.loadCheckpoint(ctx)
 	}
 	if step != 0 {
 		return fmt.Errorf("generation %d resumes at step %d without a source for its state", g.assign.Generation, step)
 	}
-	return r.InitialiseState()
+	err := r.InitialiseState()
+	if failed, ok := errors.AsType[*training.JobError](err); ok && errors.Is(err, checkpoints.ErrDenied) {
+		return g.blameSelf(failed.Err) // another worker may read what.start
+	}
+	return err
 }
 
 // loadCheckpoint loads and verifies the checkpoint that the generation resumes from. It reports a
@@ -80,7 +89,7 @@ func (g *generation) checkStoreMounted(ctx context.Context) error {
 	if from, _ := path.Split(g.assign.ResumeUrl); len(g.assign.Holders) > 0 || from != strings.TrimRight(url, "/")+"/" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(g.spec.How.Deadlines.Store))
+	ctx, cancel := context.WithTimeout(ctx, g.storeLimit())
 	defer cancel()
 	store, err := g.agent.cfg.OpenStore(ctx, url)
 	if err != nil {

@@ -133,8 +133,10 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	lines := openJobLog(&cfg)
+	stores := &jobStores{open: cfg.OpenStore}
+	lines := openJobLog(&cfg, stores)
 	a := &agent{
+		stores:       stores,
 		lines:        lines,
 		cfg:          cfg,
 		incarnation:  rand.Text(),

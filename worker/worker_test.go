@@ -60,6 +60,7 @@ func testGeneration(t *testing.T, n int, rank ringleader.Rank, addresses ...stri
 	}
 	log := slog.New(slog.DiscardHandler)
 	a := &agent{cfg: Config{Device: classOnly{}, Log: log, Metrics: NewMetrics()}, peers: newPeers(identitytest.Worker(t, testKeys), nil), cleaner: saver.NewCleaner(log)}
+	a.stores = new(jobStores)
 	g := newGeneration(context.Background(), a, as, rank)
 	t.Cleanup(func() { g.saver.Close(); a.peers.close() })
 	return g

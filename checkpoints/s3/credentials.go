@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -48,10 +49,9 @@ func (c Config) findCredentials(ctx context.Context) (*credentials.Credentials, 
 
 // sessionProvider implements credentials.Provider with AWS's package. Its caller holds a lock.
 type sessionProvider struct {
-	config  Config
-	now     func() time.Time
-	session aws.Credentials
-	renewAt time.Time
+	config Config
+	now    func() time.Time
+	lease
 }
 
 func (r *sessionProvider) IsExpired() bool {
@@ -62,26 +62,43 @@ func (r *sessionProvider) Retrieve() (credentials.Value, error) {
 	return r.RetrieveWithCredContext(nil)
 }
 
-// RetrieveWithCredContext gets a new session, which is renewed after four fifths of its time. If
-// that fails, the old session serves until it expires.
+// RetrieveWithCredContext returns the session of this process, which is renewed after four fifths
+// of its time. If that fails, the old session serves until it expires.
 func (r *sessionProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	ctx := context.Background()
 	if cc != nil && cc.Context != nil {
 		ctx = cc.Context
 	}
-	session, err := r.fetchSession(ctx)
-	switch now := r.now(); {
-	case err == nil:
-		r.session, r.renewAt = session, now.Add(session.Expires.Sub(now)/5*4)
-	case now.Add(renewalPause).Before(r.session.Expires):
-		r.renewAt = now.Add(renewalPause)
-	default:
-		return credentials.Value{}, err
+	source := r.config.identifySource()
+	shared, found := sharedSessions.Load(source)
+	if found {
+		r.lease = shared.(lease)
+	}
+	if !found || r.IsExpired() {
+		if err := r.renewSession(ctx); err != nil {
+			return credentials.Value{}, err
+		}
+		if r.session.CanExpire { // other keys may be replaced at any time
+			sharedSessions.Store(source, r.lease)
+		}
 	}
 	return credentials.Value{
 		AccessKeyID: r.session.AccessKeyID, SecretAccessKey: r.session.SecretAccessKey, SessionToken: r.session.SessionToken,
 		Expiration: r.session.Expires, SignerType: credentials.SignatureV4,
 	}, nil
+}
+
+func (r *sessionProvider) renewSession(ctx context.Context) error {
+	session, err := r.fetchSession(ctx)
+	switch now := r.now(); {
+	case err == nil:
+		r.lease = lease{session, now.Add(session.Expires.Sub(now) / 5 * 4)}
+	case now.Add(renewalPause).Before(r.session.Expires):
+		r.renewAt = now.Add(renewalPause)
+	default:
+		return err
+	}
+	return nil
 }
 
 // fetchSession reads the files anew, since the keys of a source profile may have been replaced.
@@ -108,7 +125,10 @@ func (r *sessionProvider) fetchSession(ctx context.Context) (aws.Credentials, er
 	case aws.IsCredentialsProvider(provider, (*ssocreds.Provider)(nil)):
 		source += ", which aws sso login renews"
 	case aws.IsCredentialsProvider(provider, (*ec2rolecreds.Provider)(nil)), aws.IsCredentialsProvider(provider, (*endpointcreds.Provider)(nil)):
-		source = "renew the role of this machine"
+		source = "get the role of this machine"
+		if isOverloaded(err) {
+			return session, fmt.Errorf("%w: %s: %w", checkpoints.ErrUnavailable, source, err)
+		}
 		if !r.session.HasKeys() && ctx.Err() == nil { // most machines have no such service
 			return session, fmt.Errorf("%w: no credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set, "+
 				"the shared files have none, and this machine has no role (%w)", checkpoints.ErrDenied, findCause(err))
@@ -118,6 +138,15 @@ func (r *sessionProvider) fetchSession(ctx context.Context) (aws.Credentials, er
 		err = fmt.Errorf("credential_process: %w", findCause(failed.Err)) // err quotes keys
 	}
 	return session, fmt.Errorf("%w: %s: %w", sessionErrorKind(err), source, err)
+}
+
+// isOverloaded reports whether a service has answered that it cannot serve now. So it exists.
+func isOverloaded(err error) bool {
+	var answer interface{ HTTPStatusCode() int }
+	if !errors.As(err, &answer) {
+		return false
+	}
+	return slices.Contains([]int{http.StatusTooManyRequests, http.StatusInternalServerError, http.StatusServiceUnavailable}, answer.HTTPStatusCode())
 }
 
 // findCause returns the innermost error of a chain.

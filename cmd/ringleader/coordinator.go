@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -66,7 +67,7 @@ func (c *coordinatorFlags) registerFlags(cmd *cobra.Command) {
 	f.StringVar(&c.Advertise, "advertise", "", "HOST:PORT: address at which others reach this coordinator (default: --bind)")
 	f.StringSliceVar(&c.Peers, "peers", nil, "HOST:PORT,...: all coordinators of a new cluster, including this one (default: this one alone)")
 	f.StringVar(&c.Stores, "stores", "", "URL: place for the stores of jobs without how.store, as in s3://bucket/jobs; the same for all coordinators. It is a security boundary: only below it are jobs kept from reading the stores of other people")
-	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; choose the same for all coordinators (default: never)")
+	f.StringVar(&c.keepEnded, "keep-ended", "", "TIME: delete jobs and their files this long after their end, as in 90d or 12h; of several coordinators, the longest time counts (default: never)")
 	f.BoolVar(&c.join, "join", false, "join a running cluster; --peers names some of its members")
 	f.DurationVar(&c.Raft.Heartbeat, "raft-heartbeat", c.Raft.Heartbeat, "TIME: silence of the leader after which the others elect a new one; choose more for slow networks")
 	c.http.registerFlags(f)
@@ -140,6 +141,10 @@ func runCoordinator(ctx context.Context, cfg coordinator.Config, web httpFlags) 
 	if err != nil {
 		return exitcode.With(exitcode.Input, err) // the address or the directory
 	}
+	if dir, err := backends.LocalPath(cfg.Stores); cfg.Stores != "" && err == nil && isOpenToAll(dir) {
+		cfg.Log.Warn("all users of this machine can read --stores, with the weights, logs and outputs of every job; "+
+			"want chmod o-rwx on it, and a user or group that coordinators and workers share", "stores", dir)
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	served, err := web.serveGateway(ctx, node, cfg.Stores, cfg.Log)
@@ -154,6 +159,20 @@ func runCoordinator(ctx context.Context, cfg coordinator.Config, web httpFlags) 
 	}
 	stop()
 	return errors.Join(<-served, node.Close())
+}
+
+// isOpenToAll reports whether every user may enter a folder, which it creates if it is missing.
+func isOpenToAll(dir string) bool {
+	_ = atomicfile.MkdirAll(dir, 0o777) // the store reports a folder that is missing
+	dir, err := filepath.EvalSymlinks(dir)
+	for ; err == nil; dir = filepath.Dir(dir) {
+		if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 == 0 {
+			return false
+		} else if dir == filepath.Dir(dir) {
+			return true
+		}
+	}
+	return false
 }
 
 // registerSupervised registers the hidden flag --supervised, with which a parent process starts

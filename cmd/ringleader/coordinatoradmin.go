@@ -37,8 +37,16 @@ a member), away (a member that does not answer) or unknown (an address of
 		if err != nil {
 			return err
 		}
-		err = printList(out, asJSON, list, "ADDRESS\tSTATE\tINDEX\tID", func(c api.Coordinator) string {
-			return fmt.Sprintf("%s\t%s\t%d\t%s", c.Address, c.State, c.Index, cmp.Or(c.ID, c.Error))
+		head, expires := "ADDRESS\tSTATE\tINDEX\tID", slices.ContainsFunc(list, func(c api.Coordinator) bool { return c.KeepEndedSeconds > 0 })
+		if expires {
+			head += "\tKEEP-ENDED"
+		}
+		err = printList(out, asJSON, list, head, func(c api.Coordinator) string {
+			row := fmt.Sprintf("%s\t%s\t%d\t%s", c.Address, c.State, c.Index, cmp.Or(c.ID, c.Error))
+			if expires {
+				row += "\t" + formatKeepEnded(c.KeepEndedSeconds)
+			}
+			return row
 		})
 		if err == nil && !slices.ContainsFunc(list, func(c api.Coordinator) bool { return c.State == "leads" }) {
 			err = errors.New("no coordinator leads; a majority of the coordinators must run and reach each other")

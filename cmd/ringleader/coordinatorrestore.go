@@ -73,9 +73,10 @@ func describeRestore(w io.Writer, v state.View) {
 	fmt.Fprint(w, `The restore undoes all that came after the backup:
   * Tokens that were revoked since then work again, and so do names that were locked out.
     Repeat "ringleader token revoke", or change the cluster key before you start the coordinator.
-  * Jobs that have ended, or were paused or cancelled since then, run again. Deleted jobs are back without their files.
+  * Jobs that have ended, or were paused or cancelled since then, run again, from the newest checkpoints in their stores.
+    Deleted jobs are back without their files.
   * Later jobs are forgotten. Their stores stay, and --resume STORE continues them.
-  * Later changes of queues, of secrets and of jobs are lost.
+  * Later changes of queues, of secrets and of jobs are lost, and so is each "ringleader job keep".
 `)
 	if n := len(slices.Collect(v.Secrets())); n > 0 {
 		fmt.Fprintf(w, `The backup has %d secrets, which are sealed with the cluster key of its time. If the key has changed since,

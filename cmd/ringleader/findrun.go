@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,11 +20,13 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/written"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/runlog"
@@ -107,26 +111,29 @@ const (
 )
 
 // findRun finds the run with a name. That is a URL, a path, or the id or key of a job, which the
-// directory of a checkpoint may follow. A path comes before a key.
+// directory of a checkpoint may follow. A folder that is a run comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
 	run := foundRun{url: name, opener: opener}
 	if name == "" || place.IsAbsolute(name) {
 		return run, nil
 	}
 	name, dir := client.SplitName(name)
-	if _, missing := os.Stat(name); missing == nil {
+	_, missing := os.Stat(name)
+	if missing == nil && (isPath(name) || isRunFolder(ctx, name)) {
 		c.noteShadowedJob(ctx, name)
 		return run, nil
 	}
 	search := ctx
-	if !jobID.MatchString(name) {
+	if !jobID.MatchString(name) || missing == nil {
 		limited, cancel := context.WithTimeout(ctx, keyLimit)
 		defer cancel()
 		search = limited
 	}
 	j, err := c.getJob(search, name)
 	ambiguous := status.Code(err) == codes.InvalidArgument // several people have the key
-	if err != nil && !jobID.MatchString(name) && !ambiguous {
+	if err != nil && missing == nil && !ambiguous {
+		return run, nil // the command says what the folder lacks
+	} else if err != nil && !jobID.MatchString(name) && !ambiguous {
 		asked := "no job has this id or key"
 		if errors.Is(err, fs.ErrNotExist) {
 			asked = "no token is there to ask for a job (--token-file or $RINGLEADER_TOKEN_FILE)"
@@ -150,9 +157,27 @@ func (c *connection) findExistingRun(ctx context.Context, name string) (foundRun
 	return run, cmp.Or(err, run.missing)
 }
 
-// noteShadowedJob says so if a job has the name of a directory. A name with a slash is a path.
+// isPath reports whether the name of a file that exists cannot be meant as a key.
+func isPath(name string) bool { return strings.Contains(name, "/") || name == "." || name == ".." }
+
+// isRunFolder reports whether a folder has what a run writes. A downloaded project has not.
+func isRunFolder(ctx context.Context, dir string) bool {
+	store, step, err := opener.OpenRun(ctx, dir)
+	if err != nil {
+		return false
+	}
+	defer store.Close()
+	files, _ := store.List(ctx, "")
+	_, noState := os.Stat(filepath.Join(dir, cluster.StateFile))
+	_, noJob := os.Stat(filepath.Join(dir, backends.RunJob))
+	return step != "" || noJob == nil && noState == nil || slices.ContainsFunc(files, func(f checkpoints.Info) bool {
+		return checkpoints.IsFile(f.Name) || written.IsCurve(f.Name) || written.IsList(f.Name) || f.Name == checkpoints.ManifestName && noJob == nil
+	})
+}
+
+// noteShadowedJob says so if a job has the name of a directory.
 func (c *connection) noteShadowedJob(ctx context.Context, name string) {
-	if strings.Contains(name, "/") || name == "." {
+	if isPath(name) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, shadowLimit)
@@ -201,6 +226,9 @@ func (c *connection) reachStore(ctx context.Context, j *rpcpb.JobInfo) (foundRun
 	defer cancel()
 	if _, err := countFiles(ctx, spec.How.Store); err != nil {
 		return run, exitcode.WithStatus(fmt.Errorf("%w; this machine cannot read the store itself: %w", refusal, err))
+	}
+	if status.Code(refusal) == codes.PermissionDenied {
+		printNotes(stderr, []string{printable.Escape(fmt.Sprintf("job %s belongs to %s; this machine reads its store directly", j.Id, j.Owner))})
 	}
 	run.url = strings.TrimRight(spec.How.Store, "/")
 	return run, nil

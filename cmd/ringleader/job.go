@@ -26,7 +26,7 @@ Where a command takes the ID of a job, it also takes the job's key.`,
 		jobControl("resume", "Continue a paused job", controlWith(rpcpb.JobAction_JOB_ACTION_RESUME)),
 		jobCancel(),
 		jobControl("retry", "Continue a failed or cancelled job from its newest checkpoint", (*client.Client).Retry),
-		jobDelete())
+		jobKeep(), jobDelete())
 }
 
 // controlFunc changes the state of the job with this id or key.

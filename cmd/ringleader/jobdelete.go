@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // selectionFlags choose the jobs of job cancel and job delete.
@@ -21,38 +24,64 @@ type selectionFlags struct {
 	dryRun, asJSON bool
 }
 
-func (s *selectionFlags) register(cmd *cobra.Command) {
+func (s *selectionFlags) register(cmd *cobra.Command, check func(client.Selection) error) {
 	f := cmd.Flags()
 	f.StringVar(&s.Sweep, "sweep", "", "KEY: the jobs of the sweep with this key, instead of IDs")
-	f.StringVar(&s.Owner, "owner", "", "NAME: owner of the sweep, if several people have its key")
+	f.StringVar(&s.Owner, "owner", "", "NAME: the person whose keys or sweep are meant")
 	f.BoolVar(&s.dryRun, "dry-run", false, "show what would happen, and change nothing")
 	f.BoolVar(&s.asJSON, "json", false, "print JSON")
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		s.Jobs = args
-		return s.Check()
+		return check(s.Selection)
 	}
+}
+
+// warnOfOwner warns if a key or a sweep has found the job of a person whom the command does not
+// name.
+func (s *selectionFlags) warnOfOwner(w io.Writer, person, id, owner string) {
+	if owner != "" && owner != person && s.Owner == "" && !slices.Contains(s.Jobs, id) {
+		fmt.Fprintln(w, printable.Escape(fmt.Sprintf("ringleader: warning: job %s belongs to %s, and was found by its key; "+
+			"the safe form is its id, or --owner %[2]s", id, owner)))
+	}
+}
+
+// nameHolder returns " of ada in queue ads", or as much of it as is known.
+func nameHolder(owner, queue string) (text string) {
+	if owner != "" {
+		text = " of " + owner
+	}
+	if queue != "" {
+		text += " in queue " + queue
+	}
+	return printable.Escape(text)
 }
 
 func jobCancel() *cobra.Command {
 	var chosen selectionFlags
 	cmd := &cobra.Command{
 		Use: "cancel ID...", Short: "End jobs; their checkpoints stay",
-		Example: "  ringleader job cancel job-abcdefghij\n  ringleader job cancel --sweep tune",
+		Long:    "With --owner alone, all jobs of that person end, also if the person is locked out.",
+		Example: "  ringleader job cancel job-abcdefghij\n  ringleader job cancel --sweep tune\n  ringleader job cancel --owner ada --dry-run",
 	}
-	chosen.register(cmd)
+	chosen.register(cmd, client.Selection.CheckCancellation)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		jobs, err := cl.CancelJobs(ctx, chosen.Selection, chosen.dryRun)
+		for _, j := range jobs {
+			chosen.warnOfOwner(cmd.ErrOrStderr(), cl.Person(), j.Id, j.Owner)
+		}
 		if chosen.asJSON && (err == nil || len(jobs) > 0) {
 			return errors.Join(err, writeJSON(out, "-", api.DescribeJobs(jobs)))
 		}
 		for _, j := range jobs {
 			if chosen.dryRun {
-				fmt.Fprintf(out, "would cancel %s, which is %s\n", j.Id, api.StateName(j.State))
+				fmt.Fprintf(out, "would cancel %s%s, which is %s\n", j.Id, nameHolder(j.Owner, j.Queue), api.StateName(j.State))
 			} else {
 				fmt.Fprintf(out, "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
 			}
 		}
-		if err == nil && len(jobs) == 0 {
+		if err == nil && len(jobs) == 0 && chosen.Sweep == "" {
+			fmt.Fprintf(out, "all jobs%s have ended\n", nameHolder(chosen.Owner, ""))
+		} else if err == nil && len(jobs) == 0 {
 			fmt.Fprintln(out, "all jobs of the sweep have ended")
 		}
 		return err
@@ -64,14 +93,18 @@ func jobDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete ID...", Short: "Delete ended jobs with their checkpoints, curves and logs",
 		Long: `
-This cannot be undone. If one of the jobs cannot be deleted, none is. A store stays if
-another job has it too, or if it is not below the coordinators' --stores. The archive
-of a project goes with its last job.`,
+This cannot be undone. If one of the jobs cannot be deleted, none is. Only files that
+the jobs have written are removed, and the command names those that stay. A store stays
+if another job or run has it too, or if it is not below the coordinators' --stores. The
+archive of a project goes with its last job.`,
 		Example: "  ringleader job delete job-abcdefghij\n  ringleader job delete --sweep tune --dry-run",
 	}
-	chosen.register(cmd)
+	chosen.register(cmd, client.Selection.Check)
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, _ []string, out io.Writer) error {
 		plan, err := cl.PlanDeletion(ctx, chosen.Selection)
+		for _, d := range plan {
+			chosen.warnOfOwner(cmd.ErrOrStderr(), cl.Person(), d.Id, d.Owner)
+		}
 		if err == nil && !chosen.dryRun {
 			err = cl.DeleteJobs(ctx, plan)
 		}
@@ -92,10 +125,18 @@ func printDeletions(w io.Writer, list []api.Deletion, dryRun bool) {
 		deleted, removed, kept = "would delete", "would remove", "would keep"
 	}
 	for _, d := range list {
-		fmt.Fprintln(w, deleted, d.Label())
+		fmt.Fprintln(w, deleted, d.Label()+nameHolder(d.Owner, d.Queue))
 		for i, r := range []*api.Removal{&d.Store, d.Archive} {
 			switch kind := [...]string{"store", "project"}[i]; {
 			case r == nil:
+			case r.Removed && r.LeftCount > 0:
+				fmt.Fprintf(w, "  %s the job's files in %s %s\n", removed, kind, r.URL)
+				for _, f := range r.Left {
+					fmt.Fprintf(w, "    %s %s: %s\n", kept, printable.Escape(f.Name), f.Reason)
+				}
+				if n := r.Unnamed(); n > 0 {
+					fmt.Fprintf(w, "    %s %d more\n", kept, n)
+				}
 			case r.Removed:
 				fmt.Fprintf(w, "  %s %s %s\n", removed, kind, r.URL)
 			default:
@@ -104,6 +145,53 @@ func printDeletions(w io.Writer, list []api.Deletion, dryRun bool) {
 		}
 	}
 	fmt.Fprintf(w, "%s %s of files in all\n", removed, printable.Bytes(api.SumRemoved(list)))
+}
+
+func jobKeep() *cobra.Command {
+	var undo, asJSON bool
+	cmd := &cobra.Command{
+		Use: "keep ID", Short: "Exempt a job from the coordinators' --keep-ended",
+		Long:    "The job and its files then stay until someone deletes it. The job need not have ended.",
+		Example: "  ringleader job keep job-abcdefghij\n  ringleader job keep job-abcdefghij --undo",
+	}
+	cmd.Flags().BoolVar(&undo, "undo", false, "let the job expire as others do, counted from its end")
+	addJSONSwitch(cmd, &asJSON)
+	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
+		action := rpcpb.JobAction_JOB_ACTION_KEEP
+		if undo {
+			action = rpcpb.JobAction_JOB_ACTION_UNKEEP
+		}
+		info, err := cl.Control(ctx, args[0], action)
+		if err != nil {
+			return err
+		}
+		j := api.DescribeJob(info)
+		return printValue(out, asJSON, j, "%s expires %s\n", j.ID, cmp.Or(formatExpiry(j), "as other jobs do"))
+	})
+}
+
+// formatExpiry says when a job expires. It is empty if no time is set, and no one keeps the job.
+func formatExpiry(j api.Job) string {
+	if j.Kept {
+		return "never: it is kept"
+	} else if j.Expires.IsZero() {
+		return ""
+	}
+	return j.Expires.Format(time.DateTime) + " UTC, with its files; `ringleader job keep` prevents that"
+}
+
+// formatKeepEnded writes seconds as a value of --keep-ended.
+func formatKeepEnded(seconds int64) string {
+	const hour, day = 3600, 24 * 3600
+	switch {
+	case seconds == 0:
+		return "-"
+	case seconds%day == 0:
+		return fmt.Sprint(seconds/day, "d")
+	case seconds%hour == 0:
+		return fmt.Sprint(seconds/hour, "h")
+	}
+	return fmt.Sprint(seconds, "s")
 }
 
 // parseKeepEnded reads the value of --keep-ended. It has no unit m, which people take for months.

@@ -176,6 +176,9 @@ func printJob(w io.Writer, j api.Job) error {
 	if j.Queue != "" {
 		fmt.Fprintf(t, "queue\t%s\n", j.Queue)
 	}
+	if expiry := formatExpiry(j); expiry != "" {
+		fmt.Fprintf(t, "expires\t%s\n", expiry)
+	}
 	if n := len(j.Generations); n > 0 && j.Ended.IsZero() {
 		g, p := j.Generations[n-1], j.Progress
 		for rank, id := range g.Members {

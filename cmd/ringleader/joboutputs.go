@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -61,8 +64,12 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 			if dir != "" && len(files) == 0 {
 				return exitcode.With(exitcode.Input, fmt.Errorf("%s has no outputs", args[0]))
 			} else if dir != "" {
-				if err := downloadOutputs(ctx, store, files, dir); err != nil {
+				renamed := renameClashes(files)
+				if err := downloadOutputs(ctx, store, files, renamed, dir); err != nil {
 					return err
+				}
+				for _, name := range slices.Sorted(maps.Keys(renamed)) {
+					printNotes(cmd.ErrOrStderr(), []string{printable.Escape(fmt.Sprintf("%s is a file and a folder; the file is written as %s", name, renamed[name]))})
 				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "wrote these files into %s:\n", dir)
 			}
@@ -99,13 +106,34 @@ func selectOutputs(files []outputs.File, names []string) ([]outputs.File, error)
 	}), nil
 }
 
+// renameClashes returns other names for the files whose name is also that of a folder. Two
+// evaluations may have written them.
+func renameClashes(files []outputs.File) map[string]string {
+	folders, taken, renamed := map[string]bool{}, map[string]bool{}, map[string]string{}
+	for _, f := range files {
+		taken[f.Name] = true
+		for dir := path.Dir(f.Name); dir != "."; dir = path.Dir(dir) {
+			folders[dir], taken[dir] = true, true
+		}
+	}
+	for _, f := range files {
+		if name := f.Name; folders[name] {
+			for taken[name] {
+				name += "~"
+			}
+			renamed[f.Name], taken[name] = name, true
+		}
+	}
+	return renamed
+}
+
 // downloadOutputs writes files into a new directory, which appears when it is complete.
-func downloadOutputs(ctx context.Context, store checkpoints.Store, files []outputs.File, dir string) error {
+func downloadOutputs(ctx context.Context, store checkpoints.Store, files []outputs.File, renamed map[string]string, dir string) error {
 	dir = filepath.Clean(dir)
 	unfinished := filepath.Join(filepath.Dir(dir), ".unfinished-"+rand.Text())
 	defer os.RemoveAll(unfinished)
 	for _, f := range files {
-		err := downloadOutput(ctx, store, f.Name, filepath.Join(unfinished, f.Name))
+		err := downloadOutput(ctx, store, f.Name, filepath.Join(unfinished, cmp.Or(renamed[f.Name], f.Name)))
 		switch {
 		case ctx.Err() != nil:
 			return exitcode.With(exitcode.Interrupted, fmt.Errorf("interrupted; %s was not written", dir))
@@ -118,16 +146,16 @@ func downloadOutputs(ctx context.Context, store checkpoints.Store, files []outpu
 	return os.Rename(unfinished, dir)
 }
 
-func downloadOutput(ctx context.Context, store checkpoints.Store, name, path string) error {
+func downloadOutput(ctx context.Context, store checkpoints.Store, name, target string) error {
 	body, err := outputs.Open(ctx, store, name)
 	if err != nil {
 		return err
 	}
 	defer body.Close()
-	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+	if err := os.MkdirAll(filepath.Dir(target), 0o777); err != nil {
 		return err
 	}
-	file, err := os.Create(path)
+	file, err := os.Create(target)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 		}
 	}
 	resuming := opener
-	resuming.Resumed = l.Resume
+	resuming.Resumed, resuming.Forks = l.Resume, l.Fork
 	spec, m, err := resuming.LoadJob(ctx, l.jobFile, l.set)
 	if err != nil {
 		return cluster.NewReport(), err

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -123,8 +124,23 @@ func queueList() *cobra.Command {
 }
 
 func queueDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a queue whose jobs have all ended", Example: "  ringleader queue delete ads"}
-	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, _ io.Writer) error {
-		return cl.DeleteQueue(ctx, args[0])
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use: "delete NAME", Short: "Delete a queue whose jobs have all ended, with its secrets",
+		Example: "  ringleader queue delete ads --dry-run\n  ringleader queue delete ads",
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "name the secrets that would go, and change nothing")
+	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
+		secrets, err := cl.ListQueueSecrets(ctx, args[0])
+		deleted := "would delete"
+		if err == nil && !dryRun {
+			deleted, err = "deleted", cl.DeleteQueue(ctx, args[0])
+		}
+		if err == nil && len(secrets) > 0 {
+			fmt.Fprintf(out, "%s the secrets of queue %s: %s\n", deleted, args[0], strings.Join(secrets, ", "))
+		} else if err == nil && dryRun {
+			fmt.Fprintf(out, "queue %s has no secrets\n", printable.Escape(args[0]))
+		}
+		return err
 	})
 }

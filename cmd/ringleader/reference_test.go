@@ -67,7 +67,7 @@ func TestReferenceOfCommands(t *testing.T) {
 	var page strings.Builder
 	fmt.Fprintf(&page, "# Commands\n\n<!-- Generated from the commands by: %s -->\n\n"+
 		"`ringleader COMMAND --help` prints the same, with examples. The [exit code](exit-codes.md) says how a command ended.\n\n"+
-		"## Runs and jobs\n\n%s A folder comes before a job with its name as the key.\n\n"+
+		"## Runs and jobs\n\n%s A folder that is a run comes before a job with its name as the key.\n\n"+
 		"## Shared flags\n\n`--json FILE` and `--json -`, the forms of version 0.4, work too. So put `--json` after the arguments.\n%s",
 		updateCommand, toMarkdown(aboutRuns), flagTable)
 	for _, row := range slices.Sorted(maps.Keys(uses)) {

@@ -83,16 +83,22 @@ func checkPoints(points int) error {
 	return nil
 }
 
-// summarizeRun reads the run that an argument names.
+// summarizeRun reads the run that an argument names. Of a job it shows the settings that job show
+// does, and needs only the curves.
 func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*runs.Summary, error) {
-	found, err := coordinators.findExistingRun(cmd.Context(), run)
-	if err != nil {
-		return nil, err
+	ctx := cmd.Context()
+	found, err := coordinators.findExistingRun(ctx, run)
+	var s *runs.Summary
+	if err == nil {
+		if newest, err := found.findNewest(); err == nil { // curves need no checkpoint
+			found.url = newest
+		}
+		s, err = runs.Summarize(ctx, found.opener, found.url)
+	} else if found.job != nil {
+		if curves, refused := coordinators.dialed.OpenCurves(ctx, found.job.Id); refused == nil {
+			s, err = runs.SummarizeCurves(ctx, curves, api.DescribeJob(found.job))
+		}
 	}
-	if newest, err := found.findNewest(); err == nil { // curves need no checkpoint
-		found.url = newest
-	}
-	s, err := runs.Summarize(cmd.Context(), found.opener, found.url)
 	if s != nil && errors.Is(err, checkpoints.ErrCorrupt) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ringleader: note: a part of the curves is missing: %v\n", err)
 		err = nil
@@ -100,6 +106,8 @@ func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*ru
 	if err != nil {
 		return nil, err
 	}
-	s.Run = run
+	if s.Run = run; found.job != nil {
+		s.ShowAs(found.job.Spec)
+	}
 	return s, nil
 }

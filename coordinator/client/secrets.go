@@ -48,3 +48,17 @@ func checkSecretName(name string) error {
 func refuseInput(text string) error {
 	return &answerError{status.New(codes.InvalidArgument, text), text}
 }
+
+// ListQueueSecrets returns the names of the secrets that the deletion of a queue would delete.
+func (c *Client) ListQueueSecrets(ctx context.Context, queue string) (names []string, _ error) {
+	secrets, err := c.ListSecrets(ctx)
+	if status.Code(err) == codes.FailedPrecondition { // an earlier version has no secrets
+		return nil, nil
+	}
+	for _, s := range secrets {
+		if s.Queue != "" && s.Queue == queue {
+			names = append(names, s.Name)
+		}
+	}
+	return names, err
+}

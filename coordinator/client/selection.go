@@ -19,7 +19,7 @@ import (
 type Selection struct {
 	Jobs  []string // ids or keys
 	Sweep string   // key of a sweep
-	Owner string   // of the sweep; empty: the caller, or else the only person who has it
+	Owner string   // of the keys; empty: the caller, or else the only person who has them
 }
 
 // Check returns an error unless there are either jobs or a sweep.
@@ -27,10 +27,15 @@ func (s Selection) Check() error {
 	if (len(s.Jobs) == 0) == (s.Sweep == "") {
 		return refuse(codes.InvalidArgument, "want jobs or a sweep, and not both")
 	}
-	if s.Owner != "" && s.Sweep == "" {
-		return refuse(codes.InvalidArgument, "an owner is given; want a sweep, too")
-	}
 	return nil
+}
+
+// CheckCancellation is Check for CancelJobs, which also takes an owner alone.
+func (s Selection) CheckCancellation() error {
+	if s.Owner != "" && len(s.Jobs) == 0 {
+		return nil
+	}
+	return s.Check()
 }
 
 // refuse returns an error with the code that a coordinator would give it.
@@ -39,9 +44,9 @@ func refuse(code codes.Code, format string, args ...any) error {
 	return &answerError{status.New(code, text), text}
 }
 
-// CancelJobs cancels the named jobs, or the jobs of a sweep that have not ended. It cancels none if
-// one is unknown or another person's. It returns the jobs that it has cancelled, also with an
-// error. With dryRun it returns the jobs that it would cancel.
+// CancelJobs cancels the named jobs, or the jobs of a sweep or of an owner that have not ended. It
+// cancels none if one is unknown or another person's. It returns the jobs that it has cancelled,
+// also with an error. With dryRun it returns the jobs that it would cancel.
 func (c *Client) CancelJobs(ctx context.Context, s Selection, dryRun bool) (jobs []*rpcpb.JobInfo, err error) {
 	if jobs, err = c.findCancellable(ctx, s); err != nil || dryRun {
 		return jobs, err
@@ -53,8 +58,8 @@ func (c *Client) CancelJobs(ctx context.Context, s Selection, dryRun bool) (jobs
 		if j, err = c.Control(ctx, j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL); err == nil {
 			j.Spec, j.Events = nil, nil // as in a list
 			cancelled = append(cancelled, j)
-		} else if s.Sweep == "" || status.Code(err) != codes.FailedPrecondition {
-			break // a job of a sweep that has just ended is no error
+		} else if len(s.Jobs) > 0 || status.Code(err) != codes.FailedPrecondition {
+			break // a job that was not named and has just ended is no error
 		}
 		err = nil
 	}
@@ -63,20 +68,33 @@ func (c *Client) CancelJobs(ctx context.Context, s Selection, dryRun bool) (jobs
 }
 
 func (c *Client) findCancellable(ctx context.Context, s Selection) (jobs []*rpcpb.JobInfo, _ error) {
-	if err := s.Check(); err != nil {
+	if err := s.CheckCancellation(); err != nil {
 		return nil, err
 	}
 	isDone := func(j *rpcpb.JobInfo) bool { return j.EndedMs != 0 }
-	if s.Sweep != "" {
+	var listed []*rpcpb.JobInfo
+	if s.Sweep != "" || s.Owner != "" {
 		list, err := c.ListPage(ctx, &rpcpb.ListJobsRequest{Owner: s.Owner, Filter: &rpcpb.JobFilter{Sweep: s.Sweep}})
-		if err != nil {
+		switch {
+		case err != nil:
 			return nil, err
-		} else if len(list.Jobs) == 0 {
+		case len(list.Jobs) == 0 && s.Sweep != "":
 			return nil, refuse(codes.NotFound, "cancel sweep %.300q: not found", s.Sweep)
+		case len(list.Jobs) == 0:
+			return nil, refuse(codes.NotFound, "cancel jobs of %.100q: not found; want an owner as `ringleader job list` shows it", s.Owner)
 		}
-		jobs = slices.DeleteFunc(list.Jobs, isDone)
+		if listed = list.Jobs; len(s.Jobs) == 0 {
+			jobs = slices.DeleteFunc(listed, isDone)
+		}
 	}
 	for _, name := range s.Jobs {
+		if s.Owner != "" {
+			i := slices.IndexFunc(listed, func(j *rpcpb.JobInfo) bool { return j.Id == name || j.Key == name })
+			if i < 0 {
+				return nil, refuse(codes.NotFound, "cancel job %.300q of %.100q: not found", name, s.Owner)
+			}
+			name = listed[i].Id
+		}
 		j, err := c.Get(ctx, name)
 		if err != nil {
 			return nil, err
@@ -113,6 +131,10 @@ func (c *Client) PlanDeletion(ctx context.Context, s Selection) ([]*rpcpb.Deleti
 	) (*rpcpb.PlanDeletionResponse, error) {
 		return service.PlanDeletion(long, req, o...) // the time of an attempt is too short
 	}, &rpcpb.PlanDeletionRequest{Jobs: s.Jobs, Sweep: s.Sweep, Owner: s.Owner})
+	// An earlier version does not look at the owner of named jobs.
+	if s.Owner != "" && s.Sweep == "" && slices.ContainsFunc(out.GetJobs(), func(d *rpcpb.Deletion) bool { return d.Owner != s.Owner }) {
+		return nil, refuse(codes.FailedPrecondition, "the leader is of a version that cannot choose jobs by their owner; want their ids")
+	}
 	return out.GetJobs(), err
 }
 
@@ -138,4 +160,10 @@ func (c *Client) DeleteJobs(ctx context.Context, plan []*rpcpb.Deletion) error {
 		req.Ids = out.Pending
 	}
 	return nil
+}
+
+// Person returns the name under which the client's jobs are submitted.
+func (c *Client) Person() string {
+	name, _ := c.who.Owner()
+	return name
 }

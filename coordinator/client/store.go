@@ -28,7 +28,15 @@ const storeSilence = 2 * time.Minute
 // --stores. The store has only checkpoints, curves, logs and outputs, and cannot be changed. It
 // works until the client is closed.
 func (c *Client) OpenStore(ctx context.Context, id string) (checkpoints.Store, error) {
-	s := &relayedStore{c: c}
+	return (&relayedStore{c: c}).open(ctx, id)
+}
+
+// OpenCurves is like OpenStore for any job that the caller sees. Only its curves can be read.
+func (c *Client) OpenCurves(ctx context.Context, id string) (checkpoints.Store, error) {
+	return (&relayedStore{c: c, curvesOnly: true}).open(ctx, id)
+}
+
+func (s *relayedStore) open(ctx context.Context, id string) (checkpoints.Store, error) {
 	found, err := s.findLeader(ctx, id)
 	if err != nil {
 		return nil, err
@@ -39,16 +47,17 @@ func (c *Client) OpenStore(ctx context.Context, id string) (checkpoints.Store, e
 
 // relayedStore implements checkpoints.Store with the StoreService.
 type relayedStore struct {
-	c        *Client
-	job, url string
-	at       atomic.Pointer[string] // address of the coordinator that reads
+	c          *Client
+	job, url   string
+	curvesOnly bool
+	at         atomic.Pointer[string] // address of the coordinator that reads
 }
 
 // findLeader asks the leader for the store, and reads from that coordinator from then on.
 func (s *relayedStore) findLeader(ctx context.Context, id string) (*rpcpb.FindStoreResponse, error) {
 	return callService(ctx, s.c, "read files of job "+id,
 		func(ctx context.Context, conn *grpc.ClientConn, o grpc.CallOption) (*rpcpb.FindStoreResponse, error) {
-			found, err := rpcpb.NewStoreServiceClient(conn).FindStore(ctx, &rpcpb.FindStoreRequest{Id: id}, o)
+			found, err := rpcpb.NewStoreServiceClient(conn).FindStore(ctx, &rpcpb.FindStoreRequest{Id: id, CurvesOnly: s.curvesOnly}, o)
 			addr := strings.TrimPrefix(conn.Target(), targetScheme)
 			if err == nil {
 				s.at.Store(&addr)

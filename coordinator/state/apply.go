@@ -66,6 +66,12 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.editJob(c.JobRetried.JobId, func(j *logpb.Job, r *Result) error {
 			return s.retryJob(j, r, at, c.JobRetried.Person)
 		})
+	case *logpb.Command_RightsRenewed:
+		return s.editJob(c.RightsRenewed.JobId, func(j *logpb.Job, _ *Result) error { return renewRights(j, c.RightsRenewed.Admission) })
+	case *logpb.Command_CheckpointsFound:
+		return s.editJob(c.CheckpointsFound.JobId, func(j *logpb.Job, r *Result) error {
+			return adoptCheckpoints(j, r, at, c.CheckpointsFound)
+		})
 	case *logpb.Command_JobChanged:
 		return s.editJob(c.JobChanged.JobId, func(j *logpb.Job, _ *Result) error { return s.changeJob(j, at, c.JobChanged) })
 	case *logpb.Command_QueueChanged:
@@ -163,7 +169,7 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 	if old != nil && (old.Id != c.Replaces || !FailedUnopened(old)) {
 		if !repeatsRequest(old, c) && (!HasSpec(old, c.Spec) || !resumesAs(old, c)) {
 			return Result{}, fmt.Errorf("submit under key %q: %w: job %s has another spec or resume point; "+
-				"want a new key for a changed job", c.Key, ErrExists, old.Id)
+				"want a new key for a changed job%s", c.Key, ErrExists, old.Id, nameOtherHolder(old, c))
 		}
 		if c.Retry {
 			return s.editJob(old.Id, func(j *logpb.Job, r *Result) error { return s.retryJob(j, r, at, c.Owner) })
@@ -186,6 +192,17 @@ func (s *State) submitJob(index uint64, at stamp, c *logpb.JobSubmitted) (Result
 	s.boundEndedJobs()
 	s.view.putJob(nil, j)
 	return Result{Job: j}, nil
+}
+
+// nameOtherHolder says whose job has the key of a submission, if that is not the submitter's alone.
+func nameOtherHolder(old *logpb.Job, c *logpb.JobSubmitted) string {
+	switch queue := old.Demand.GetQueue(); {
+	case old.Owner != c.Owner:
+		return fmt.Sprintf("; that job belongs to %q", old.Owner)
+	case queue != "" && queue != c.Demand.GetQueue():
+		return "; that job is in queue " + queue
+	}
+	return ""
 }
 
 // resumesAs reports whether a submission resumes from the same run as an earlier submission. The

@@ -42,6 +42,7 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 	} else {
 		j.Checkpoints = slices.Insert(j.Checkpoints, i, cp)
 	}
+	j.Restored = false
 	addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))
 	retireCheckpoints(j, cp, c.InUse, c.Evaluating)
 	r.Retire = listDeletable(j, c.InUse)

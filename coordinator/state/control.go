@@ -30,8 +30,10 @@ func controlJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error
 		return resumeJob(j, r, at, c.Person)
 	case logpb.JobAction_JOB_ACTION_CANCEL:
 		return cancelJob(j, r, at, c.Person)
+	case logpb.JobAction_JOB_ACTION_KEEP, logpb.JobAction_JOB_ACTION_UNKEEP:
+		return keepJob(j, r, at, c.Action == logpb.JobAction_JOB_ACTION_KEEP, c.Person)
 	}
-	return fmt.Errorf("%w: action %d, want pause, resume or cancel", ErrInvalid, c.Action)
+	return fmt.Errorf("%w: action %d, want pause, resume, cancel, keep or unkeep", ErrInvalid, c.Action)
 }
 
 // pauseJob pauses a job, because a person asks for it or at its time limit.

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -25,7 +26,7 @@ func (s *State) beginDeletion(c *logpb.DeletionBegan) (Result, error) {
 	}
 	for _, id := range c.JobIds {
 		old := v.Job(id)
-		if old == nil || old.Deleting {
+		if old == nil || old.Deleting || c.Expired && old.Kept {
 			continue
 		}
 		if err := CheckDeletable(old); err != nil {
@@ -39,6 +40,17 @@ func (s *State) beginDeletion(c *logpb.DeletionBegan) (Result, error) {
 	}
 	s.view = *v
 	return Result{}, nil
+}
+
+// keepJob exempts a job from expiry, or ends that.
+func keepJob(j *logpb.Job, r *Result, at stamp, kept bool, person string) error {
+	if j.Deleting {
+		return fmt.Errorf("keep: %w: it is being deleted", ErrState)
+	}
+	if r.Duplicate, j.Kept = j.Kept == kept, kept; !IsArchived(j) {
+		addEvent(j, at, history.Kept(kept, person))
+	}
+	return nil
 }
 
 // CheckDeletable returns an error unless the job has ended.

@@ -55,7 +55,7 @@ func newBrokenJob(j *logpb.Job, cause error) *logpb.Job {
 	}
 	failed := &logpb.Job{
 		Id: j.Id, Key: j.Key, Spec: j.Spec, Demand: j.Demand, ResumeUrl: j.ResumeUrl, ResumeStep: j.ResumeStep,
-		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs, Owner: j.Owner,
+		SubmittedIndex: j.SubmittedIndex, SubmittedMs: j.SubmittedMs, Owner: j.Owner, Kept: j.Kept,
 	}
 	if failed.Demand == nil {
 		failed.Demand = &logpb.Demand{}

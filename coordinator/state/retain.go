@@ -70,6 +70,8 @@ func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 		keep[c.Step] = keep[c.Step] || d.KeepEvery > 0 && c.Step%d.KeepEvery == 0
 		if c.Score != nil {
 			scored = append(scored, c)
+		} else if c.Found && d.KeepBest > 0 { // a restore has lost its score, which may be the best
+			keep[c.Step] = true
 		}
 	}
 	slices.SortStableFunc(scored, compareScores)

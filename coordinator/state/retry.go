@@ -36,6 +36,18 @@ func (s *State) retryJob(j *logpb.Job, r *Result, at stamp, person string) error
 	return nil
 }
 
+// renewRights replaces the rights in a job's admission. It counts as a change, because a JobChanged
+// or a DataPinned that was made before has the earlier rights.
+func renewRights(j *logpb.Job, rights *logpb.Admission) error {
+	a := j.Demand.Admission
+	if a == nil || rights == nil {
+		return fmt.Errorf("renew rights: %w: want an admission", ErrInvalid)
+	}
+	a.Limited, a.TokenQueue, a.TokenSerial = rights.Limited, rights.TokenQueue, rights.TokenSerial
+	j.Changes++
+	return nil
+}
+
 // checkRoom returns an error if a job that has not ended conflicts with a job that is to be queued
 // with the store of d, or if there are too many jobs. Two jobs in one store would look like one
 // run, and the retention of one would delete the checkpoints of the other. Only jobs that have a

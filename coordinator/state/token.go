@@ -11,8 +11,16 @@ import (
 )
 
 // IsRevoked reports whether the token with a serial was revoked.
-func (v View) IsRevoked(serial string) bool {
-	return slices.ContainsFunc(v.revoked, func(t *logpb.TokenRevoked) bool { return !t.WholeName && t.Serial == serial })
+func (v View) IsRevoked(serial string) bool { return v.Revocation(serial) != nil }
+
+// Revocation returns the entry that has revoked the token with a serial, or nil.
+func (v View) Revocation(serial string) *logpb.TokenRevoked {
+	for _, t := range v.revoked {
+		if !t.WholeName && t.Serial == serial {
+			return t
+		}
+	}
+	return nil
 }
 
 // LockOut returns the entry that refuses all tokens of a name, or nil.

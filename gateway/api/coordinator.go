@@ -22,6 +22,9 @@ type Coordinator struct {
 	Index uint64 `json:"index"` // of the newest log entry that the coordinator has applied
 	ID    string `json:"id,omitempty"`
 	Error string `json:"error,omitempty"` // of a coordinator that is away
+	// KeepEndedSeconds is its --keep-ended. It is missing without the flag, and for earlier
+	// versions.
+	KeepEndedSeconds int64 `json:"keep_ended_s,omitempty"`
 }
 
 // ListCoordinators asks each coordinator, so it also works without a leader. It returns an error
@@ -44,6 +47,7 @@ func ListCoordinators(ctx context.Context, cl *client.Client) ([]Coordinator, er
 		} else {
 			list = append(list, Coordinator{
 				Address: d.Address, State: coordinatorState(d.Cluster), Index: d.Cluster.AppliedIndex, ID: d.Cluster.SelfId,
+				KeepEndedSeconds: d.Cluster.GetKeepEndedMs() / 1000,
 			})
 		}
 	}

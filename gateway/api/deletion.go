@@ -11,6 +11,9 @@ type Deletion struct {
 	Key     string   `json:"key"`
 	Store   Removal  `json:"store"`
 	Archive *Removal `json:"archive,omitempty"` // of its project
+	// Owner and Queue are missing if the coordinators are of an earlier version.
+	Owner string `json:"owner,omitempty"`
+	Queue string `json:"queue,omitempty"`
 }
 
 // Removal says what happens to the files at one place.
@@ -19,16 +22,33 @@ type Removal struct {
 	Removed bool   `json:"removed"`
 	Bytes   int64  `json:"bytes"`            // a place that several jobs name counts for the first
 	Reason  string `json:"reason,omitempty"` // why the files stay
+	// Left has the first of the files that stay although others are removed, and LeftCount counts
+	// all.
+	Left      []LeftFile `json:"left,omitempty"`
+	LeftCount int64      `json:"left_count,omitempty"`
 }
+
+// LeftFile is a file in a store that is not surely the job's.
+type LeftFile struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
+
+// Unnamed returns the number of files that stay and are not in Left.
+func (r Removal) Unnamed() int64 { return r.LeftCount - int64(len(r.Left)) }
 
 // DescribeDeletions converts the plan that coordinators send. The result is not nil.
 func DescribeDeletions(plan []*rpcpb.Deletion) []Deletion {
 	describe := func(r *rpcpb.Removal) Removal {
-		return Removal{r.GetUrl(), r.GetKept() == "", r.GetBytes(), r.GetKept()}
+		o := Removal{URL: r.GetUrl(), Removed: r.GetKept() == "", Bytes: r.GetBytes(), Reason: r.GetKept(), LeftCount: r.GetLeftCount()}
+		for _, f := range r.GetLeft() {
+			o.Left = append(o.Left, LeftFile{f.Name, f.Reason})
+		}
+		return o
 	}
 	list := make([]Deletion, len(plan))
 	for i, d := range plan {
-		list[i] = Deletion{ID: d.Id, Key: d.Key, Store: describe(d.Store)}
+		list[i] = Deletion{ID: d.Id, Key: d.Key, Store: describe(d.Store), Owner: d.Owner, Queue: d.Queue}
 		if d.Archive != nil {
 			list[i].Archive = new(describe(d.Archive))
 		}

@@ -47,6 +47,9 @@ type Job struct {
 	// Archived says that the job ended long ago. Its spec and history may be missing.
 	Archived bool `json:"archived,omitempty"`
 	Deleting bool `json:"deleting,omitempty"` // its files are being removed
+	// Expires is when --keep-ended will delete the job. It is missing if that will not happen.
+	Expires time.Time `json:"expires,omitzero"`
+	Kept    bool      `json:"kept,omitempty"` // a person has exempted the job from that
 }
 
 // Store returns the job's how.store, which is empty without a spec.
@@ -148,7 +151,10 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 			Created: timeOfMillis(g.CreatedMs), Causes: describeCauses(g),
 		})
 	}
-	o.Archived, o.Deleting = j.Archived, j.Deleting
+	o.Archived, o.Deleting, o.Kept = j.Archived, j.Deleting, j.Kept
+	if j.ExpiresMs != 0 {
+		o.Expires = timeOfMillis(j.ExpiresMs)
+	}
 	if m := j.Metric; m != nil {
 		o.Metric = &Metric{m.Name, m.Lowest}
 	}

@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
 )
@@ -31,6 +32,22 @@ type Claim struct {
 	Job string `json:"job"` // id of the owner's newest job in the store
 	// Ancestors are the other holders whose checkpoints the store's jobs have begun with.
 	Ancestors []Holder `json:"ancestors,omitempty"`
+	// Deleted are the jobs that were deleted while another one had the store, at most MaxDeleted.
+	Deleted []Deleted `json:"deleted,omitempty"`
+}
+
+// MaxDeleted keeps a claim well below maxSize.
+const MaxDeleted = 2000
+
+// Deleted says which files of a store are those of a deleted job. Its times are by the store's
+// clock.
+type Deleted struct {
+	Job   string    `json:"job"`
+	From  time.Time `json:"from,omitzero"` // zero: the store was new
+	Until time.Time `json:"until"`
+	Step  int64     `json:"step"` // of its newest checkpoint; -1: unknown
+	// Unlisted says that workers of an earlier version have written files that no list has.
+	Unlisted bool `json:"unlisted,omitempty"`
 }
 
 // Read returns the claim of a store. The error wraps object.ErrNotExist if the store has no

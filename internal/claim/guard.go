@@ -47,6 +47,9 @@ type Verdict struct {
 // ErrRelative refuses a place that depends on a worker's working directory.
 var ErrRelative = errors.New("invalid place")
 
+// ErrUnreadable says that a store has a claim which this process may not read. Another one may.
+var ErrUnreadable = errors.New(FileName + " cannot be read, so the owner of the store is unknown")
+
 // IsRefusal reports whether an error of this package is about the job, and not about a store.
 func IsRefusal(err error) bool { return errors.Is(err, ErrForeign) || errors.Is(err, ErrRelative) }
 
@@ -125,6 +128,9 @@ func (g Guard) CheckServing(ctx context.Context, store place.Place) error {
 		return nil
 	}
 	claims, err := g.findAt(ctx, store)
+	if errors.Is(err, ErrUnreadable) {
+		return fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if len(claims) == 1 && claims[0].Damaged {
 		if known := g.Recall(store, false); len(known) > 0 {
 			claims = known
@@ -157,10 +163,12 @@ func (g Guard) checkReserved(p place.Place, u use, roots []place.Place) error {
 func (g Guard) findClaims(ctx context.Context, p place.Place, below bool) (claims []Found, _ error) {
 	for at := p; !at.IsZero() && at != g.Stores && (at == p || g.Limited || at.Within(g.Stores)); at = at.Parent() {
 		found, err := g.findAt(ctx, at)
-		if err != nil {
+		isFar := at != p && !at.Within(g.Stores) // a file of that name may be another program's
+		// What a coordinator cannot read, a worker checks.
+		if err != nil && (!errors.Is(err, ErrUnreadable) || !isFar && g.Recall == nil && g.Limited) {
 			return nil, err
 		}
-		if at != p && !at.Within(g.Stores) { // a file of that name may be another program's
+		if isFar {
 			found = slices.DeleteFunc(found, func(f Found) bool { return f.Damaged })
 		}
 		claims = append(claims, found...)
@@ -178,7 +186,9 @@ func (g Guard) findAt(ctx context.Context, p place.Place) ([]Found, error) {
 	store, err := g.Open(ctx, p.String())
 	if err == nil {
 		defer store.Close()
-		f.Claim, err = Read(ctx, store)
+		if f.Claim, err = Read(ctx, store); isUnreadable(err) && (g.Recall == nil || g.Recall(p, false) == nil) {
+			return nil, fmt.Errorf("store %s: %w: %w", p, ErrUnreadable, err)
+		}
 	}
 	switch f.Damaged = errors.Is(err, object.ErrCorrupt); {
 	case err == nil, f.Damaged:
@@ -206,9 +216,14 @@ func (g Guard) findBelow(ctx context.Context, p place.Place) (claims []Found, _ 
 	return claims, unlessAbsent(err)
 }
 
-// unlessAbsent returns nil for an error that says that there is nothing to read. Files that a
-// worker may not read cannot leak through it, and S3 denies a missing object to a caller that may
-// not list.
+// isUnreadable reports whether the read of a file was denied, and the file is not just missing. S3
+// denies a missing object to a caller that may not list, and the error then has both kinds.
+func isUnreadable(err error) bool {
+	return errors.Is(err, object.ErrDenied) && !errors.Is(err, object.ErrNotExist)
+}
+
+// unlessAbsent returns nil for an error that says that there is nothing to read. The files of a
+// store that a worker may not open cannot leak through it.
 func unlessAbsent(err error) error {
 	if errors.Is(err, object.ErrUnavailable) {
 		return err

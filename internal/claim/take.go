@@ -3,6 +3,7 @@ package claim
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
 	"github.com/ringleader-dev/ringleader/internal/place"
@@ -26,6 +27,9 @@ func (t Taking) Take(ctx context.Context, store object.Store) error {
 	if errors.Is(err, object.ErrExist) { // another worker came first, maybe for the same job
 		err = t.takeOnce(ctx, store)
 	}
+	if errors.Is(err, object.ErrExist) { // without s3:ListBucket, only the write tells that
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
 	return err
 }
 
@@ -35,6 +39,8 @@ func (t Taking) takeOnce(ctx context.Context, store object.Store) error {
 	exists := err == nil || found.Damaged
 	if exists {
 		err = found.CheckWriting(t.Person)
+	} else if isUnreadable(err) {
+		err = fmt.Errorf("%w: %w", ErrUnreadable, err)
 	} else {
 		err = unlessAbsent(err)
 	}
@@ -46,5 +52,6 @@ func (t Taking) takeOnce(ctx context.Context, store object.Store) error {
 		return err
 	}
 	t.Claim.Ancestors = AddAncestors(t.Claim.Owner, old.Ancestors, t.Claim.Ancestors...)
+	t.Claim.Deleted = old.Deleted
 	return Write(ctx, store, t.Claim, !exists)
 }

@@ -132,6 +132,21 @@ func Retried(person string) Line {
 	return Line{Detail{Kind: KindQueued, Cause: CauseRetried}, "retried" + byPerson(person)}
 }
 
+// Kept says that a person has exempted a job from expiry, or has ended that.
+func Kept(kept bool, person string) Line {
+	if kept {
+		return Line{Detail{Kind: KindChanged}, "exempted from expiry" + byPerson(person)}
+	}
+	return Line{Detail{Kind: KindChanged}, "the exemption from expiry is withdrawn" + byPerson(person)}
+}
+
+// Found says that a restored job goes on from a checkpoint which its backup lacks.
+func Found(step int64) Line {
+	line := Note(fmt.Sprintf("the job goes on from step %d, which it had stored after the backup", step))
+	line.Step = step
+	return line
+}
+
 // Stored says that a gang has stored its state and ended. taker is the job that gets its workers,
 // or empty.
 func Stored(step int64, taker string) Line {

@@ -18,9 +18,11 @@ var permissions = map[string][]Role{
 	rpcpb.CoordinatorService_ControlJob_FullMethodName: {Submitter, Admin},
 	rpcpb.CoordinatorService_RetryJob_FullMethodName:   {Submitter, Admin},
 	rpcpb.CoordinatorService_ChangeJob_FullMethodName:  {Submitter, Admin},
-	rpcpb.StoreService_FindStore_FullMethodName:        {Submitter, Admin},
-	rpcpb.StoreService_ListFiles_FullMethodName:        {Submitter, Admin},
-	rpcpb.StoreService_ReadFile_FullMethodName:         {Submitter, Admin},
+
+	// the files of other people's jobs only if they are curves
+	rpcpb.StoreService_FindStore_FullMethodName: {Viewer, Submitter, Admin},
+	rpcpb.StoreService_ListFiles_FullMethodName: {Viewer, Submitter, Admin},
+	rpcpb.StoreService_ReadFile_FullMethodName:  {Viewer, Submitter, Admin},
 
 	rpcpb.AdmissionService_ChooseCheckpoint_FullMethodName: {Submitter, Admin},
 	rpcpb.AdmissionService_CheckJob_FullMethodName:         {Submitter, Admin},

@@ -17,7 +17,7 @@ import (
 var allowed = map[Role][]string{
 	Coordinator: {"Cluster", "AddCoordinator"},
 	Worker:      {"Attach", "Ring", "FetchState", "ReportDrained"},
-	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage"},
+	Viewer:      {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "GetUsage", "FindStore", "ListFiles", "ReadFile"},
 	Submitter: {"ListJobs", "GetJob", "WatchJob", "Cluster", "ListQueues", "SubmitJob", "ControlJob", "RetryJob", "ChangeJob",
 		"ChooseCheckpoint", "CheckJob", "FindStore", "ListFiles", "ReadFile", "FindProject", "ReadProject", "StoreProject", "PlanDeletion", "DeleteJobs", "GetUsage",
 		"SetSecret", "ListSecrets", "DeleteSecret"},

@@ -7,6 +7,7 @@ package outputs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/object"
+	"github.com/ringleader-dev/ringleader/internal/written"
 )
 
 // Dir is the folder of the outputs in a store, and in a project.
@@ -94,13 +96,68 @@ func Sweep(ctx context.Context, store object.Store) {
 	}
 }
 
-// Trim removes the oldest outputs until the others are within the limits, and returns their names.
-// It keeps those that isNew accepts, since the times of a store may be whole seconds.
+// Origins tells the outputs that jobs have written from the files that people have put beside them.
+type Origins struct {
+	own, others []File
+	// An earlier version, which listed no files, has trained in the store.
+	hasEarlierVersion bool
+}
+
+// ReadOrigins reads the lists of a store. A worker that may not list the store knows of no file,
+// and after damage to a list no file is surely a job's.
+func ReadOrigins[I ~object.Info](ctx context.Context, store object.Lister[I]) (o Origins, _ error) {
+	files, err := List(ctx, store)
+	if errors.Is(err, object.ErrDenied) || len(files) == 0 && err == nil {
+		return o, nil
+	} else if err != nil {
+		return o, err
+	}
+	lists, err := written.Read(ctx, store)
+	if errors.Is(err, object.ErrCorrupt) {
+		return Origins{others: files}, nil
+	} else if err != nil {
+		return o, err
+	}
+	if lists.IsEmpty() { // no worker is writing, but a Go program that keeps outputs by itself
+		return Origins{own: files}, nil
+	}
+	for _, f := range files {
+		if lists.Writers(nameObject(f.Name), f.Size) != nil {
+			o.own = append(o.own, f)
+		} else {
+			o.others = append(o.others, f)
+		}
+	}
+	if o.others == nil {
+		return o, nil
+	}
+	curves, err := store.List(ctx, written.CurvesDir+"/")
+	o.hasEarlierVersion = slices.ContainsFunc(curves, func(info I) bool {
+		f := object.Info(info)
+		return written.IsCurve(f.Name) && lists.Writers(f.Name, f.Size) == nil
+	})
+	return o, err
+}
+
+// MayReplace reports whether an output of this name would replace no file of a person. A run that
+// an earlier version has begun goes on replacing its outputs.
+func (o Origins) MayReplace(name string) bool {
+	return o.hasEarlierVersion || !slices.ContainsFunc(o.others, func(f File) bool { return f.Name == name })
+}
+
+// Trim removes the oldest outputs that jobs have written until the others are within the limits,
+// and returns their names. It keeps those that isNew accepts, since the times of a store may be
+// whole seconds.
 func Trim[I ~object.Info](ctx context.Context, store object.Lister[I], isNew func(name string) bool) (removed []string, _ error) {
 	files, err := List(ctx, store)
+	if err != nil || len(files) <= MaxFiles && TotalSize(files) <= MaxBytes {
+		return nil, err
+	}
+	origins, err := ReadOrigins(ctx, store)
 	if err != nil {
 		return nil, err
 	}
+	files = origins.own
 	count, size := len(files), TotalSize(files)
 	slices.SortStableFunc(files, func(a, b File) int { return a.Modified.Compare(b.Modified) })
 	for _, f := range files {

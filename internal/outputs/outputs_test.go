@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/mem"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/claim"
+	"github.com/ringleader-dev/ringleader/internal/written"
 )
 
 func noError(t *testing.T, err error) {
@@ -48,23 +49,31 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestTrimAndSweep: the oldest files make room, and what a dead writer has left is in no list.
+// TestTrimAndSweep: the job's oldest files make room, a person's file stays, and what a dead writer
+// has left is in no list.
 func TestTrimAndSweep(t *testing.T) {
 	dir := t.TempDir()
 	noError(t, os.Mkdir(filepath.Join(dir, Dir), 0o777))
 	unfinished := atomicfile.TempPrefix + "x"
-	for age, name := range []string{unfinished, "a", "b", "c", "new"} {
+	for age, name := range []string{unfinished, "a", "b", "c", "new", "mine"} {
 		path, at := filepath.Join(dir, Dir, name), time.Now().Add(-time.Duration(age+1)*time.Minute)
 		noError(t, errors.Join(os.WriteFile(path, nil, 0o666), os.Truncate(path, MaxBytes/2), os.Chtimes(path, at, at)))
 	}
 	store, err := file.Open(dir)
 	noError(t, err)
+	list := written.NewWriter("job")
+	for _, name := range []string{"a", "b", "c", "new"} {
+		noError(t, list.Announce(t.Context(), store, nameObject(name), MaxBytes/2))
+	}
+	if origins, err := ReadOrigins(t.Context(), store); err != nil || origins.MayReplace("mine") || !origins.MayReplace("a") || !origins.MayReplace("z") {
+		t.Errorf("origins %v, %v; want that all names but mine may be written", origins, err)
+	}
 	removed, err := Trim(t.Context(), store, func(name string) bool { return name == "new" })
 	if err != nil || !slices.Equal(removed, []string{"c", "b"}) {
 		t.Errorf("removed %q, %v; want c and b", removed, err)
 	}
 	Sweep(t.Context(), store)
-	if left, _ := os.ReadDir(filepath.Join(dir, Dir)); len(left) != 2 {
-		t.Errorf("left %v; want a and new", left)
+	if left, _ := os.ReadDir(filepath.Join(dir, Dir)); len(left) != 3 {
+		t.Errorf("left %v; want a, mine and new", left)
 	}
 }

@@ -26,6 +26,12 @@ const maxEntries = 10 * MaxFiles
 // ArchiveName returns the name under which the project with a digest is stored.
 func ArchiveName(digest string) string { return digest + ".zip" }
 
+// CopyFolder is the folder of a job's store with a copy of its archive.
+const CopyFolder = "project"
+
+// NameCopy returns the name in a job's store of the copy of the archive at a URL.
+func NameCopy(url string) string { return path.Join(CopyFolder, path.Base(url)) }
+
 // Pack returns the project as a zip file.
 func (p *Project) Pack() ([]byte, error) {
 	var packed bytes.Buffer

@@ -52,16 +52,16 @@ func findInterpreter(dir string) (string, error) {
 	return filepath.EvalSymlinks(filepath.Join(dir, venvName, "bin", "python"))
 }
 
-// skipOrphans returns the folder for the packages of a recipe. It passes over finished folders whose
-// Python is gone or is another program now. A running job may still hold these, so they are left
-// to pruneCache.
+// skipOrphans returns the folder for the packages of a recipe. It passes over finished folders
+// whose Python is gone or is another program now. A running job may still hold these, so they are
+// left to pruneCache.
 func skipOrphans(dir string) string {
 	for {
 		if _, err := os.Stat(dir + ".done"); err != nil {
 			return dir
 		}
 		now, err := findInterpreter(dir)
-		was, unknown := os.Readlink(filepath.Join(dir, interpreterName)) // earlier versions made no link
+		was, unknown := os.Readlink(filepath.Join(dir, interpreterName)) // an old one has no link
 		if err == nil && (unknown != nil || was == now) {
 			return dir
 		}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 	"unsafe"
@@ -19,6 +20,9 @@ import (
 // adopts such processes: see PR_SET_CHILD_SUBREAPER(2const). The supervisor kills them all when the
 // command ends, or when the process that has started the command ends. It needs no privileges, and
 // is outside of the command's Landlock domain.
+//
+// Some containers have no subreapers. There the command leads a session, and the supervisor kills
+// the members of that session too. Only a process that leaves it and loses its parent escapes.
 
 // supervisorName is the supervisor's argument 0. Argument 1 is the descriptor of a socket to the
 // parent. The descriptors below it are for the command.
@@ -26,8 +30,9 @@ const supervisorName = "ringleader-supervisor"
 
 // started is the supervisor's answer to an order.
 type started struct {
-	Pid    int
-	Failed *failure
+	Pid          int
+	LeadsSession bool
+	Failed       *failure
 }
 
 // supervise runs a command, and returns how it has ended when none of its processes is left.
@@ -66,6 +71,9 @@ func supervise(socket int) syscall.WaitStatus {
 	}()
 	<-ending
 	killDescendants(empty)
+	if answer.LeadsSession {
+		killSession(answer.Pid)
+	}
 	if len(status) == 0 {
 		return syscall.WaitStatus(syscall.SIGKILL)
 	}
@@ -81,7 +89,7 @@ func (o *order) startChild(socket int) started {
 		attributes.Files = append(attributes.Files, uintptr(fd))
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return started{Failed: newFailure("supervise", o.Path, err)}
+		attributes.Sys.Setpgid, attributes.Sys.Setsid = false, true // a session begins with a group
 	}
 	pid, err := syscall.ForkExec(o.Path, o.Args, attributes)
 	if err != nil {
@@ -90,7 +98,7 @@ func (o *order) startChild(socket int) started {
 	for fd := syscall.Stderr + 1; fd < socket; fd++ {
 		_ = syscall.Close(fd) // so that the other end notices when the command closes it
 	}
-	return started{Pid: pid}
+	return started{Pid: pid, LeadsSession: attributes.Sys.Setsid}
 }
 
 func newFailure(op, path string, err error) *failure {
@@ -129,6 +137,20 @@ func killDescendants(empty <-chan struct{}) {
 		case <-time.After(pause):
 		}
 		for _, p := range self.listDescendants() {
+			p.signal(syscall.SIGKILL)
+		}
+	}
+}
+
+// killSession kills the processes of a session. Linux gives its number to no new process while it
+// has a member.
+func killSession(id int) {
+	for limit := time.Now().Add(killLimit); time.Now().Before(limit); time.Sleep(time.Millisecond) {
+		members := slices.DeleteFunc(listProcesses(), func(p process) bool { return p.session != id || p.isZombie })
+		if len(members) == 0 {
+			return
+		}
+		for _, p := range members {
 			p.signal(syscall.SIGKILL)
 		}
 	}

@@ -107,8 +107,9 @@ func (t *Tree) SignalGroup(leader int, s syscall.Signal) {
 
 // process has fields of /proc/PID/stat: see proc_pid_stat(5).
 type process struct {
-	pid, parent, group int
-	began              string // tells it from a later process with its number; empty: gone
+	pid, parent, group, session int
+	isZombie                    bool
+	began                       string // tells it from a later process with its number; empty: gone
 }
 
 func readProcess(pid int) process {
@@ -121,7 +122,18 @@ func readProcess(pid int) process {
 	}
 	parent, _ := strconv.Atoi(fields[1])
 	group, _ := strconv.Atoi(fields[2])
-	return process{pid, parent, group, fields[19]}
+	session, _ := strconv.Atoi(fields[3])
+	return process{pid, parent, group, session, fields[0] == "Z", fields[19]}
+}
+
+func listProcesses() (all []process) {
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		if pid, err := strconv.Atoi(entry.Name()); err == nil {
+			all = append(all, readProcess(pid))
+		}
+	}
+	return all
 }
 
 func (p process) exists() bool { return p.began != "" && readProcess(p.pid).began == p.began }
@@ -129,16 +141,12 @@ func (p process) exists() bool { return p.began != "" && readProcess(p.pid).bega
 // listDescendants returns the children of a process and the members of its group, their children,
 // and so on.
 func (p process) listDescendants() []process {
-	entries, _ := os.ReadDir("/proc")
 	children := map[int][]process{}
-	for _, entry := range entries {
-		if pid, err := strconv.Atoi(entry.Name()); err == nil {
-			child := readProcess(pid)
-			if child.group == p.pid && pid != p.pid {
-				child.parent = p.pid
-			}
-			children[child.parent] = append(children[child.parent], child)
+	for _, child := range listProcesses() {
+		if child.group == p.pid && child.pid != p.pid {
+			child.parent = p.pid
 		}
+		children[child.parent] = append(children[child.parent], child)
 	}
 	if !p.exists() {
 		return nil

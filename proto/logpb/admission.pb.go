@@ -26,12 +26,13 @@ const (
 // Admission is what the leader knew of a job's submitter and places. Workers check the job by it.
 type Admission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limited       bool                   `protobuf:"varint,1,opt,name=limited,proto3" json:"limited,omitempty"`                        // the submitter may not use the stores of other people
-	TokenQueue    string                 `protobuf:"bytes,2,opt,name=token_queue,json=tokenQueue,proto3" json:"token_queue,omitempty"` // of the submitter's token
-	Guest         bool                   `protobuf:"varint,3,opt,name=guest,proto3" json:"guest,omitempty"`                            // the store is another person's, and the job does not claim it
-	Ancestors     []*Holder              `protobuf:"bytes,4,rep,name=ancestors,proto3" json:"ancestors,omitempty"`                     // other people whose checkpoints the job begins with
-	Sources       []*Source              `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`                         // of resume_url and what.start.from, once their checkpoints are known
-	Round         uint64                 `protobuf:"varint,6,opt,name=round,proto3" json:"round,omitempty"`                            // orders the jobs of one queue and priority, before their age
+	Limited       bool                   `protobuf:"varint,1,opt,name=limited,proto3" json:"limited,omitempty"`                           // the submitter may not use the stores of other people
+	TokenQueue    string                 `protobuf:"bytes,2,opt,name=token_queue,json=tokenQueue,proto3" json:"token_queue,omitempty"`    // of the submitter's token
+	Guest         bool                   `protobuf:"varint,3,opt,name=guest,proto3" json:"guest,omitempty"`                               // the store is another person's, and the job does not claim it
+	Ancestors     []*Holder              `protobuf:"bytes,4,rep,name=ancestors,proto3" json:"ancestors,omitempty"`                        // other people whose checkpoints the job begins with
+	Sources       []*Source              `protobuf:"bytes,5,rep,name=sources,proto3" json:"sources,omitempty"`                            // of resume_url and what.start.from, once their checkpoints are known
+	Round         uint64                 `protobuf:"varint,6,opt,name=round,proto3" json:"round,omitempty"`                               // orders the jobs of one queue and priority, before their age
+	TokenSerial   string                 `protobuf:"bytes,7,opt,name=token_serial,json=tokenSerial,proto3" json:"token_serial,omitempty"` // of the submitter's token; earlier versions record none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -106,6 +107,13 @@ func (x *Admission) GetRound() uint64 {
 		return x.Round
 	}
 	return 0
+}
+
+func (x *Admission) GetTokenSerial() string {
+	if x != nil {
+		return x.TokenSerial
+	}
+	return ""
 }
 
 // Holder is a person, and the queue in which that person's job ran.
@@ -214,11 +222,65 @@ func (x *Source) GetCheckpoint() string {
 	return ""
 }
 
+// RightsRenewed gives a job the rights of the token with which its owner queues it again.
+// Coordinators propose it only when all of them know it.
+type RightsRenewed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Admission     *Admission             `protobuf:"bytes,2,opt,name=admission,proto3" json:"admission,omitempty"` // only limited, token_queue and token_serial count
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RightsRenewed) Reset() {
+	*x = RightsRenewed{}
+	mi := &file_logpb_admission_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RightsRenewed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RightsRenewed) ProtoMessage() {}
+
+func (x *RightsRenewed) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_admission_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RightsRenewed.ProtoReflect.Descriptor instead.
+func (*RightsRenewed) Descriptor() ([]byte, []int) {
+	return file_logpb_admission_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RightsRenewed) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *RightsRenewed) GetAdmission() *Admission {
+	if x != nil {
+		return x.Admission
+	}
+	return nil
+}
+
 var File_logpb_admission_proto protoreflect.FileDescriptor
 
 const file_logpb_admission_proto_rawDesc = "" +
 	"\n" +
-	"\x15logpb/admission.proto\x12\x11ringleader.log.v1\"\xe0\x01\n" +
+	"\x15logpb/admission.proto\x12\x11ringleader.log.v1\"\x83\x02\n" +
 	"\tAdmission\x12\x18\n" +
 	"\alimited\x18\x01 \x01(\bR\alimited\x12\x1f\n" +
 	"\vtoken_queue\x18\x02 \x01(\tR\n" +
@@ -226,7 +288,8 @@ const file_logpb_admission_proto_rawDesc = "" +
 	"\x05guest\x18\x03 \x01(\bR\x05guest\x127\n" +
 	"\tancestors\x18\x04 \x03(\v2\x19.ringleader.log.v1.HolderR\tancestors\x123\n" +
 	"\asources\x18\x05 \x03(\v2\x19.ringleader.log.v1.SourceR\asources\x12\x14\n" +
-	"\x05round\x18\x06 \x01(\x04R\x05round\"4\n" +
+	"\x05round\x18\x06 \x01(\x04R\x05round\x12!\n" +
+	"\ftoken_serial\x18\a \x01(\tR\vtokenSerial\"4\n" +
 	"\x06Holder\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\":\n" +
@@ -234,7 +297,10 @@ const file_logpb_admission_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x02 \x01(\tR\n" +
-	"checkpointB2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
+	"checkpoint\"b\n" +
+	"\rRightsRenewed\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12:\n" +
+	"\tadmission\x18\x02 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmissionB2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
 
 var (
 	file_logpb_admission_proto_rawDescOnce sync.Once
@@ -248,20 +314,22 @@ func file_logpb_admission_proto_rawDescGZIP() []byte {
 	return file_logpb_admission_proto_rawDescData
 }
 
-var file_logpb_admission_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_logpb_admission_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_logpb_admission_proto_goTypes = []any{
-	(*Admission)(nil), // 0: ringleader.log.v1.Admission
-	(*Holder)(nil),    // 1: ringleader.log.v1.Holder
-	(*Source)(nil),    // 2: ringleader.log.v1.Source
+	(*Admission)(nil),     // 0: ringleader.log.v1.Admission
+	(*Holder)(nil),        // 1: ringleader.log.v1.Holder
+	(*Source)(nil),        // 2: ringleader.log.v1.Source
+	(*RightsRenewed)(nil), // 3: ringleader.log.v1.RightsRenewed
 }
 var file_logpb_admission_proto_depIdxs = []int32{
 	1, // 0: ringleader.log.v1.Admission.ancestors:type_name -> ringleader.log.v1.Holder
 	2, // 1: ringleader.log.v1.Admission.sources:type_name -> ringleader.log.v1.Source
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	0, // 2: ringleader.log.v1.RightsRenewed.admission:type_name -> ringleader.log.v1.Admission
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_logpb_admission_proto_init() }
@@ -275,7 +343,7 @@ func file_logpb_admission_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_admission_proto_rawDesc), len(file_logpb_admission_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

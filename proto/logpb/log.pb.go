@@ -96,6 +96,8 @@ const (
 	JobAction_JOB_ACTION_PAUSE       JobAction = 1
 	JobAction_JOB_ACTION_RESUME      JobAction = 2
 	JobAction_JOB_ACTION_CANCEL      JobAction = 3
+	JobAction_JOB_ACTION_KEEP        JobAction = 4 // the job does not expire
+	JobAction_JOB_ACTION_UNKEEP      JobAction = 5 // it expires as other jobs do
 )
 
 // Enum value maps for JobAction.
@@ -105,12 +107,16 @@ var (
 		1: "JOB_ACTION_PAUSE",
 		2: "JOB_ACTION_RESUME",
 		3: "JOB_ACTION_CANCEL",
+		4: "JOB_ACTION_KEEP",
+		5: "JOB_ACTION_UNKEEP",
 	}
 	JobAction_value = map[string]int32{
 		"JOB_ACTION_UNSPECIFIED": 0,
 		"JOB_ACTION_PAUSE":       1,
 		"JOB_ACTION_RESUME":      2,
 		"JOB_ACTION_CANCEL":      3,
+		"JOB_ACTION_KEEP":        4,
+		"JOB_ACTION_UNKEEP":      5,
 	}
 )
 
@@ -174,6 +180,8 @@ type Command struct {
 	//	*Command_DeletionBegan
 	//	*Command_DeletionEnded
 	//	*Command_SecretChanged
+	//	*Command_RightsRenewed
+	//	*Command_CheckpointsFound
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -455,6 +463,24 @@ func (x *Command) GetSecretChanged() *SecretChanged {
 	return nil
 }
 
+func (x *Command) GetRightsRenewed() *RightsRenewed {
+	if x != nil {
+		if x, ok := x.Command.(*Command_RightsRenewed); ok {
+			return x.RightsRenewed
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCheckpointsFound() *CheckpointsFound {
+	if x != nil {
+		if x, ok := x.Command.(*Command_CheckpointsFound); ok {
+			return x.CheckpointsFound
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -559,6 +585,14 @@ type Command_SecretChanged struct {
 	SecretChanged *SecretChanged `protobuf:"bytes,50,opt,name=secret_changed,json=secretChanged,proto3,oneof"`
 }
 
+type Command_RightsRenewed struct {
+	RightsRenewed *RightsRenewed `protobuf:"bytes,60,opt,name=rights_renewed,json=rightsRenewed,proto3,oneof"`
+}
+
+type Command_CheckpointsFound struct {
+	CheckpointsFound *CheckpointsFound `protobuf:"bytes,61,opt,name=checkpoints_found,json=checkpointsFound,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -608,6 +642,10 @@ func (*Command_DeletionBegan) isCommand_Command() {}
 func (*Command_DeletionEnded) isCommand_Command() {}
 
 func (*Command_SecretChanged) isCommand_Command() {}
+
+func (*Command_RightsRenewed) isCommand_Command() {}
+
+func (*Command_CheckpointsFound) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -1113,7 +1151,7 @@ func (x *DataPinned) GetChanges() int32 {
 	return 0
 }
 
-// JobControlled records that a user pauses, resumes or cancels a job.
+// JobControlled records that a user pauses, resumes, cancels or keeps a job.
 type JobControlled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -1329,6 +1367,67 @@ func (x *JobRetried) GetPerson() string {
 	return ""
 }
 
+// CheckpointsFound gives a restored job the checkpoints that a worker has found in its store.
+type CheckpointsFound struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Checkpoints   []*Checkpoint          `protobuf:"bytes,3,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointsFound) Reset() {
+	*x = CheckpointsFound{}
+	mi := &file_logpb_log_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointsFound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointsFound) ProtoMessage() {}
+
+func (x *CheckpointsFound) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointsFound.ProtoReflect.Descriptor instead.
+func (*CheckpointsFound) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CheckpointsFound) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *CheckpointsFound) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *CheckpointsFound) GetCheckpoints() []*Checkpoint {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
 // WorkerRegistered introduces a worker, or a new process or address of a worker.
 type WorkerRegistered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1339,7 +1438,7 @@ type WorkerRegistered struct {
 
 func (x *WorkerRegistered) Reset() {
 	*x = WorkerRegistered{}
-	mi := &file_logpb_log_proto_msgTypes[7]
+	mi := &file_logpb_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1450,7 @@ func (x *WorkerRegistered) String() string {
 func (*WorkerRegistered) ProtoMessage() {}
 
 func (x *WorkerRegistered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[7]
+	mi := &file_logpb_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1463,7 @@ func (x *WorkerRegistered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRegistered.ProtoReflect.Descriptor instead.
 func (*WorkerRegistered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{7}
+	return file_logpb_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WorkerRegistered) GetWorker() *Worker {
@@ -1384,7 +1483,7 @@ type WorkerGone struct {
 
 func (x *WorkerGone) Reset() {
 	*x = WorkerGone{}
-	mi := &file_logpb_log_proto_msgTypes[8]
+	mi := &file_logpb_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1495,7 @@ func (x *WorkerGone) String() string {
 func (*WorkerGone) ProtoMessage() {}
 
 func (x *WorkerGone) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[8]
+	mi := &file_logpb_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1508,7 @@ func (x *WorkerGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerGone.ProtoReflect.Descriptor instead.
 func (*WorkerGone) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{8}
+	return file_logpb_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WorkerGone) GetWorkerId() string {
@@ -1430,7 +1529,7 @@ type GenerationCreated struct {
 
 func (x *GenerationCreated) Reset() {
 	*x = GenerationCreated{}
-	mi := &file_logpb_log_proto_msgTypes[9]
+	mi := &file_logpb_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1541,7 @@ func (x *GenerationCreated) String() string {
 func (*GenerationCreated) ProtoMessage() {}
 
 func (x *GenerationCreated) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[9]
+	mi := &file_logpb_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1554,7 @@ func (x *GenerationCreated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationCreated.ProtoReflect.Descriptor instead.
 func (*GenerationCreated) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{9}
+	return file_logpb_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GenerationCreated) GetJobId() string {
@@ -1489,7 +1588,7 @@ type CheckpointCommitted struct {
 
 func (x *CheckpointCommitted) Reset() {
 	*x = CheckpointCommitted{}
-	mi := &file_logpb_log_proto_msgTypes[10]
+	mi := &file_logpb_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1600,7 @@ func (x *CheckpointCommitted) String() string {
 func (*CheckpointCommitted) ProtoMessage() {}
 
 func (x *CheckpointCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[10]
+	mi := &file_logpb_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1613,7 @@ func (x *CheckpointCommitted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointCommitted.ProtoReflect.Descriptor instead.
 func (*CheckpointCommitted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{10}
+	return file_logpb_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckpointCommitted) GetJobId() string {
@@ -1565,7 +1664,7 @@ type CheckpointRefused struct {
 
 func (x *CheckpointRefused) Reset() {
 	*x = CheckpointRefused{}
-	mi := &file_logpb_log_proto_msgTypes[11]
+	mi := &file_logpb_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1676,7 @@ func (x *CheckpointRefused) String() string {
 func (*CheckpointRefused) ProtoMessage() {}
 
 func (x *CheckpointRefused) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[11]
+	mi := &file_logpb_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1689,7 @@ func (x *CheckpointRefused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRefused.ProtoReflect.Descriptor instead.
 func (*CheckpointRefused) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{11}
+	return file_logpb_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckpointRefused) GetJobId() string {
@@ -1632,7 +1731,7 @@ type ProgressMarked struct {
 
 func (x *ProgressMarked) Reset() {
 	*x = ProgressMarked{}
-	mi := &file_logpb_log_proto_msgTypes[12]
+	mi := &file_logpb_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1743,7 @@ func (x *ProgressMarked) String() string {
 func (*ProgressMarked) ProtoMessage() {}
 
 func (x *ProgressMarked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[12]
+	mi := &file_logpb_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1756,7 @@ func (x *ProgressMarked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressMarked.ProtoReflect.Descriptor instead.
 func (*ProgressMarked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{12}
+	return file_logpb_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProgressMarked) GetJobId() string {
@@ -1685,7 +1784,7 @@ type JobFinishing struct {
 
 func (x *JobFinishing) Reset() {
 	*x = JobFinishing{}
-	mi := &file_logpb_log_proto_msgTypes[13]
+	mi := &file_logpb_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1796,7 @@ func (x *JobFinishing) String() string {
 func (*JobFinishing) ProtoMessage() {}
 
 func (x *JobFinishing) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[13]
+	mi := &file_logpb_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1809,7 @@ func (x *JobFinishing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinishing.ProtoReflect.Descriptor instead.
 func (*JobFinishing) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{13}
+	return file_logpb_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobFinishing) GetJobId() string {
@@ -1741,7 +1840,7 @@ type JobFinished struct {
 
 func (x *JobFinished) Reset() {
 	*x = JobFinished{}
-	mi := &file_logpb_log_proto_msgTypes[14]
+	mi := &file_logpb_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1852,7 @@ func (x *JobFinished) String() string {
 func (*JobFinished) ProtoMessage() {}
 
 func (x *JobFinished) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[14]
+	mi := &file_logpb_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1865,7 @@ func (x *JobFinished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinished.ProtoReflect.Descriptor instead.
 func (*JobFinished) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{14}
+	return file_logpb_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobFinished) GetJobId() string {
@@ -1810,7 +1909,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_logpb_log_proto_msgTypes[15]
+	mi := &file_logpb_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1921,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[15]
+	mi := &file_logpb_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1934,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{15}
+	return file_logpb_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -1878,7 +1977,7 @@ type JobNoted struct {
 
 func (x *JobNoted) Reset() {
 	*x = JobNoted{}
-	mi := &file_logpb_log_proto_msgTypes[16]
+	mi := &file_logpb_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +1989,7 @@ func (x *JobNoted) String() string {
 func (*JobNoted) ProtoMessage() {}
 
 func (x *JobNoted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[16]
+	mi := &file_logpb_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2002,7 @@ func (x *JobNoted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNoted.ProtoReflect.Descriptor instead.
 func (*JobNoted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{16}
+	return file_logpb_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JobNoted) GetJobId() string {
@@ -1942,7 +2041,7 @@ type JobEvaluated struct {
 
 func (x *JobEvaluated) Reset() {
 	*x = JobEvaluated{}
-	mi := &file_logpb_log_proto_msgTypes[17]
+	mi := &file_logpb_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2053,7 @@ func (x *JobEvaluated) String() string {
 func (*JobEvaluated) ProtoMessage() {}
 
 func (x *JobEvaluated) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[17]
+	mi := &file_logpb_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2066,7 @@ func (x *JobEvaluated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvaluated.ProtoReflect.Descriptor instead.
 func (*JobEvaluated) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{17}
+	return file_logpb_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JobEvaluated) GetJobId() string {
@@ -2024,7 +2123,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_logpb_log_proto_msgTypes[18]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2135,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[18]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2148,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{18}
+	return file_logpb_log_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Metric) GetName() string {
@@ -2083,7 +2182,7 @@ type UpkeepBegan struct {
 
 func (x *UpkeepBegan) Reset() {
 	*x = UpkeepBegan{}
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2194,7 @@ func (x *UpkeepBegan) String() string {
 func (*UpkeepBegan) ProtoMessage() {}
 
 func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2207,7 @@ func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpkeepBegan.ProtoReflect.Descriptor instead.
 func (*UpkeepBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{19}
+	return file_logpb_log_proto_rawDescGZIP(), []int{20}
 }
 
 // UsageCounted adds the time of all gangs until now to the usage.
@@ -2120,7 +2219,7 @@ type UsageCounted struct {
 
 func (x *UsageCounted) Reset() {
 	*x = UsageCounted{}
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2231,7 @@ func (x *UsageCounted) String() string {
 func (*UsageCounted) ProtoMessage() {}
 
 func (x *UsageCounted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2244,7 @@ func (x *UsageCounted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageCounted.ProtoReflect.Descriptor instead.
 func (*UsageCounted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{20}
+	return file_logpb_log_proto_rawDescGZIP(), []int{21}
 }
 
 // JobsArchived archives ended jobs, whose records the leader has stored.
@@ -2158,7 +2257,7 @@ type JobsArchived struct {
 
 func (x *JobsArchived) Reset() {
 	*x = JobsArchived{}
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2269,7 @@ func (x *JobsArchived) String() string {
 func (*JobsArchived) ProtoMessage() {}
 
 func (x *JobsArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2282,7 @@ func (x *JobsArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsArchived.ProtoReflect.Descriptor instead.
 func (*JobsArchived) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+	return file_logpb_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobsArchived) GetEndedMs() map[string]int64 {
@@ -2199,13 +2298,14 @@ type DeletionBegan struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobIds        []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
 	Forgotten     []*Job                 `protobuf:"bytes,2,rep,name=forgotten,proto3" json:"forgotten,omitempty"` // archived form of the jobs that only a stored record has
+	Expired       bool                   `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`    // no person has asked, so a job that is kept is left out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeletionBegan) Reset() {
 	*x = DeletionBegan{}
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2317,7 @@ func (x *DeletionBegan) String() string {
 func (*DeletionBegan) ProtoMessage() {}
 
 func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2330,7 @@ func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionBegan.ProtoReflect.Descriptor instead.
 func (*DeletionBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+	return file_logpb_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeletionBegan) GetJobIds() []string {
@@ -2247,6 +2347,13 @@ func (x *DeletionBegan) GetForgotten() []*Job {
 	return nil
 }
 
+func (x *DeletionBegan) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 // DeletionEnded removes marked jobs from the state, after the leader has removed their files.
 type DeletionEnded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2257,7 +2364,7 @@ type DeletionEnded struct {
 
 func (x *DeletionEnded) Reset() {
 	*x = DeletionEnded{}
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2376,7 @@ func (x *DeletionEnded) String() string {
 func (*DeletionEnded) ProtoMessage() {}
 
 func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2389,7 @@ func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionEnded.ProtoReflect.Descriptor instead.
 func (*DeletionEnded) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+	return file_logpb_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeletionEnded) GetJobIds() []string {
@@ -2306,7 +2413,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2425,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2438,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+	return file_logpb_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Usage) GetDay() string {
@@ -2383,7 +2490,7 @@ type StatesDiffered struct {
 
 func (x *StatesDiffered) Reset() {
 	*x = StatesDiffered{}
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2502,7 @@ func (x *StatesDiffered) String() string {
 func (*StatesDiffered) ProtoMessage() {}
 
 func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2515,7 @@ func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatesDiffered.ProtoReflect.Descriptor instead.
 func (*StatesDiffered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+	return file_logpb_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StatesDiffered) GetJobId() string {
@@ -2454,7 +2561,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2573,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2586,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+	return file_logpb_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TokenRevoked) GetSerial() string {
@@ -2541,7 +2648,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2660,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2673,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+	return file_logpb_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Snapshot) GetIndex() uint64 {
@@ -2664,18 +2771,20 @@ type Job struct {
 	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
 	// the fields that may change.
 	ChangedSpec   []byte   `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
-	Changes       int32    `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged
+	Changes       int32    `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged and RightsRenewed
 	WishReason    string   `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
 	Metric        *Metric  `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
 	Outcome       *Outcome `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
 	Deleting      bool     `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
+	Kept          bool     `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                              // the job does not expire
+	Restored      bool     `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                      // the record is from a backup, and the store may have later checkpoints
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2796,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2809,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{28}
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Job) GetId() string {
@@ -2913,6 +3022,20 @@ func (x *Job) GetDeleting() bool {
 	return false
 }
 
+func (x *Job) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
+func (x *Job) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2925,7 +3048,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3060,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3073,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Outcome) GetNewest() *Checkpoint {
@@ -2985,7 +3108,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3120,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3133,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -3044,7 +3167,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3179,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3192,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
+	return file_logpb_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Worker) GetId() string {
@@ -3159,7 +3282,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3294,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3307,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{32}
+	return file_logpb_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -3326,7 +3449,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3461,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3474,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{33}
+	return file_logpb_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3394,13 +3517,14 @@ type Checkpoint struct {
 	CommittedMs    int64                  `protobuf:"varint,7,opt,name=committed_ms,json=committedMs,proto3" json:"committed_ms,omitempty"`
 	Refused        string                 `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"` // why the checkpoint does not load, or empty
 	Score          *float64               `protobuf:"fixed64,9,opt,name=score,proto3,oneof" json:"score,omitempty"`
+	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"` // see CheckpointsFound: it may have had a score
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3536,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3549,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{34}
+	return file_logpb_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Checkpoint) GetStep() int64 {
@@ -3491,6 +3615,13 @@ func (x *Checkpoint) GetScore() float64 {
 	return 0
 }
 
+func (x *Checkpoint) GetFound() bool {
+	if x != nil {
+		return x.Found
+	}
+	return false
+}
+
 // Dispute records that members held different states of a step, without a majority.
 type Dispute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3505,7 +3636,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3517,7 +3648,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3530,7 +3661,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{35}
+	return file_logpb_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Dispute) GetGeneration() uint64 {
@@ -3579,7 +3710,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3722,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3735,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{36}
+	return file_logpb_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Score) GetStep() int64 {
@@ -3632,7 +3763,7 @@ type Retired struct {
 
 func (x *Retired) Reset() {
 	*x = Retired{}
-	mi := &file_logpb_log_proto_msgTypes[37]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3775,7 @@ func (x *Retired) String() string {
 func (*Retired) ProtoMessage() {}
 
 func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[37]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3788,7 @@ func (x *Retired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retired.ProtoReflect.Descriptor instead.
 func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{37}
+	return file_logpb_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Retired) GetDirectory() string {
@@ -3691,7 +3822,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3834,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3847,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{38}
+	return file_logpb_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Mark) GetGeneration() uint64 {
@@ -3788,7 +3919,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3931,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3944,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{39}
+	return file_logpb_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -3860,7 +3991,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +4003,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4016,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{40}
+	return file_logpb_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Detail) GetKind() string {
@@ -3941,7 +4072,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/secret.proto\"\xef\x0e\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/secret.proto\"\x8e\x10\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3975,7 +4106,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\rjobs_archived\x18* \x01(\v2\x1f.ringleader.log.v1.JobsArchivedH\x00R\fjobsArchived\x12I\n" +
 	"\x0edeletion_began\x18+ \x01(\v2 .ringleader.log.v1.DeletionBeganH\x00R\rdeletionBegan\x12I\n" +
 	"\x0edeletion_ended\x18, \x01(\v2 .ringleader.log.v1.DeletionEndedH\x00R\rdeletionEnded\x12I\n" +
-	"\x0esecret_changed\x182 \x01(\v2 .ringleader.log.v1.SecretChangedH\x00R\rsecretChangedB\t\n" +
+	"\x0esecret_changed\x182 \x01(\v2 .ringleader.log.v1.SecretChangedH\x00R\rsecretChanged\x12I\n" +
+	"\x0erights_renewed\x18< \x01(\v2 .ringleader.log.v1.RightsRenewedH\x00R\rrightsRenewed\x12R\n" +
+	"\x11checkpoints_found\x18= \x01(\v2#.ringleader.log.v1.CheckpointsFoundH\x00R\x10checkpointsFoundB\t\n" +
 	"\acommand\"\x94\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -4062,7 +4195,13 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
 	"JobRetried\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
-	"\x06person\x18\x02 \x01(\tR\x06person\"E\n" +
+	"\x06person\x18\x02 \x01(\tR\x06person\"\x8a\x01\n" +
+	"\x10CheckpointsFound\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12?\n" +
+	"\vcheckpoints\x18\x03 \x03(\v2\x1d.ringleader.log.v1.CheckpointR\vcheckpoints\"E\n" +
 	"\x10WorkerRegistered\x121\n" +
 	"\x06worker\x18\x01 \x01(\v2\x19.ringleader.log.v1.WorkerR\x06worker\")\n" +
 	"\n" +
@@ -4131,10 +4270,11 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\bended_ms\x18\x01 \x03(\v2,.ringleader.log.v1.JobsArchived.EndedMsEntryR\aendedMs\x1a:\n" +
 	"\fEndedMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"^\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"x\n" +
 	"\rDeletionBegan\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x124\n" +
-	"\tforgotten\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\tforgotten\"(\n" +
+	"\tforgotten\x18\x02 \x03(\v2\x16.ringleader.log.v1.JobR\tforgotten\x12\x18\n" +
+	"\aexpired\x18\x03 \x01(\bR\aexpired\"(\n" +
 	"\rDeletionEnded\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"|\n" +
 	"\x05Usage\x12\x10\n" +
@@ -4167,7 +4307,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05usage\x18\x14 \x03(\v2\x18.ringleader.log.v1.UsageR\x05usage\x12\x1d\n" +
 	"\n" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
-	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xc3\t\n" +
+	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xf3\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4203,7 +4343,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"wishReason\x121\n" +
 	"\x06metric\x18( \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\x124\n" +
 	"\aoutcome\x18) \x01(\v2\x1a.ringleader.log.v1.OutcomeR\aoutcome\x12\x1a\n" +
-	"\bdeleting\x18* \x01(\bR\bdeleting\"\x8d\x01\n" +
+	"\bdeleting\x18* \x01(\bR\bdeleting\x12\x12\n" +
+	"\x04kept\x18+ \x01(\bR\x04kept\x12\x1a\n" +
+	"\brestored\x18, \x01(\bR\brestored\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -4257,7 +4399,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xa2\x02\n" +
+	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xb8\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
@@ -4270,7 +4412,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05final\x18\x06 \x01(\bR\x05final\x12!\n" +
 	"\fcommitted_ms\x18\a \x01(\x03R\vcommittedMs\x12\x18\n" +
 	"\arefused\x18\b \x01(\tR\arefused\x12\x19\n" +
-	"\x05score\x18\t \x01(\x01H\x00R\x05score\x88\x01\x01B\b\n" +
+	"\x05score\x18\t \x01(\x01H\x00R\x05score\x88\x01\x01\x12\x14\n" +
+	"\x05found\x18\n" +
+	" \x01(\bR\x05foundB\b\n" +
 	"\x06_score\"\x92\x01\n" +
 	"\aDispute\x12\x1e\n" +
 	"\n" +
@@ -4321,12 +4465,14 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x13JOB_STATE_FINISHING\x10\x04\x12\x17\n" +
 	"\x13JOB_STATE_SUCCEEDED\x10\x05\x12\x14\n" +
 	"\x10JOB_STATE_FAILED\x10\x06\x12\x17\n" +
-	"\x13JOB_STATE_CANCELLED\x10\a*k\n" +
+	"\x13JOB_STATE_CANCELLED\x10\a*\x97\x01\n" +
 	"\tJobAction\x12\x1a\n" +
 	"\x16JOB_ACTION_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_ACTION_PAUSE\x10\x01\x12\x15\n" +
 	"\x11JOB_ACTION_RESUME\x10\x02\x12\x15\n" +
-	"\x11JOB_ACTION_CANCEL\x10\x03B2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
+	"\x11JOB_ACTION_CANCEL\x10\x03\x12\x13\n" +
+	"\x0fJOB_ACTION_KEEP\x10\x04\x12\x15\n" +
+	"\x11JOB_ACTION_UNKEEP\x10\x05B2Z0github.com/ringleader-dev/ringleader/proto/logpbb\x06proto3"
 
 var (
 	file_logpb_log_proto_rawDescOnce sync.Once
@@ -4341,7 +4487,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -4352,126 +4498,131 @@ var file_logpb_log_proto_goTypes = []any{
 	(*JobControlled)(nil),       // 6: ringleader.log.v1.JobControlled
 	(*JobChanged)(nil),          // 7: ringleader.log.v1.JobChanged
 	(*JobRetried)(nil),          // 8: ringleader.log.v1.JobRetried
-	(*WorkerRegistered)(nil),    // 9: ringleader.log.v1.WorkerRegistered
-	(*WorkerGone)(nil),          // 10: ringleader.log.v1.WorkerGone
-	(*GenerationCreated)(nil),   // 11: ringleader.log.v1.GenerationCreated
-	(*CheckpointCommitted)(nil), // 12: ringleader.log.v1.CheckpointCommitted
-	(*CheckpointRefused)(nil),   // 13: ringleader.log.v1.CheckpointRefused
-	(*ProgressMarked)(nil),      // 14: ringleader.log.v1.ProgressMarked
-	(*JobFinishing)(nil),        // 15: ringleader.log.v1.JobFinishing
-	(*JobFinished)(nil),         // 16: ringleader.log.v1.JobFinished
-	(*JobFailed)(nil),           // 17: ringleader.log.v1.JobFailed
-	(*JobNoted)(nil),            // 18: ringleader.log.v1.JobNoted
-	(*JobEvaluated)(nil),        // 19: ringleader.log.v1.JobEvaluated
-	(*Metric)(nil),              // 20: ringleader.log.v1.Metric
-	(*UpkeepBegan)(nil),         // 21: ringleader.log.v1.UpkeepBegan
-	(*UsageCounted)(nil),        // 22: ringleader.log.v1.UsageCounted
-	(*JobsArchived)(nil),        // 23: ringleader.log.v1.JobsArchived
-	(*DeletionBegan)(nil),       // 24: ringleader.log.v1.DeletionBegan
-	(*DeletionEnded)(nil),       // 25: ringleader.log.v1.DeletionEnded
-	(*Usage)(nil),               // 26: ringleader.log.v1.Usage
-	(*StatesDiffered)(nil),      // 27: ringleader.log.v1.StatesDiffered
-	(*TokenRevoked)(nil),        // 28: ringleader.log.v1.TokenRevoked
-	(*Snapshot)(nil),            // 29: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 30: ringleader.log.v1.Job
-	(*Outcome)(nil),             // 31: ringleader.log.v1.Outcome
-	(*Request)(nil),             // 32: ringleader.log.v1.Request
-	(*Worker)(nil),              // 33: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 34: ringleader.log.v1.Generation
-	(*Member)(nil),              // 35: ringleader.log.v1.Member
-	(*Checkpoint)(nil),          // 36: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),             // 37: ringleader.log.v1.Dispute
-	(*Score)(nil),               // 38: ringleader.log.v1.Score
-	(*Retired)(nil),             // 39: ringleader.log.v1.Retired
-	(*Mark)(nil),                // 40: ringleader.log.v1.Mark
-	(*Event)(nil),               // 41: ringleader.log.v1.Event
-	(*Detail)(nil),              // 42: ringleader.log.v1.Detail
-	nil,                         // 43: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 44: ringleader.log.v1.JobsArchived.EndedMsEntry
-	nil,                         // 45: ringleader.log.v1.Worker.LabelEntry
-	(*QueueChanged)(nil),        // 46: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 47: ringleader.log.v1.SecretChanged
-	(*Admission)(nil),           // 48: ringleader.log.v1.Admission
-	(*Queue)(nil),               // 49: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 50: ringleader.log.v1.Secret
+	(*CheckpointsFound)(nil),    // 9: ringleader.log.v1.CheckpointsFound
+	(*WorkerRegistered)(nil),    // 10: ringleader.log.v1.WorkerRegistered
+	(*WorkerGone)(nil),          // 11: ringleader.log.v1.WorkerGone
+	(*GenerationCreated)(nil),   // 12: ringleader.log.v1.GenerationCreated
+	(*CheckpointCommitted)(nil), // 13: ringleader.log.v1.CheckpointCommitted
+	(*CheckpointRefused)(nil),   // 14: ringleader.log.v1.CheckpointRefused
+	(*ProgressMarked)(nil),      // 15: ringleader.log.v1.ProgressMarked
+	(*JobFinishing)(nil),        // 16: ringleader.log.v1.JobFinishing
+	(*JobFinished)(nil),         // 17: ringleader.log.v1.JobFinished
+	(*JobFailed)(nil),           // 18: ringleader.log.v1.JobFailed
+	(*JobNoted)(nil),            // 19: ringleader.log.v1.JobNoted
+	(*JobEvaluated)(nil),        // 20: ringleader.log.v1.JobEvaluated
+	(*Metric)(nil),              // 21: ringleader.log.v1.Metric
+	(*UpkeepBegan)(nil),         // 22: ringleader.log.v1.UpkeepBegan
+	(*UsageCounted)(nil),        // 23: ringleader.log.v1.UsageCounted
+	(*JobsArchived)(nil),        // 24: ringleader.log.v1.JobsArchived
+	(*DeletionBegan)(nil),       // 25: ringleader.log.v1.DeletionBegan
+	(*DeletionEnded)(nil),       // 26: ringleader.log.v1.DeletionEnded
+	(*Usage)(nil),               // 27: ringleader.log.v1.Usage
+	(*StatesDiffered)(nil),      // 28: ringleader.log.v1.StatesDiffered
+	(*TokenRevoked)(nil),        // 29: ringleader.log.v1.TokenRevoked
+	(*Snapshot)(nil),            // 30: ringleader.log.v1.Snapshot
+	(*Job)(nil),                 // 31: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 32: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 33: ringleader.log.v1.Request
+	(*Worker)(nil),              // 34: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 35: ringleader.log.v1.Generation
+	(*Member)(nil),              // 36: ringleader.log.v1.Member
+	(*Checkpoint)(nil),          // 37: ringleader.log.v1.Checkpoint
+	(*Dispute)(nil),             // 38: ringleader.log.v1.Dispute
+	(*Score)(nil),               // 39: ringleader.log.v1.Score
+	(*Retired)(nil),             // 40: ringleader.log.v1.Retired
+	(*Mark)(nil),                // 41: ringleader.log.v1.Mark
+	(*Event)(nil),               // 42: ringleader.log.v1.Event
+	(*Detail)(nil),              // 43: ringleader.log.v1.Detail
+	nil,                         // 44: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 45: ringleader.log.v1.JobsArchived.EndedMsEntry
+	nil,                         // 46: ringleader.log.v1.Worker.LabelEntry
+	(*QueueChanged)(nil),        // 47: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 48: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 49: ringleader.log.v1.RightsRenewed
+	(*Admission)(nil),           // 50: ringleader.log.v1.Admission
+	(*Queue)(nil),               // 51: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 52: ringleader.log.v1.Secret
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
 	6,  // 1: ringleader.log.v1.Command.job_controlled:type_name -> ringleader.log.v1.JobControlled
-	9,  // 2: ringleader.log.v1.Command.worker_registered:type_name -> ringleader.log.v1.WorkerRegistered
-	10, // 3: ringleader.log.v1.Command.worker_gone:type_name -> ringleader.log.v1.WorkerGone
-	11, // 4: ringleader.log.v1.Command.generation_created:type_name -> ringleader.log.v1.GenerationCreated
-	12, // 5: ringleader.log.v1.Command.checkpoint_committed:type_name -> ringleader.log.v1.CheckpointCommitted
-	13, // 6: ringleader.log.v1.Command.checkpoint_refused:type_name -> ringleader.log.v1.CheckpointRefused
-	14, // 7: ringleader.log.v1.Command.progress_marked:type_name -> ringleader.log.v1.ProgressMarked
-	15, // 8: ringleader.log.v1.Command.job_finishing:type_name -> ringleader.log.v1.JobFinishing
-	16, // 9: ringleader.log.v1.Command.job_finished:type_name -> ringleader.log.v1.JobFinished
-	17, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
-	18, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
-	19, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
-	27, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
-	28, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
+	10, // 2: ringleader.log.v1.Command.worker_registered:type_name -> ringleader.log.v1.WorkerRegistered
+	11, // 3: ringleader.log.v1.Command.worker_gone:type_name -> ringleader.log.v1.WorkerGone
+	12, // 4: ringleader.log.v1.Command.generation_created:type_name -> ringleader.log.v1.GenerationCreated
+	13, // 5: ringleader.log.v1.Command.checkpoint_committed:type_name -> ringleader.log.v1.CheckpointCommitted
+	14, // 6: ringleader.log.v1.Command.checkpoint_refused:type_name -> ringleader.log.v1.CheckpointRefused
+	15, // 7: ringleader.log.v1.Command.progress_marked:type_name -> ringleader.log.v1.ProgressMarked
+	16, // 8: ringleader.log.v1.Command.job_finishing:type_name -> ringleader.log.v1.JobFinishing
+	17, // 9: ringleader.log.v1.Command.job_finished:type_name -> ringleader.log.v1.JobFinished
+	18, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
+	19, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
+	20, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
+	28, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
+	29, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	46, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
-	21, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
-	22, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
-	23, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
-	24, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
-	25, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	47, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	4,  // 25: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	36, // 26: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	43, // 27: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	48, // 28: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 29: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 30: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 31: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	33, // 32: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	34, // 33: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	36, // 34: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	40, // 35: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 36: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	42, // 37: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	42, // 38: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	42, // 39: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	42, // 40: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	20, // 41: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	44, // 42: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	30, // 43: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	37, // 44: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	30, // 45: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	33, // 46: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	28, // 47: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	49, // 48: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	26, // 49: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	50, // 50: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 51: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 52: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 53: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	40, // 54: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	34, // 55: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	36, // 56: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	39, // 57: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	41, // 58: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	38, // 59: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	37, // 60: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	36, // 61: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	32, // 62: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	20, // 63: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	31, // 64: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	36, // 65: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	36, // 66: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	45, // 67: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	35, // 68: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	42, // 69: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	42, // 70: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	47, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	22, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
+	23, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
+	24, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
+	25, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
+	26, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
+	48, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	49, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
+	4,  // 27: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	37, // 28: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	44, // 29: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	50, // 30: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 31: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 32: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 33: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	37, // 34: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	34, // 35: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	35, // 36: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	37, // 37: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	41, // 38: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 39: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	43, // 40: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	43, // 41: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	43, // 42: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	43, // 43: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	21, // 44: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	45, // 45: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	31, // 46: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	38, // 47: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	31, // 48: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	34, // 49: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	29, // 50: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	51, // 51: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	27, // 52: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	52, // 53: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	4,  // 54: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 55: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 56: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	41, // 57: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	35, // 58: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	37, // 59: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	40, // 60: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	42, // 61: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	39, // 62: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	38, // 63: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	37, // 64: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	33, // 65: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	21, // 66: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	32, // 67: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	37, // 68: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	37, // 69: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	46, // 70: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	36, // 71: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	43, // 72: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	43, // 73: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4508,15 +4659,17 @@ func file_logpb_log_proto_init() {
 		(*Command_DeletionBegan)(nil),
 		(*Command_DeletionEnded)(nil),
 		(*Command_SecretChanged)(nil),
+		(*Command_RightsRenewed)(nil),
+		(*Command_CheckpointsFound)(nil),
 	}
-	file_logpb_log_proto_msgTypes[34].OneofWrappers = []any{}
+	file_logpb_log_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,7 +33,8 @@ type Secret struct {
 	Seals         []*Seal                `protobuf:"bytes,4,rep,name=seals,proto3" json:"seals,omitempty"`               // the value, once for each cluster key
 	SetMs         int64                  `protobuf:"varint,5,opt,name=set_ms,json=setMs,proto3" json:"set_ms,omitempty"` // filled in when the command is applied
 	SetBy         string                 `protobuf:"bytes,6,opt,name=set_by,json=setBy,proto3" json:"set_by,omitempty"`
-	Index         uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"` // of the entry that has last changed the seals; filled in when it is applied
+	Index         uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`                            // of the entry that has last changed the seals; filled in when it is applied
+	TokenQueue    string                 `protobuf:"bytes,8,opt,name=token_queue,json=tokenQueue,proto3" json:"token_queue,omitempty"` // of the token with which a person has set a secret of their own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,6 +116,13 @@ func (x *Secret) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *Secret) GetTokenQueue() string {
+	if x != nil {
+		return x.TokenQueue
+	}
+	return ""
 }
 
 // Seal is a value that one cluster key has encrypted (internal/identity).
@@ -237,7 +245,7 @@ var File_logpb_secret_proto protoreflect.FileDescriptor
 
 const file_logpb_secret_proto_rawDesc = "" +
 	"\n" +
-	"\x12logpb/secret.proto\x12\x11ringleader.log.v1\"\xbd\x01\n" +
+	"\x12logpb/secret.proto\x12\x11ringleader.log.v1\"\xde\x01\n" +
 	"\x06Secret\x12\x16\n" +
 	"\x06person\x18\x01 \x01(\tR\x06person\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -245,7 +253,9 @@ const file_logpb_secret_proto_rawDesc = "" +
 	"\x05seals\x18\x04 \x03(\v2\x17.ringleader.log.v1.SealR\x05seals\x12\x15\n" +
 	"\x06set_ms\x18\x05 \x01(\x03R\x05setMs\x12\x15\n" +
 	"\x06set_by\x18\x06 \x01(\tR\x05setBy\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"/\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\x12\x1f\n" +
+	"\vtoken_queue\x18\b \x01(\tR\n" +
+	"tokenQueue\"/\n" +
 	"\x04Seal\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x12\x10\n" +
 	"\x03box\x18\x02 \x01(\fR\x03box\"x\n" +

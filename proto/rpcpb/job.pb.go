@@ -94,6 +94,8 @@ const (
 	JobAction_JOB_ACTION_PAUSE       JobAction = 1
 	JobAction_JOB_ACTION_RESUME      JobAction = 2
 	JobAction_JOB_ACTION_CANCEL      JobAction = 3
+	JobAction_JOB_ACTION_KEEP        JobAction = 4 // the job does not expire
+	JobAction_JOB_ACTION_UNKEEP      JobAction = 5 // it expires as other jobs do
 )
 
 // Enum value maps for JobAction.
@@ -103,12 +105,16 @@ var (
 		1: "JOB_ACTION_PAUSE",
 		2: "JOB_ACTION_RESUME",
 		3: "JOB_ACTION_CANCEL",
+		4: "JOB_ACTION_KEEP",
+		5: "JOB_ACTION_UNKEEP",
 	}
 	JobAction_value = map[string]int32{
 		"JOB_ACTION_UNSPECIFIED": 0,
 		"JOB_ACTION_PAUSE":       1,
 		"JOB_ACTION_RESUME":      2,
 		"JOB_ACTION_CANCEL":      3,
+		"JOB_ACTION_KEEP":        4,
+		"JOB_ACTION_UNKEEP":      5,
 	}
 )
 
@@ -166,8 +172,10 @@ type JobInfo struct {
 	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`                                     // the checkpoint that keep_best keeps first; absent without scores
 	// The coordinators keep only the job's outcome in memory. Spec and history come from its stored
 	// record, and are missing without one.
-	Archived      bool `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
-	Deleting      bool `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"` // the leader removes the job's files, and then the job
+	Archived      bool  `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
+	Deleting      bool  `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                    // the leader removes the job's files, and then the job
+	ExpiresMs     int64 `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // when the leader will delete the job; 0: it has not ended, or never
+	Kept          bool  `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                            // a person has exempted the job from expiry
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +374,20 @@ func (x *JobInfo) GetArchived() bool {
 func (x *JobInfo) GetDeleting() bool {
 	if x != nil {
 		return x.Deleting
+	}
+	return false
+}
+
+func (x *JobInfo) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *JobInfo) GetKept() bool {
+	if x != nil {
+		return x.Kept
 	}
 	return false
 }
@@ -2302,7 +2324,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xe9\x06\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\x9c\a\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2330,7 +2352,10 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x06metric\x18( \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\x125\n" +
 	"\x04best\x18) \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\x04best\x12\x1a\n" +
 	"\barchived\x18* \x01(\bR\barchived\x12\x1a\n" +
-	"\bdeleting\x18+ \x01(\bR\bdeleting\"N\n" +
+	"\bdeleting\x18+ \x01(\bR\bdeleting\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18, \x01(\x03R\texpiresMs\x12\x12\n" +
+	"\x04kept\x18- \x01(\bR\x04kept\"N\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
@@ -2491,12 +2516,14 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\x13JOB_STATE_FINISHING\x10\x04\x12\x17\n" +
 	"\x13JOB_STATE_SUCCEEDED\x10\x05\x12\x14\n" +
 	"\x10JOB_STATE_FAILED\x10\x06\x12\x17\n" +
-	"\x13JOB_STATE_CANCELLED\x10\a*k\n" +
+	"\x13JOB_STATE_CANCELLED\x10\a*\x97\x01\n" +
 	"\tJobAction\x12\x1a\n" +
 	"\x16JOB_ACTION_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_ACTION_PAUSE\x10\x01\x12\x15\n" +
 	"\x11JOB_ACTION_RESUME\x10\x02\x12\x15\n" +
-	"\x11JOB_ACTION_CANCEL\x10\x03B2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
+	"\x11JOB_ACTION_CANCEL\x10\x03\x12\x13\n" +
+	"\x0fJOB_ACTION_KEEP\x10\x04\x12\x15\n" +
+	"\x11JOB_ACTION_UNKEEP\x10\x05B2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
 
 var (
 	file_rpcpb_job_proto_rawDescOnce sync.Once

@@ -182,6 +182,8 @@ type ClusterResponse struct {
 	// Workers that were started again after a drain, and wait. Only the leader knows them. For a
 	// while, such a worker is also among workers, where it is not attached.
 	DrainedWorkers []*WorkerInfo `protobuf:"bytes,11,rep,name=drained_workers,json=drainedWorkers,proto3" json:"drained_workers,omitempty"`
+	KeepEndedMs    *int64        `protobuf:"varint,12,opt,name=keep_ended_ms,json=keepEndedMs,proto3,oneof" json:"keep_ended_ms,omitempty"` // flag --keep-ended; 0: never; absent in earlier versions
+	NowMs          int64         `protobuf:"varint,13,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`                           // the coordinator's clock; set with keep_ended_ms
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -291,6 +293,20 @@ func (x *ClusterResponse) GetDrainedWorkers() []*WorkerInfo {
 		return x.DrainedWorkers
 	}
 	return nil
+}
+
+func (x *ClusterResponse) GetKeepEndedMs() int64 {
+	if x != nil && x.KeepEndedMs != nil {
+		return *x.KeepEndedMs
+	}
+	return 0
+}
+
+func (x *ClusterResponse) GetNowMs() int64 {
+	if x != nil {
+		return x.NowMs
+	}
+	return 0
 }
 
 type CoordinatorInfo struct {
@@ -1126,6 +1142,7 @@ type AttachRequest struct {
 	//	*AttachRequest_Prepared
 	//	*AttachRequest_Holding
 	//	*AttachRequest_Noted
+	//	*AttachRequest_CheckpointsFound
 	Message       isAttachRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1276,6 +1293,15 @@ func (x *AttachRequest) GetNoted() *Noted {
 	return nil
 }
 
+func (x *AttachRequest) GetCheckpointsFound() *CheckpointsFound {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_CheckpointsFound); ok {
+			return x.CheckpointsFound
+		}
+	}
+	return nil
+}
+
 type isAttachRequest_Message interface {
 	isAttachRequest_Message()
 }
@@ -1328,6 +1354,10 @@ type AttachRequest_Noted struct {
 	Noted *Noted `protobuf:"bytes,14,opt,name=noted,proto3,oneof"`
 }
 
+type AttachRequest_CheckpointsFound struct {
+	CheckpointsFound *CheckpointsFound `protobuf:"bytes,20,opt,name=checkpoints_found,json=checkpointsFound,proto3,oneof"`
+}
+
 func (*AttachRequest_Register) isAttachRequest_Message() {}
 
 func (*AttachRequest_Heartbeat) isAttachRequest_Message() {}
@@ -1351,6 +1381,8 @@ func (*AttachRequest_Prepared) isAttachRequest_Message() {}
 func (*AttachRequest_Holding) isAttachRequest_Message() {}
 
 func (*AttachRequest_Noted) isAttachRequest_Message() {}
+
+func (*AttachRequest_CheckpointsFound) isAttachRequest_Message() {}
 
 // Register introduces a worker. It is the first message of every stream.
 type Register struct {
@@ -2104,6 +2136,67 @@ func (x *CheckpointUnusable) GetError() string {
 	return ""
 }
 
+// CheckpointsFound answers Assign.restored if the store has a later checkpoint than resume_step.
+type CheckpointsFound struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Checkpoints   []*CheckpointInfo      `protobuf:"bytes,3,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // all of the job's, by increasing step
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointsFound) Reset() {
+	*x = CheckpointsFound{}
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointsFound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointsFound) ProtoMessage() {}
+
+func (x *CheckpointsFound) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointsFound.ProtoReflect.Descriptor instead.
+func (*CheckpointsFound) Descriptor() ([]byte, []int) {
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *CheckpointsFound) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *CheckpointsFound) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *CheckpointsFound) GetCheckpoints() []*CheckpointInfo {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
 // Evaluated is the result of an evaluation on rank 0, for the job's history.
 type Evaluated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2119,7 +2212,7 @@ type Evaluated struct {
 
 func (x *Evaluated) Reset() {
 	*x = Evaluated{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2224,7 @@ func (x *Evaluated) String() string {
 func (*Evaluated) ProtoMessage() {}
 
 func (x *Evaluated) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2237,7 @@ func (x *Evaluated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evaluated.ProtoReflect.Descriptor instead.
 func (*Evaluated) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Evaluated) GetJobId() string {
@@ -2200,7 +2293,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2305,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2318,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Noted) GetJobId() string {
@@ -2254,7 +2347,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2359,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2372,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -2330,7 +2423,7 @@ type Prepared struct {
 
 func (x *Prepared) Reset() {
 	*x = Prepared{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2435,7 @@ func (x *Prepared) String() string {
 func (*Prepared) ProtoMessage() {}
 
 func (x *Prepared) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2448,7 @@ func (x *Prepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepared.ProtoReflect.Descriptor instead.
 func (*Prepared) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Prepared) GetJobId() string {
@@ -2500,7 +2593,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2605,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2618,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AttachResponse) GetMessage() isAttachResponse_Message {
@@ -2698,7 +2791,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2803,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2816,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 // Prepare tells an idle worker to open the data, build the model and reserve memory for a job that
@@ -2748,7 +2841,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2853,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2866,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Prepare) GetJobId() string {
@@ -2843,7 +2936,7 @@ type Registered struct {
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2948,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2961,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Registered) GetTerm() uint64 {
@@ -2913,6 +3006,7 @@ type Assign struct {
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
 	Fork          bool        `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
+	Restored      bool        `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
 	Discards      []int32     `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
 	Secrets       *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2921,7 +3015,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3027,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3040,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Assign) GetTerm() uint64 {
@@ -3047,6 +3141,13 @@ func (x *Assign) GetFork() bool {
 	return false
 }
 
+func (x *Assign) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 func (x *Assign) GetDiscards() []int32 {
 	if x != nil {
 		return x.Discards
@@ -3072,7 +3173,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3185,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3198,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{36}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3134,7 +3235,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3146,7 +3247,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3159,7 +3260,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{37}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Change) GetJobId() string {
@@ -3196,7 +3297,7 @@ type WriteManifest struct {
 
 func (x *WriteManifest) Reset() {
 	*x = WriteManifest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3309,7 @@ func (x *WriteManifest) String() string {
 func (*WriteManifest) ProtoMessage() {}
 
 func (x *WriteManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3322,7 @@ func (x *WriteManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteManifest.ProtoReflect.Descriptor instead.
 func (*WriteManifest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{38}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WriteManifest) GetJobId() string {
@@ -3265,7 +3366,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3378,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3391,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{39}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Committed) GetJobId() string {
@@ -3335,7 +3436,7 @@ type CheckpointAbandoned struct {
 
 func (x *CheckpointAbandoned) Reset() {
 	*x = CheckpointAbandoned{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3448,7 @@ func (x *CheckpointAbandoned) String() string {
 func (*CheckpointAbandoned) ProtoMessage() {}
 
 func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3461,7 @@ func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAbandoned.ProtoReflect.Descriptor instead.
 func (*CheckpointAbandoned) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{40}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CheckpointAbandoned) GetJobId() string {
@@ -3402,7 +3503,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[41]
+	mi := &file_rpcpb_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3515,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[41]
+	mi := &file_rpcpb_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3528,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{41}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Release) GetJobId() string {
@@ -3446,7 +3547,7 @@ type RingRequest struct {
 
 func (x *RingRequest) Reset() {
 	*x = RingRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[42]
+	mi := &file_rpcpb_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3559,7 @@ func (x *RingRequest) String() string {
 func (*RingRequest) ProtoMessage() {}
 
 func (x *RingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[42]
+	mi := &file_rpcpb_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3572,7 @@ func (x *RingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingRequest.ProtoReflect.Descriptor instead.
 func (*RingRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{42}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 type RingResponse struct {
@@ -3482,7 +3583,7 @@ type RingResponse struct {
 
 func (x *RingResponse) Reset() {
 	*x = RingResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[43]
+	mi := &file_rpcpb_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3494,7 +3595,7 @@ func (x *RingResponse) String() string {
 func (*RingResponse) ProtoMessage() {}
 
 func (x *RingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[43]
+	mi := &file_rpcpb_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3507,7 +3608,7 @@ func (x *RingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingResponse.ProtoReflect.Descriptor instead.
 func (*RingResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{43}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 // FetchStateRequest asks for a run of the state's words in canonical order, so that a joiner can
@@ -3524,7 +3625,7 @@ type FetchStateRequest struct {
 
 func (x *FetchStateRequest) Reset() {
 	*x = FetchStateRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[44]
+	mi := &file_rpcpb_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3637,7 @@ func (x *FetchStateRequest) String() string {
 func (*FetchStateRequest) ProtoMessage() {}
 
 func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[44]
+	mi := &file_rpcpb_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3650,7 @@ func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateRequest.ProtoReflect.Descriptor instead.
 func (*FetchStateRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{44}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FetchStateRequest) GetJobId() string {
@@ -3590,7 +3691,7 @@ type FetchStateResponse struct {
 
 func (x *FetchStateResponse) Reset() {
 	*x = FetchStateResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[45]
+	mi := &file_rpcpb_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3703,7 @@ func (x *FetchStateResponse) String() string {
 func (*FetchStateResponse) ProtoMessage() {}
 
 func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[45]
+	mi := &file_rpcpb_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3716,7 @@ func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateResponse.ProtoReflect.Descriptor instead.
 func (*FetchStateResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{45}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FetchStateResponse) GetHeader() *StateHeader {
@@ -3646,7 +3747,7 @@ type StateHeader struct {
 
 func (x *StateHeader) Reset() {
 	*x = StateHeader{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[46]
+	mi := &file_rpcpb_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3759,7 @@ func (x *StateHeader) String() string {
 func (*StateHeader) ProtoMessage() {}
 
 func (x *StateHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[46]
+	mi := &file_rpcpb_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3772,7 @@ func (x *StateHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHeader.ProtoReflect.Descriptor instead.
 func (*StateHeader) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{46}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StateHeader) GetStep() int64 {
@@ -3756,7 +3857,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
-	"\x0eClusterRequest\"\xde\x03\n" +
+	"\x0eClusterRequest\"\xb0\x04\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x02 \x01(\tR\rleaderAddress\x12F\n" +
@@ -3771,8 +3872,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"ring_clear\x18\n" +
 	" \x01(\bH\x00R\tringClear\x88\x01\x01\x12F\n" +
-	"\x0fdrained_workers\x18\v \x03(\v2\x1d.ringleader.rpc.v1.WorkerInfoR\x0edrainedWorkersB\r\n" +
-	"\v_ring_clear\"Q\n" +
+	"\x0fdrained_workers\x18\v \x03(\v2\x1d.ringleader.rpc.v1.WorkerInfoR\x0edrainedWorkers\x12'\n" +
+	"\rkeep_ended_ms\x18\f \x01(\x03H\x01R\vkeepEndedMs\x88\x01\x01\x12\x15\n" +
+	"\x06now_ms\x18\r \x01(\x03R\x05nowMsB\r\n" +
+	"\v_ring_clearB\x10\n" +
+	"\x0e_keep_ended_ms\"Q\n" +
 	"\x0fCoordinatorInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -3832,7 +3936,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x16AddCoordinatorResponse\"4\n" +
 	"\x18RemoveCoordinatorRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x1b\n" +
-	"\x19RemoveCoordinatorResponse\"\xc3\x06\n" +
+	"\x19RemoveCoordinatorResponse\"\x97\a\n" +
 	"\rAttachRequest\x129\n" +
 	"\bregister\x18\x01 \x01(\v2\x1b.ringleader.rpc.v1.RegisterH\x00R\bregister\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -3847,7 +3951,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	" \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedH\x00R\tevaluated\x129\n" +
 	"\bprepared\x18\f \x01(\v2\x1b.ringleader.rpc.v1.PreparedH\x00R\bprepared\x126\n" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholding\x120\n" +
-	"\x05noted\x18\x0e \x01(\v2\x18.ringleader.rpc.v1.NotedH\x00R\x05notedB\t\n" +
+	"\x05noted\x18\x0e \x01(\v2\x18.ringleader.rpc.v1.NotedH\x00R\x05noted\x12R\n" +
+	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFoundB\t\n" +
 	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x98\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
@@ -3930,7 +4035,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"generation\x12\x1d\n" +
 	"\n" +
 	"resume_url\x18\x03 \x01(\tR\tresumeUrl\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xc2\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x8e\x01\n" +
+	"\x10CheckpointsFound\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12C\n" +
+	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xc2\x01\n" +
 	"\tEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4006,7 +4117,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x96\x04\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xb2\x04\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4029,6 +4140,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x0esplit_segments\x18\f \x01(\bR\rsplitSegments\x12:\n" +
 	"\tclearance\x18\x14 \x01(\v2\x1c.ringleader.rpc.v1.ClearanceR\tclearance\x12\x12\n" +
 	"\x04fork\x18\x15 \x01(\bR\x04fork\x12\x1a\n" +
+	"\brestored\x18\x16 \x01(\bR\brestored\x12\x1a\n" +
 	"\bdiscards\x18\r \x03(\x05R\bdiscards\x127\n" +
 	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\"W\n" +
 	"\x06Member\x12\x1b\n" +
@@ -4139,7 +4251,7 @@ func file_rpcpb_rpc_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_rpc_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_rpcpb_rpc_proto_goTypes = []any{
 	(LeftReason)(0),                   // 0: ringleader.rpc.v1.LeftReason
 	(ChangeAction)(0),                 // 1: ringleader.rpc.v1.ChangeAction
@@ -4170,138 +4282,141 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*ManifestWritten)(nil),           // 26: ringleader.rpc.v1.ManifestWritten
 	(*CheckpointFailed)(nil),          // 27: ringleader.rpc.v1.CheckpointFailed
 	(*CheckpointUnusable)(nil),        // 28: ringleader.rpc.v1.CheckpointUnusable
-	(*Evaluated)(nil),                 // 29: ringleader.rpc.v1.Evaluated
-	(*Noted)(nil),                     // 30: ringleader.rpc.v1.Noted
-	(*JobFailed)(nil),                 // 31: ringleader.rpc.v1.JobFailed
-	(*Prepared)(nil),                  // 32: ringleader.rpc.v1.Prepared
-	(*AttachResponse)(nil),            // 33: ringleader.rpc.v1.AttachResponse
-	(*Drain)(nil),                     // 34: ringleader.rpc.v1.Drain
-	(*Prepare)(nil),                   // 35: ringleader.rpc.v1.Prepare
-	(*Registered)(nil),                // 36: ringleader.rpc.v1.Registered
-	(*Assign)(nil),                    // 37: ringleader.rpc.v1.Assign
-	(*Member)(nil),                    // 38: ringleader.rpc.v1.Member
-	(*Change)(nil),                    // 39: ringleader.rpc.v1.Change
-	(*WriteManifest)(nil),             // 40: ringleader.rpc.v1.WriteManifest
-	(*Committed)(nil),                 // 41: ringleader.rpc.v1.Committed
-	(*CheckpointAbandoned)(nil),       // 42: ringleader.rpc.v1.CheckpointAbandoned
-	(*Release)(nil),                   // 43: ringleader.rpc.v1.Release
-	(*RingRequest)(nil),               // 44: ringleader.rpc.v1.RingRequest
-	(*RingResponse)(nil),              // 45: ringleader.rpc.v1.RingResponse
-	(*FetchStateRequest)(nil),         // 46: ringleader.rpc.v1.FetchStateRequest
-	(*FetchStateResponse)(nil),        // 47: ringleader.rpc.v1.FetchStateResponse
-	(*StateHeader)(nil),               // 48: ringleader.rpc.v1.StateHeader
-	nil,                               // 49: ringleader.rpc.v1.WorkerInfo.LabelEntry
-	nil,                               // 50: ringleader.rpc.v1.Register.LabelEntry
-	(*Progress)(nil),                  // 51: ringleader.rpc.v1.Progress
-	(*CheckpointInfo)(nil),            // 52: ringleader.rpc.v1.CheckpointInfo
-	(*Metric)(nil),                    // 53: ringleader.rpc.v1.Metric
-	(*Clearance)(nil),                 // 54: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 55: ringleader.rpc.v1.JobSecrets
-	(*SubmitJobRequest)(nil),          // 56: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 57: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 58: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 59: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 60: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 61: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 62: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 63: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 64: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 65: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 66: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 67: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 68: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 69: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 70: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 71: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 72: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 73: ringleader.rpc.v1.ListQueuesResponse
+	(*CheckpointsFound)(nil),          // 29: ringleader.rpc.v1.CheckpointsFound
+	(*Evaluated)(nil),                 // 30: ringleader.rpc.v1.Evaluated
+	(*Noted)(nil),                     // 31: ringleader.rpc.v1.Noted
+	(*JobFailed)(nil),                 // 32: ringleader.rpc.v1.JobFailed
+	(*Prepared)(nil),                  // 33: ringleader.rpc.v1.Prepared
+	(*AttachResponse)(nil),            // 34: ringleader.rpc.v1.AttachResponse
+	(*Drain)(nil),                     // 35: ringleader.rpc.v1.Drain
+	(*Prepare)(nil),                   // 36: ringleader.rpc.v1.Prepare
+	(*Registered)(nil),                // 37: ringleader.rpc.v1.Registered
+	(*Assign)(nil),                    // 38: ringleader.rpc.v1.Assign
+	(*Member)(nil),                    // 39: ringleader.rpc.v1.Member
+	(*Change)(nil),                    // 40: ringleader.rpc.v1.Change
+	(*WriteManifest)(nil),             // 41: ringleader.rpc.v1.WriteManifest
+	(*Committed)(nil),                 // 42: ringleader.rpc.v1.Committed
+	(*CheckpointAbandoned)(nil),       // 43: ringleader.rpc.v1.CheckpointAbandoned
+	(*Release)(nil),                   // 44: ringleader.rpc.v1.Release
+	(*RingRequest)(nil),               // 45: ringleader.rpc.v1.RingRequest
+	(*RingResponse)(nil),              // 46: ringleader.rpc.v1.RingResponse
+	(*FetchStateRequest)(nil),         // 47: ringleader.rpc.v1.FetchStateRequest
+	(*FetchStateResponse)(nil),        // 48: ringleader.rpc.v1.FetchStateResponse
+	(*StateHeader)(nil),               // 49: ringleader.rpc.v1.StateHeader
+	nil,                               // 50: ringleader.rpc.v1.WorkerInfo.LabelEntry
+	nil,                               // 51: ringleader.rpc.v1.Register.LabelEntry
+	(*Progress)(nil),                  // 52: ringleader.rpc.v1.Progress
+	(*CheckpointInfo)(nil),            // 53: ringleader.rpc.v1.CheckpointInfo
+	(*Metric)(nil),                    // 54: ringleader.rpc.v1.Metric
+	(*Clearance)(nil),                 // 55: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 56: ringleader.rpc.v1.JobSecrets
+	(*SubmitJobRequest)(nil),          // 57: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 58: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 59: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 60: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 61: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 62: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 63: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 64: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 65: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 66: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 67: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 68: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 69: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 70: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 71: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 72: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 73: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 74: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
 	5,  // 1: ringleader.rpc.v1.ClusterResponse.workers:type_name -> ringleader.rpc.v1.WorkerInfo
 	5,  // 2: ringleader.rpc.v1.ClusterResponse.drained_workers:type_name -> ringleader.rpc.v1.WorkerInfo
-	49, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
+	50, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
 	10, // 4: ringleader.rpc.v1.ListTokensResponse.tokens:type_name -> ringleader.rpc.v1.TokenInfo
 	20, // 5: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
 	22, // 6: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	51, // 7: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
+	52, // 7: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
 	25, // 8: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
 	26, // 9: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
 	27, // 10: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
-	31, // 11: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
+	32, // 11: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
 	28, // 12: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
-	29, // 13: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	32, // 14: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
+	30, // 13: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	33, // 14: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
 	21, // 15: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
-	30, // 16: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
-	21, // 17: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	50, // 18: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	0,  // 19: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 20: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	24, // 21: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
-	52, // 22: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	53, // 23: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	36, // 24: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	37, // 25: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	39, // 26: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	40, // 27: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	41, // 28: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	43, // 29: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	42, // 30: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 31: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	35, // 32: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	34, // 33: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	54, // 34: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	55, // 35: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	38, // 36: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	54, // 37: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	55, // 38: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	1,  // 39: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 40: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	48, // 41: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	56, // 42: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	57, // 43: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	58, // 44: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	59, // 45: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	60, // 46: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	61, // 47: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	62, // 48: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	63, // 49: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	64, // 50: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 51: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 52: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 53: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 54: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 55: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 56: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 57: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 58: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	44, // 59: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	46, // 60: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	65, // 61: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	66, // 62: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	67, // 63: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	68, // 64: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	69, // 65: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	70, // 66: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	71, // 67: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	72, // 68: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	73, // 69: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 70: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 71: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 72: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 73: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 74: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 75: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 76: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	33, // 77: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	45, // 78: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	47, // 79: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	61, // [61:80] is the sub-list for method output_type
-	42, // [42:61] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	31, // 16: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
+	29, // 17: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
+	21, // 18: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	51, // 19: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	0,  // 20: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 21: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	24, // 22: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
+	53, // 23: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
+	53, // 24: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	54, // 25: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
+	37, // 26: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	38, // 27: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	40, // 28: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	41, // 29: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	42, // 30: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	44, // 31: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	43, // 32: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 33: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	36, // 34: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	35, // 35: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	55, // 36: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	56, // 37: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	39, // 38: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	55, // 39: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	56, // 40: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	1,  // 41: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 42: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	49, // 43: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	57, // 44: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	58, // 45: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	59, // 46: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	60, // 47: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	61, // 48: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	62, // 49: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	63, // 50: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	64, // 51: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	65, // 52: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 53: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 54: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 55: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 56: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 57: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 58: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 59: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 60: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	45, // 61: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	47, // 62: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	66, // 63: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	67, // 64: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	68, // 65: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	69, // 66: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	70, // 67: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	71, // 68: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	72, // 69: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	73, // 70: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	74, // 71: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 72: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 73: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 74: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 75: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 76: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 77: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 78: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	34, // 79: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	46, // 80: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	48, // 81: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	63, // [63:82] is the sub-list for method output_type
+	44, // [44:63] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4327,9 +4442,10 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachRequest_Prepared)(nil),
 		(*AttachRequest_Holding)(nil),
 		(*AttachRequest_Noted)(nil),
+		(*AttachRequest_CheckpointsFound)(nil),
 	}
-	file_rpcpb_rpc_proto_msgTypes[27].OneofWrappers = []any{}
-	file_rpcpb_rpc_proto_msgTypes[31].OneofWrappers = []any{
+	file_rpcpb_rpc_proto_msgTypes[28].OneofWrappers = []any{}
+	file_rpcpb_rpc_proto_msgTypes[32].OneofWrappers = []any{
 		(*AttachResponse_Registered)(nil),
 		(*AttachResponse_Assign)(nil),
 		(*AttachResponse_Change)(nil),
@@ -4347,7 +4463,7 @@ func file_rpcpb_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_rpc_proto_rawDesc), len(file_rpcpb_rpc_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -26,6 +26,7 @@ const (
 type FindStoreRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	CurvesOnly    bool                   `protobuf:"varint,2,opt,name=curves_only,json=curvesOnly,proto3" json:"curves_only,omitempty"` // the caller wants only the curves, which all people may read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +66,13 @@ func (x *FindStoreRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *FindStoreRequest) GetCurvesOnly() bool {
+	if x != nil {
+		return x.CurvesOnly
+	}
+	return false
 }
 
 type FindStoreResponse struct {
@@ -469,9 +477,11 @@ var File_rpcpb_store_proto protoreflect.FileDescriptor
 
 const file_rpcpb_store_proto_rawDesc = "" +
 	"\n" +
-	"\x11rpcpb/store.proto\x12\x11ringleader.rpc.v1\"\"\n" +
+	"\x11rpcpb/store.proto\x12\x11ringleader.rpc.v1\"C\n" +
 	"\x10FindStoreRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
+	"\vcurves_only\x18\x02 \x01(\bR\n" +
+	"curvesOnly\"5\n" +
 	"\x11FindStoreResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\"U\n" +

@@ -28,7 +28,7 @@ type PlanDeletionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // ids or keys
 	Sweep         string                 `protobuf:"bytes,2,opt,name=sweep,proto3" json:"sweep,omitempty"` // key of a sweep
-	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"` // of the sweep; empty: the caller, or else the only person who has it
+	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"` // of the sweep or the jobs; empty: the caller, or else the only person with the key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -135,6 +135,8 @@ type Deletion struct {
 	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Store         *Removal               `protobuf:"bytes,3,opt,name=store,proto3" json:"store,omitempty"`
 	Archive       *Removal               `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"` // of its project; absent without one
+	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`     // earlier versions send none
+	Queue         string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -197,12 +199,28 @@ func (x *Deletion) GetArchive() *Removal {
 	return nil
 }
 
+func (x *Deletion) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Deletion) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
 // Removal says what happens to the files at one place.
 type Removal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"` // that are removed; a place that several jobs name counts for the first
-	Kept          string                 `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`    // why the files stay; empty: they are removed
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`                          // that are removed; a place that several jobs name counts for the first
+	Kept          string                 `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`                             // why the files stay; empty: they are removed
+	Left          []*LeftFile            `protobuf:"bytes,4,rep,name=left,proto3" json:"left,omitempty"`                             // the first of the files that stay although others are removed
+	LeftCount     int64                  `protobuf:"varint,5,opt,name=left_count,json=leftCount,proto3" json:"left_count,omitempty"` // of all these files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +276,73 @@ func (x *Removal) GetKept() string {
 	return ""
 }
 
+func (x *Removal) GetLeft() []*LeftFile {
+	if x != nil {
+		return x.Left
+	}
+	return nil
+}
+
+func (x *Removal) GetLeftCount() int64 {
+	if x != nil {
+		return x.LeftCount
+	}
+	return 0
+}
+
+// LeftFile is a file in a store that is not surely the job's.
+type LeftFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeftFile) Reset() {
+	*x = LeftFile{}
+	mi := &file_rpcpb_upkeep_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeftFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeftFile) ProtoMessage() {}
+
+func (x *LeftFile) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_upkeep_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeftFile.ProtoReflect.Descriptor instead.
+func (*LeftFile) Descriptor() ([]byte, []int) {
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LeftFile) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LeftFile) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type DeleteJobsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"` // an id that no job has counts as deleted
@@ -267,7 +352,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_rpcpb_upkeep_proto_msgTypes[4]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -279,7 +364,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_upkeep_proto_msgTypes[4]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -292,7 +377,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{4}
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DeleteJobsRequest) GetIds() []string {
@@ -312,7 +397,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_rpcpb_upkeep_proto_msgTypes[5]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +409,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_upkeep_proto_msgTypes[5]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +422,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{5}
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeleteJobsResponse) GetPending() []string {
@@ -365,7 +450,7 @@ type GetUsageRequest struct {
 
 func (x *GetUsageRequest) Reset() {
 	*x = GetUsageRequest{}
-	mi := &file_rpcpb_upkeep_proto_msgTypes[6]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +462,7 @@ func (x *GetUsageRequest) String() string {
 func (*GetUsageRequest) ProtoMessage() {}
 
 func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_upkeep_proto_msgTypes[6]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +475,7 @@ func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetUsageRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{6}
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetUsageRequest) GetFrom() string {
@@ -417,7 +502,7 @@ type GetUsageResponse struct {
 
 func (x *GetUsageResponse) Reset() {
 	*x = GetUsageResponse{}
-	mi := &file_rpcpb_upkeep_proto_msgTypes[7]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +514,7 @@ func (x *GetUsageResponse) String() string {
 func (*GetUsageResponse) ProtoMessage() {}
 
 func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_upkeep_proto_msgTypes[7]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +527,7 @@ func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetUsageResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{7}
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetUsageResponse) GetUsage() []*Usage {
@@ -473,7 +558,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_rpcpb_upkeep_proto_msgTypes[8]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -485,7 +570,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_upkeep_proto_msgTypes[8]
+	mi := &file_rpcpb_upkeep_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -498,7 +583,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_upkeep_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Usage) GetDay() string {
@@ -546,16 +631,24 @@ const file_rpcpb_upkeep_proto_rawDesc = "" +
 	"\x05sweep\x18\x02 \x01(\tR\x05sweep\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\"G\n" +
 	"\x14PlanDeletionResponse\x12/\n" +
-	"\x04jobs\x18\x01 \x03(\v2\x1b.ringleader.rpc.v1.DeletionR\x04jobs\"\x94\x01\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x1b.ringleader.rpc.v1.DeletionR\x04jobs\"\xc0\x01\n" +
 	"\bDeletion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x120\n" +
 	"\x05store\x18\x03 \x01(\v2\x1a.ringleader.rpc.v1.RemovalR\x05store\x124\n" +
-	"\aarchive\x18\x04 \x01(\v2\x1a.ringleader.rpc.v1.RemovalR\aarchive\"E\n" +
+	"\aarchive\x18\x04 \x01(\v2\x1a.ringleader.rpc.v1.RemovalR\aarchive\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05queue\x18\x06 \x01(\tR\x05queue\"\x95\x01\n" +
 	"\aRemoval\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
-	"\x04kept\x18\x03 \x01(\tR\x04kept\"%\n" +
+	"\x04kept\x18\x03 \x01(\tR\x04kept\x12/\n" +
+	"\x04left\x18\x04 \x03(\v2\x1b.ringleader.rpc.v1.LeftFileR\x04left\x12\x1d\n" +
+	"\n" +
+	"left_count\x18\x05 \x01(\x03R\tleftCount\"6\n" +
+	"\bLeftFile\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"%\n" +
 	"\x11DeleteJobsRequest\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"H\n" +
 	"\x12DeleteJobsResponse\x12\x18\n" +
@@ -591,34 +684,36 @@ func file_rpcpb_upkeep_proto_rawDescGZIP() []byte {
 	return file_rpcpb_upkeep_proto_rawDescData
 }
 
-var file_rpcpb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_rpcpb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_rpcpb_upkeep_proto_goTypes = []any{
 	(*PlanDeletionRequest)(nil),  // 0: ringleader.rpc.v1.PlanDeletionRequest
 	(*PlanDeletionResponse)(nil), // 1: ringleader.rpc.v1.PlanDeletionResponse
 	(*Deletion)(nil),             // 2: ringleader.rpc.v1.Deletion
 	(*Removal)(nil),              // 3: ringleader.rpc.v1.Removal
-	(*DeleteJobsRequest)(nil),    // 4: ringleader.rpc.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),   // 5: ringleader.rpc.v1.DeleteJobsResponse
-	(*GetUsageRequest)(nil),      // 6: ringleader.rpc.v1.GetUsageRequest
-	(*GetUsageResponse)(nil),     // 7: ringleader.rpc.v1.GetUsageResponse
-	(*Usage)(nil),                // 8: ringleader.rpc.v1.Usage
+	(*LeftFile)(nil),             // 4: ringleader.rpc.v1.LeftFile
+	(*DeleteJobsRequest)(nil),    // 5: ringleader.rpc.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),   // 6: ringleader.rpc.v1.DeleteJobsResponse
+	(*GetUsageRequest)(nil),      // 7: ringleader.rpc.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),     // 8: ringleader.rpc.v1.GetUsageResponse
+	(*Usage)(nil),                // 9: ringleader.rpc.v1.Usage
 }
 var file_rpcpb_upkeep_proto_depIdxs = []int32{
 	2, // 0: ringleader.rpc.v1.PlanDeletionResponse.jobs:type_name -> ringleader.rpc.v1.Deletion
 	3, // 1: ringleader.rpc.v1.Deletion.store:type_name -> ringleader.rpc.v1.Removal
 	3, // 2: ringleader.rpc.v1.Deletion.archive:type_name -> ringleader.rpc.v1.Removal
-	8, // 3: ringleader.rpc.v1.GetUsageResponse.usage:type_name -> ringleader.rpc.v1.Usage
-	0, // 4: ringleader.rpc.v1.UpkeepService.PlanDeletion:input_type -> ringleader.rpc.v1.PlanDeletionRequest
-	4, // 5: ringleader.rpc.v1.UpkeepService.DeleteJobs:input_type -> ringleader.rpc.v1.DeleteJobsRequest
-	6, // 6: ringleader.rpc.v1.UpkeepService.GetUsage:input_type -> ringleader.rpc.v1.GetUsageRequest
-	1, // 7: ringleader.rpc.v1.UpkeepService.PlanDeletion:output_type -> ringleader.rpc.v1.PlanDeletionResponse
-	5, // 8: ringleader.rpc.v1.UpkeepService.DeleteJobs:output_type -> ringleader.rpc.v1.DeleteJobsResponse
-	7, // 9: ringleader.rpc.v1.UpkeepService.GetUsage:output_type -> ringleader.rpc.v1.GetUsageResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	4, // 3: ringleader.rpc.v1.Removal.left:type_name -> ringleader.rpc.v1.LeftFile
+	9, // 4: ringleader.rpc.v1.GetUsageResponse.usage:type_name -> ringleader.rpc.v1.Usage
+	0, // 5: ringleader.rpc.v1.UpkeepService.PlanDeletion:input_type -> ringleader.rpc.v1.PlanDeletionRequest
+	5, // 6: ringleader.rpc.v1.UpkeepService.DeleteJobs:input_type -> ringleader.rpc.v1.DeleteJobsRequest
+	7, // 7: ringleader.rpc.v1.UpkeepService.GetUsage:input_type -> ringleader.rpc.v1.GetUsageRequest
+	1, // 8: ringleader.rpc.v1.UpkeepService.PlanDeletion:output_type -> ringleader.rpc.v1.PlanDeletionResponse
+	6, // 9: ringleader.rpc.v1.UpkeepService.DeleteJobs:output_type -> ringleader.rpc.v1.DeleteJobsResponse
+	8, // 10: ringleader.rpc.v1.UpkeepService.GetUsage:output_type -> ringleader.rpc.v1.GetUsageResponse
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_upkeep_proto_init() }
@@ -632,7 +727,7 @@ func file_rpcpb_upkeep_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_upkeep_proto_rawDesc), len(file_rpcpb_upkeep_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

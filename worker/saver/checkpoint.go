@@ -109,7 +109,9 @@ func (s *Saver) writeFiles(cp *checkpoint) error {
 	}
 	var stored bool
 	if err := s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) (err error) {
-		stored, err = s.findStored(ctx, store, cp, mine)
+		if stored, err = s.findStored(ctx, store, cp, mine); err == nil && s.cfg.Rank == 0 && s.cfg.Complete != nil {
+			err = s.cfg.Complete(ctx, store)
+		}
 		return err
 	}); err != nil || stored {
 		return err

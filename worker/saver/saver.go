@@ -46,6 +46,9 @@ type Config struct {
 	// Libraries and Volatile.
 	Manifest checkpoints.Manifest
 	Inputs   func() json.RawMessage // returns Manifest.Inputs; may be nil
+	// Complete stores what a checkpoint needs besides its own files. Rank 0 calls it before it
+	// writes these. It may be nil.
+	Complete func(ctx context.Context, store checkpoints.Store) error
 	Cleaner  *Cleaner
 	Log      *slog.Logger
 	Observer Observer // nil: nothing observes the saver

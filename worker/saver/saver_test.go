@@ -293,7 +293,7 @@ func TestGoodCheckpointStays(t *testing.T) {
 // commit.
 func TestCleanerTriesAgain(t *testing.T) {
 	withSaver(t, func(f *fixture) {
-		const old = "step-00000001-00112233/part"
+		const old = "step-00000001-00112233/" + checkpoints.IndexName
 		f.store.Set(old, []byte("x"))
 		f.refuse("delete")
 		f.HandleCommitted(&rpcpb.Committed{Step: 2, Retire: []string{path.Dir(old)}})
@@ -328,11 +328,11 @@ func TestBusyFile(t *testing.T) {
 	withSaver(t, func(f *fixture) {
 		var dirs []string
 		for _, dir := range []string{"step-00000001-00112233", "step-00000002-00112233", "step-00000003-00112233"} {
-			f.store.Set(dir+"/a", []byte("x"))
-			f.store.Set(dir+"/b", []byte("x"))
+			f.store.Set(dir+"/"+checkpoints.IndexName, []byte("x"))
+			f.store.Set(dir+"/"+checkpoints.JobName, []byte("x"))
 			dirs = append(dirs, dir)
 		}
-		busy := busyFile{f.store, dirs[0] + "/a"}
+		busy := busyFile{f.store, dirs[0] + "/" + checkpoints.IndexName}
 		f.cfg.Store.Open = func(context.Context, string) (checkpoints.Store, error) { return busy, nil }
 		f.HandleCommitted(&rpcpb.Committed{Step: 4, Retire: dirs})
 		f.cfg.Cleaner.Wait()

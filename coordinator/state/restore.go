@@ -1,0 +1,55 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// A backup does not know the checkpoints that jobs have stored since, and retention may have
+// removed those that it knows. So a restore marks the jobs, and their next workers look into the
+// stores.
+
+// MarkRestored marks each job that may train again. It is for a state that no log has followed yet.
+func (s *State) MarkRestored() {
+	for old := range s.view.Jobs() {
+		if old.State != logpb.JobState_JOB_STATE_SUCCEEDED && !IsArchived(old) {
+			j := proto.CloneOf(old)
+			j.Restored = true
+			s.view.putJob(old, j)
+		}
+	}
+}
+
+// adoptCheckpoints replaces the checkpoints of a restored job by those in its store. The report of
+// a second member changes nothing.
+func adoptCheckpoints(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointsFound) error {
+	if err := requireCurrent(j, c.Generation); err != nil {
+		return fmt.Errorf("adopt checkpoints: %w", err)
+	}
+	if !j.Restored || len(c.Checkpoints) == 0 {
+		r.Duplicate = true
+		return nil
+	}
+	known := j.Checkpoints
+	j.Checkpoints, j.Restored = nil, false
+	for _, cp := range lastN(c.Checkpoints, MaxCheckpoints) {
+		i, taken := checkpointAt(j, cp.Step)
+		if taken || slices.ContainsFunc(j.Retired, func(r *logpb.Retired) bool { return r.Directory == cp.Directory }) {
+			continue
+		}
+		if k := slices.IndexFunc(known, func(old *logpb.Checkpoint) bool { return old.Directory == cp.Directory }); k >= 0 {
+			cp = known[k]
+		} else {
+			cp = proto.CloneOf(cp)
+			cp.Generation, cp.CommittedMs, cp.Score, cp.Found = c.Generation, at.ms, takeScore(j, cp.Step), true
+		}
+		j.Checkpoints = slices.Insert(j.Checkpoints, i, cp)
+	}
+	addEvent(j, at, history.Found(NewestCheckpoint(j).GetStep()))
+	return nil
+}

@@ -1,0 +1,113 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path"
+	"sync"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/internal/written"
+)
+
+// storeOpener is the type of Config.OpenStore.
+type storeOpener = func(ctx context.Context, url string) (checkpoints.Store, error)
+
+// jobStores opens the stores to which jobs write. Checkpoints, curves, logs and outputs all pass
+// it, so each file is in a list of its job before it is in the store.
+type jobStores struct {
+	open storeOpener
+
+	mu     sync.Mutex
+	newest *written.Writer // a worker has one job at a time
+}
+
+// openerFor returns the function that opens the store of a job.
+func (s *jobStores) openerFor(id string) storeOpener {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.newest == nil || s.newest.Job() != id {
+		s.newest = written.NewWriter(id)
+	}
+	list := s.newest
+	return func(ctx context.Context, url string) (checkpoints.Store, error) {
+		store, err := s.open(ctx, url)
+		if err != nil {
+			return nil, err
+		}
+		return listingStore{store, list}, nil
+	}
+}
+
+// outputsOpenerFor is openerFor for outputs. The store has a list when it is returned, so that the
+// files which were there before are not taken for the job's.
+func (s *jobStores) outputsOpenerFor(id string) storeOpener {
+	open := s.openerFor(id)
+	return func(ctx context.Context, url string) (checkpoints.Store, error) {
+		store, err := open(ctx, url)
+		if listing, ok := store.(listingStore); ok {
+			if err = listing.list.Begin(ctx, listing.Store); err != nil {
+				store.Close()
+			}
+		}
+		return store, err
+	}
+}
+
+// listingStore announces each file before it writes the file.
+type listingStore struct {
+	checkpoints.Store
+	list *written.Writer
+}
+
+// Put implements checkpoints.Store.
+func (s listingStore) Put(ctx context.Context, name string, body io.ReadSeeker, size int64, sum []byte, ifAbsent bool) error {
+	if err := s.list.Announce(ctx, s.Store, name, size); err != nil {
+		return err
+	}
+	return s.Store.Put(ctx, name, body, size, sum, ifAbsent)
+}
+
+// Sweep implements checkpoints.Sweeper. It does nothing if the store cannot sweep.
+func (s listingStore) Sweep(ctx context.Context, prefix string, before time.Time) (int, error) {
+	if sweeper, ok := s.Store.(checkpoints.Sweeper); ok {
+		return sweeper.Sweep(ctx, prefix, before)
+	}
+	return 0, nil
+}
+
+// copyProject gives the job's store a copy of its uploaded project, without which no checkpoint
+// could be exported after the cluster is gone. A checkpoint is worth more than the copy, so an
+// archive that cannot be read is only logged.
+func (g *generation) copyProject(ctx context.Context, store checkpoints.Store) error {
+	archive := g.spec.What.Program.Archive
+	if archive == "" {
+		return nil
+	}
+	name := project.NameCopy(archive)
+	// Without the permission to list objects, S3 answers "access denied" for a missing one.
+	if _, err := store.Stat(ctx, name); !errors.Is(err, checkpoints.ErrNotExist) && !errors.Is(err, checkpoints.ErrDenied) {
+		return err
+	}
+	content, err := g.readArchive(ctx, archive)
+	if err != nil {
+		g.agent.cfg.Log.Warn("the store gets no copy of the project", "job", g.assign.JobId, "error", err)
+		return nil
+	}
+	return checkpoints.WriteObject(ctx, store, name, content, false)
+}
+
+func (g *generation) readArchive(ctx context.Context, url string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, g.storeLimit())
+	defer cancel()
+	folder, name := path.Split(url)
+	store, err := g.agent.cfg.OpenStore(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	return checkpoints.ReadObject(ctx, store, name, project.MaxArchive)
+}

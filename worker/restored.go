@@ -1,0 +1,69 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/written"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/worker/saver"
+)
+
+// seekLaterCheckpoints looks into the store of a job whose record comes from a backup. If the job
+// has stored later checkpoints since, it tells the leader and returns an error, so that the next
+// generation resumes from the newest.
+func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
+	as := g.assign
+	var found []*rpcpb.CheckpointInfo
+	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		found, err = g.listOwnCheckpoints(ctx, store)
+		return err
+	})
+	switch {
+	case errors.Is(err, checkpoints.ErrDenied), checkpoints.IsDamage(err):
+		g.replica.note(fmt.Sprintf("the job goes on from what the backup knows, since its store cannot be searched: %v", err))
+		return nil
+	case err != nil:
+		return g.blameSelf(err)
+	case len(found) == 0 || found[len(found)-1].Step <= as.ResumeStep:
+		return nil
+	}
+	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_CheckpointsFound{
+		CheckpointsFound: &rpcpb.CheckpointsFound{JobId: as.JobId, Generation: as.Generation, Checkpoints: found},
+	}})
+	return fmt.Errorf("the store has a checkpoint of step %d, which the backup lacks", found[len(found)-1].Step)
+}
+
+// listOwnCheckpoints returns the job's complete checkpoints by increasing step. It leaves out those
+// that another run has written, which may have other bits and which the job must not delete.
+func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.Store) (own []*rpcpb.CheckpointInfo, _ error) {
+	lists, err := written.Read(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	all, err := checkpoints.List(ctx, store, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range slices.Backward(all) {
+		writers := lists.Writers(f.Dir, 0)
+		if !f.Committed || path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() || writers != nil && !slices.Contains(writers, g.assign.JobId) {
+			continue
+		}
+		m, sum, err := checkpoints.ReadManifest(ctx, store, f.Dir)
+		if checkpoints.IsDamage(err) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if m.Job == g.spec.What.Digest() && m.Dir() == f.Dir && (m.Numerics == g.agent.cfg.Device.Class() || g.spec.What.Mixed == "allow") {
+			own = append(own, &rpcpb.CheckpointInfo{Step: int64(f.Step), Directory: f.Dir, StateDigest: m.State.String(), ManifestSha256: sum})
+		}
+	}
+	return own, nil
+}
