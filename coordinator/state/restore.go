@@ -26,7 +26,8 @@ func (s *State) MarkRestored() {
 }
 
 // adoptCheckpoints replaces the checkpoints of a restored job by those in its store. The report of
-// a second member changes nothing.
+// a second member changes nothing. An unknown checkpoint before the step that the job had reached
+// is that of an earlier run in the store, and retention must not get it.
 func adoptCheckpoints(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointsFound) error {
 	if err := requireCurrent(j, c.Generation); err != nil {
 		return fmt.Errorf("adopt checkpoints: %w", err)
@@ -35,7 +36,7 @@ func adoptCheckpoints(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointsFou
 		r.Duplicate = true
 		return nil
 	}
-	known := j.Checkpoints
+	known, reached := j.Checkpoints, max(j.ResumeStep, NewestCheckpoint(j).GetStep())
 	j.Checkpoints, j.Restored = nil, false
 	for _, cp := range lastN(c.Checkpoints, MaxCheckpoints) {
 		i, taken := checkpointAt(j, cp.Step)
@@ -44,6 +45,8 @@ func adoptCheckpoints(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointsFou
 		}
 		if k := slices.IndexFunc(known, func(old *logpb.Checkpoint) bool { return old.Directory == cp.Directory }); k >= 0 {
 			cp = known[k]
+		} else if cp.Step <= reached {
+			continue
 		} else {
 			cp = proto.CloneOf(cp)
 			cp.Generation, cp.CommittedMs, cp.Score, cp.Found = c.Generation, at.ms, takeScore(j, cp.Step), true
