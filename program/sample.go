@@ -53,7 +53,7 @@ func nameChangedPart(was, now string) string {
 		case old == size:
 		case old != "" && size != "":
 			return fmt.Sprintf("the size of %s is %s bytes, and was %s", strings.Replace(name, ",", " to ", 1), size, old)
-		case hasRuns || len(oldNames) == 0: // one more file shifts all runs
+		case hasRuns || len(oldNames) == 0 || len(names) == 0: // one more file shifts all runs
 		case size == "":
 			return name + " is missing among the parts"
 		default:

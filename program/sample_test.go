@@ -6,6 +6,7 @@ func TestNameChangedPart(t *testing.T) {
 	const files, runs = "2:aa day=1/a.csv=81 b.csv=93", "400:aa a,m=1200 n,z=900"
 	for _, c := range []struct{ was, now, want string }{
 		{files, "2:bb day=1/a.csv=7 b.csv=93", "the size of day=1/a.csv is 7 bytes, and was 81"},
+		{files, "3:bb", "the number of parts is 3, and was 2"},
 		{files, "1:bb day=1/a.csv=81", "b.csv is missing among the parts"},
 		{files, "3:bb day=1/a.csv=81 b.csv=93 c.csv=0", "c.csv is new among the parts"},
 		{files, "2:bb b.csv=93 day=1/a.csv=81", "the order of the parts"},

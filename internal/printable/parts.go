@@ -29,39 +29,23 @@ func DropPartNames(spec []byte) []byte {
 	})
 }
 
-// HideInSample hides secrets in the names of a data sample, and leaves its hashes as they are. It
-// drops the query of each URL, since a signature that is made from a secret opens the file too. r
-// may be nil.
+// HideInSample returns a data sample without its names if one of them may have a secret, a login or
+// a query: a signature that is made from a secret opens the file too. All names go, because earlier
+// versions accept a sample that is the beginning of their own, and no other. r may be nil.
 func (r *Redactor) HideInSample(sample string) string {
-	fields := strings.Fields(sample)
-	for i, field := range fields {
-		if at := strings.LastIndexByte(field, '='); at >= 0 {
-			names := strings.Split(field[:at], ",")
-			for k, name := range names {
-				names[k] = r.hideInName(name)
-			}
-			fields[i] = strings.Join(names, ",") + field[at:]
+	for field := range strings.FieldsSeq(sample) {
+		if at := strings.LastIndexByte(field, '='); at >= 0 && slices.ContainsFunc(strings.Split(field[:at], ","), r.mayHaveSecret) {
+			return KeepHashes(sample)
 		}
 	}
-	return strings.Join(fields, " ")
+	return sample
 }
 
-func (r *Redactor) hideInName(escaped string) string {
+func (r *Redactor) mayHaveSecret(escaped string) bool {
 	name, err := url.PathUnescape(escaped)
-	if err != nil {
-		return Hidden
-	}
 	// The name has lost its scheme, and may begin with a login, or within a query.
-	const scheme = "https://"
-	hidden, _, _ := strings.Cut(r.Hide(name), "?")
-	hidden = strings.TrimPrefix(HideCredentials(scheme+hidden), scheme)
-	switch hasQuery := strings.Contains(name, "?"); {
-	case !hasQuery && strings.Contains(name, "=") && strings.Contains(name, "&"), !hasQuery && len(escaped) >= cutName:
-		return Hidden
-	case hidden == name:
-		return escaped
-	}
-	return strings.NewReplacer("%2F", "/", "%2A", "*", ":", "%3A").Replace(url.PathEscape(hidden))
+	address, hasQuery := "https://"+name, strings.Contains(name, "?") || strings.Contains(name, "=") && strings.Contains(name, "&")
+	return err != nil || hasQuery || len(escaped) >= cutName || r.Hide(name) != name || HideCredentials(address) != address
 }
 
 // cutName is the length of a name that has lost its beginning, and perhaps the sign of a query.

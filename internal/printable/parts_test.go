@@ -7,18 +7,18 @@ import (
 
 func TestHideInSample(t *testing.T) {
 	r := NewRedactor([]string{"A=1a2b", "B=s3cr+t/VALUE-0123"})
-	for sample, want := range map[string]string{
-		"64:1a2b 256:3c4d":                                "64:1a2b 256:3c4d",
-		"2:1a2b day=1/a%20b.csv=81 a.csv,m.csv=93":        "2:1a2b day=1/a%20b.csv=81 a.csv,m.csv=93",
-		"2:ff a.csv%3Fsig=derived=0,b.csv%3Fsig=too=0":    "2:ff a.csv,b.csv=0",
-		"2:ff a/s3cr%2Bt/VALUE-0123/x=0":                  "2:ff a/****/x=0",
-		"2:ff a/s3cr%252Bt%252FVALUE-0123=0":              "2:ff a/****=0",
-		"2:ff ada%3Apassword%40host/a=0":                  "2:ff ****@host/a=0",
-		"2:ff request%26Signature=derived=0":              "2:ff ****=0",
-		"2:ff " + strings.Repeat("f", cutName) + "=0 %=1": "2:ff ****=0 ****=1",
+	for _, plain := range []string{"64:1a2b 256:3c4d", "2:1a2b day=1/a%20b.csv=81 a.csv,m.csv=93"} {
+		if got := r.HideInSample(plain); got != plain {
+			t.Errorf("%s has become %s", plain, got)
+		}
+	}
+	for _, name := range []string{
+		"a.csv%3Fsig=derived", "a.csv,b.csv%3Fderived", "a/s3cr%2Bt/VALUE-0123/x", "a/s3cr%252Bt%252FVALUE-0123",
+		"ada%3Apassword%40host/a", "request%26Signature=derived", strings.Repeat("f", cutName), "%",
 	} {
-		if got := r.HideInSample(sample); got != want || r.HideInSample(got) != want {
-			t.Errorf("%s: %s, then %s; want %s", sample, got, r.HideInSample(got), want)
+		// A worker of 0.5 accepts only a beginning of its own sample.
+		if got := r.HideInSample("3:1a2b first=1 " + name + "=0 last=2"); got != "3:1a2b" {
+			t.Errorf("%s: %s; want only the hash", name, got)
 		}
 	}
 }
