@@ -101,3 +101,18 @@ func TestPlacesHaveNoCredentials(t *testing.T) {
 		}
 	})
 }
+
+// TestNoOneSeesNamesOfParts submits a stream as 0.5 did, with a signed address in its sample.
+func TestNoOneSeesNamesOfParts(t *testing.T) {
+	testCluster(t, 1, func(t *testing.T, c *cluster) {
+		j := c.submitJob("", newSpec(t, func(s *job.Spec) {
+			s.What.Program = job.Program{File: "/train.py", Source: "pass", Examples: 64, Stream: true, DataSample: "64:1a2b a%3Fsig=hunter=0"}
+			s.What.Data, s.What.Model, s.What.Loss, s.What.Negatives = "", job.Model{}, job.Loss{}, job.Negatives{}
+		}))
+		for _, shown := range []*rpcpb.JobInfo{j, c.getJob(j.Id)} {
+			if spec := string(shown.Spec); strings.Contains(spec, "hunter") || !strings.Contains(spec, `"64:1a2b"`) {
+				t.Errorf("the job is shown as %s", spec)
+			}
+		}
+	})
+}

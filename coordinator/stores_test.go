@@ -120,3 +120,33 @@ func TestOwnerReadsFiles(t *testing.T) {
 		}
 	})
 }
+
+// TestAllReadCurves: a viewer and a stranger read the curves of a job, and no other file.
+func TestAllReadCurves(t *testing.T) {
+	testStores(t, 1, func(t *testing.T, c *cluster, stores string) {
+		const curve = "metrics/events.out.tfevents.0000000001.generation-000001.step-1"
+		ada, _ := c.person(identity.Submitter, "ada", "")
+		id, err := c.submitAt(ada, places{}, false)
+		wantAnswer(t, err, "")
+		closed := []string{"logs/w.jsonl", "outputs/a", storedStep + "/job.json"}
+		for _, name := range append(closed, curve) {
+			writeStored(t, filepath.Join(stores, id, name), []byte("text"))
+		}
+		for _, role := range []identity.Role{identity.Viewer, identity.Submitter} {
+			bo, _ := c.person(role, "bo", "")
+			store, err := bo.OpenCurves(t.Context(), id)
+			wantAnswer(t, err, "")
+			if text, err := checkpoints.ReadObject(t.Context(), store, curve, 4); string(text) != "text" {
+				t.Errorf("a %s reads the curve %q, error %v", role, text, err)
+			}
+			for _, name := range append(closed, "metrics/../logs/w.jsonl") {
+				if _, err := checkpoints.ReadObject(t.Context(), store, name, 4); !errors.Is(err, checkpoints.ErrDenied) {
+					t.Errorf("a %s reads %s: %v", role, name, err)
+				}
+			}
+			if files, err := store.List(t.Context(), ""); !errors.Is(err, checkpoints.ErrDenied) {
+				t.Errorf("a %s lists %v, error %v", role, files, err)
+			}
+		}
+	})
+}

@@ -51,16 +51,13 @@ func TestOnlyWhatAJobWroteIsRemoved(t *testing.T) {
 	slowtest.Mark(t)
 	for i, kind := range []string{"folder", "S3"} {
 		t.Run(kind, func(t *testing.T) {
-			k := &keeper{
-				daemons: &daemons{T: t, dir: t.TempDir(), flags: []string{"--coordinators", findFreeAddress(t), "--token-file", writeToken(t)}},
-				rng:     rand.New(rand.NewPCG(*keepSeed, uint64(i))), file: writeJob(t, 4), stores: filepath.Join(t.TempDir(), "stores"),
-				writers: map[string]string{}, authors: map[string]string{}, deleted: map[string]bool{}, dataDir: t.TempDir(),
-			}
+			stores := filepath.Join(t.TempDir(), "stores")
 			if kind == "S3" {
 				startBucket(t)
-				k.stores = "s3://bucket/stores"
+				stores = "s3://bucket/stores"
 			}
-			k.restartCoordinator()
+			k := startKeeper(t, stores)
+			k.rng = rand.New(rand.NewPCG(*keepSeed, uint64(i)))
 			k.startWorker("w", "cpu")
 			operations := map[string]func(){
 				"submit": k.submit, "fork": k.fork, "start": k.start, "cancel": k.cancel, "retry": k.retry, "local": k.resumeLocally,
@@ -73,11 +70,23 @@ func TestOnlyWhatAJobWroteIsRemoved(t *testing.T) {
 				operations[name]()
 				k.checkFiles()
 			}
-			if resumed := k.resumeOrphans(); k.removed == 0 || resumed == 0 {
-				t.Errorf("%d files were removed, and %d stores have outlived their jobs; want a seed with both", k.removed, resumed)
+			// Another seed may lack one of these by chance.
+			if orphans := k.resumeStores(); (k.removed == 0 || orphans == 0) && *keepSeed == 1 {
+				t.Errorf("%d files were removed, and %d stores have outlived their jobs; want a seed with both", k.removed, orphans)
 			}
 		})
 	}
+}
+
+// startKeeper starts a coordinator.
+func startKeeper(t *testing.T, stores string) *keeper {
+	k := &keeper{
+		daemons: &daemons{T: t, dir: t.TempDir(), flags: []string{"--coordinators", findFreeAddress(t), "--token-file", writeToken(t)}},
+		file:    writeJob(t, 4), stores: stores, dataDir: t.TempDir(),
+		writers: map[string]string{}, authors: map[string]string{}, deleted: map[string]bool{},
+	}
+	k.restartCoordinator()
+	return k
 }
 
 func (k *keeper) run(args ...string) string {
@@ -138,10 +147,11 @@ func (k *keeper) fork() {
 	k.submitRun(k.newRun(), "--resume", from.store, "--fork", "--wait")
 }
 
-// start begins with the weights of a run. Later commands do not name that run.
+// start begins with the weights of a run, which may be gone or have gone on when the job resumes.
 func (k *keeper) start() {
-	from := k.chooseRun()
-	k.submitRun(k.newRun(), "--start-from", from.store, "--set", "how.stop_at=2", "--wait")
+	from, r := k.chooseRun(), k.newRun()
+	r.set = append(r.set, "what.start.from="+from.store)
+	k.submitRun(r, "--set", "how.stop_at=2", "--wait")
 }
 
 func (k *keeper) resume() {
@@ -246,17 +256,23 @@ func (k *keeper) checkFiles() {
 	}
 }
 
-// resumeOrphans trains each store to its end that has outlived a job, without the cluster, and
-// returns their number.
-func (k *keeper) resumeOrphans() int {
-	resumed := map[string]bool{}
+// resumeStores trains each store that has a checkpoint to its end, without the cluster. It returns
+// how many of them have outlived a job.
+func (k *keeper) resumeStores() int {
+	resumed, orphans := map[string]bool{}, map[string]bool{}
 	for _, r := range k.runs {
-		if k.deleted[r.id] && !resumed[r.store] && k.hasCheckpoint(r.store) {
+		if !k.hasCheckpoint(r.store) {
+			continue
+		}
+		if k.deleted[r.id] {
+			orphans[r.store] = true
+		}
+		if !resumed[r.store] {
 			resumed[r.store] = true
 			if _, report := runLocal(k.T, k.file, setFlags(r.set, "--resume", r.store)...); report.Steps != 4 {
 				k.Errorf("%s has resumed to step %d; want 4", r.store, report.Steps)
 			}
 		}
 	}
-	return len(resumed)
+	return len(orphans)
 }

@@ -27,11 +27,13 @@ func TestQueues(t *testing.T) {
 		{[]string{"queue", "set", "ads", "--limit", "gpu=2"}, 3, `device "gpu": allowed: cpu, cuda`},
 		{[]string{"queue", "set", "a b"}, 3, "want 1 to 63 letters"},
 		{[]string{"queue", "set", "default", "--limit", "cpu=1"}, 3, "takes no settings"},
+		{[]string{"queue", "delete", "ads", "--dry-run"}, 3, "ringleader: delete queue ads: not found"},
 		{[]string{"queue", "delete", "ads"}, 3, "ringleader: delete queue ads: not found"},
 		{[]string{"queue", "set", "ads", "--limit", "cpu=1", "--weight", "2"}, 0, ""},
 		{[]string{"queue", "set", "ads", "--guarantee", "cpu=1"}, 0, ""},
 		{[]string{"job", "submit", file, "--key", "k", "--set", "how.queue=ads", "--set", "how.workers.min=2"}, 0, "job-"},
 		{[]string{"job", "show", "k"}, 0, "waiting: min 2 workers with cpu, and queue ads has 0 of its limit of 1"},
+		{[]string{"queue", "delete", "ads", "--dry-run"}, 3, "has not ended"},
 		{[]string{"queue", "delete", "ads"}, 3, "has not ended"},
 		{[]string{"queue", "list"}, 0, "ads        2       0        1        cpu: 0, guarantee 1, limit 1"},
 		{[]string{"job", "set", "k", "how.queue="}, 0, ": how.queue="},
@@ -40,6 +42,13 @@ func TestQueues(t *testing.T) {
 	} {
 		if out, code := run(x.args...); code != x.code || !strings.Contains(out, x.want) {
 			t.Errorf("%v: exit code %d, want %d:\n%swant %s", x.args, code, x.code, out, x.want)
+		}
+	}
+	run("queue", "set", "feed")
+	setSecret(t, "HF_TOKEN", hubToken, append([]string{"--queue", "feed"}, d.flags...)...)
+	for _, flag := range []string{"--dry-run", "--dry-run=false"} {
+		if out, code := run("queue", "delete", "feed", flag); code != 0 || !strings.Contains(out, "secrets of queue feed: HF_TOKEN") {
+			t.Errorf("%s: exit code %d: %s", flag, code, out)
 		}
 	}
 }

@@ -57,7 +57,7 @@ def export(params, directory):
 func TestSecretInEveryValue(t *testing.T) {
 	slowtest.Mark(t)
 	dir, site, address, stores := t.TempDir(), findFreeAddress(t), findFreeAddress(t), t.TempDir()
-	job := "what:\n  program: {file: train.py, project: ., stream: true}\n  shards: 2\n  examples_per_shard: 1\n  steps: 2\n" +
+	job := "what:\n  program: {file: train.py, project: ., stream: true, config: {api_key: of-the-config}}\n  shards: 2\n  examples_per_shard: 1\n  steps: 2\n" +
 		"how:\n  deadlines: {hang: 2m, assemble: 2m}\n  secrets: [HF_TOKEN]\n  evaluate: {every: 2}\n  checkpoint: {every: 2, keep_best: 1}\n  python: " + pythontest.NumPy(t)
 	noError(t, os.WriteFile(dir+"/train.py", []byte(braggart), 0o644))
 	noError(t, os.WriteFile(dir+"/job.yaml", []byte(job), 0o644))
@@ -71,7 +71,7 @@ func TestSecretInEveryValue(t *testing.T) {
 	worker := willing.startWorker("worker", "cpu")
 	ada := d.newMember("ada", site, "--role", "submitter")
 	setSecret(t, "HF_TOKEN", hubToken, ada.flags...)
-	trained, err := ada.byCommand(attempt{file: dir + "/job.yaml"}, "--wait")
+	trained, err := ada.byCommand(attempt{file: dir + "/job.yaml", key: "first"}, "--wait")
 	noError(t, err)
 	failed, err := ada.byCommand(attempt{file: dir + "/job.yaml", set: []string{"what.program.config.fail=true"}}, "--wait")
 	if err == nil || !strings.Contains(err.Error(), "ValueError: https://****@") {
@@ -94,8 +94,14 @@ func TestSecretInEveryValue(t *testing.T) {
 		seen += mustRun(t, slices.Concat([]string{"job", "show", id, "--json"}, ada.flags)...)
 		seen += mustRun(t, slices.Concat([]string{"job", "logs", id}, ada.flags)...)
 	}
-	for _, command := range [][]string{{"job", "outputs", trained}, {"runs", "compare", trained, "--json"}} {
+	t.Chdir(t.TempDir()) // the downloaded project must not hide the job with its name
+	for _, command := range [][]string{{"job", "download", "first", "--dir", "first"}, {"job", "outputs", "first"}, {"runs", "compare", "first", "--json"}} {
 		seen += mustRun(t, slices.Concat(command, ada.flags)...)
+	}
+	viewer := d.newMember("viewer", site, "--role", "viewer")
+	compared := mustRun(t, slices.Concat([]string{"runs", "compare", trained, "--json"}, viewer.flags)...)
+	if seen += compared; strings.Contains(compared, "of-the-config") || !containsAll(compared, []string{"api_key", "score ****"}) {
+		t.Errorf("a viewer must see the curves, and no key of the config: %s", compared)
 	}
 	searchSecrets(t, "a command, route or page", seen)
 	for _, want := range []string{"score ****", "train/sum ****", "of ****.txt", `bad\\****`, "stray ****"} {
@@ -108,6 +114,7 @@ func TestSecretInEveryValue(t *testing.T) {
 		p.waitExit()
 		searchSecrets(t, "the log of the "+p.cmd.Args[1], p.log.String())
 	}
+	searchFolder(t, ".")
 	searchFolder(t, d.dir)
 	searchFolder(t, stores)
 

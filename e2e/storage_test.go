@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/written"
 )
 
 // TestStoreFull: a file system is full during a run, and has room again after the last step. The
@@ -75,7 +76,8 @@ func fillDisk(t *testing.T, dir string) string {
 	return f.Name()
 }
 
-// wantWholeCheckpoints checks that a store holds whole checkpoints, and else only curves and logs.
+// wantWholeCheckpoints checks that a store holds whole checkpoints, and else only curves, logs and
+// the lists of its files.
 func wantWholeCheckpoints(t *testing.T, store string) {
 	t.Helper()
 	err := filepath.WalkDir(store, func(path string, e fs.DirEntry, err error) error {
@@ -84,7 +86,7 @@ func wantWholeCheckpoints(t *testing.T, store string) {
 			return err
 		case strings.HasPrefix(e.Name(), atomicfile.TempPrefix):
 			t.Errorf("%s is left behind", path)
-		case e.IsDir() && (e.Name() == "metrics" || e.Name() == "logs"):
+		case e.IsDir() && (e.Name() == "metrics" || e.Name() == "logs" || e.Name() == written.Dir):
 			return fs.SkipDir
 		case e.IsDir():
 			mustRun(t, "checkpoint", "verify", path)

@@ -15,7 +15,6 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -133,13 +132,15 @@ func queueDelete() *cobra.Command {
 	return clusterCommand(cmd, nil, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		secrets, err := cl.ListQueueSecrets(ctx, args[0])
 		deleted := "would delete"
-		if err == nil && !dryRun {
+		if err == nil && dryRun {
+			err = cl.CheckQueueDeletion(ctx, args[0])
+		} else if err == nil {
 			deleted, err = "deleted", cl.DeleteQueue(ctx, args[0])
 		}
 		if err == nil && len(secrets) > 0 {
 			fmt.Fprintf(out, "%s the secrets of queue %s: %s\n", deleted, args[0], strings.Join(secrets, ", "))
 		} else if err == nil && dryRun {
-			fmt.Fprintf(out, "queue %s has no secrets\n", printable.Escape(args[0]))
+			fmt.Fprintf(out, "queue %s has no secrets\n", args[0])
 		}
 		return err
 	})

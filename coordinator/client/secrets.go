@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -47,6 +49,22 @@ func checkSecretName(name string) error {
 
 func refuseInput(text string) error {
 	return &answerError{status.New(codes.InvalidArgument, text), text}
+}
+
+// CheckQueueDeletion returns an error if a queue could not be deleted now.
+func (c *Client) CheckQueueDeletion(ctx context.Context, name string) error {
+	queues, err := c.ListQueues(ctx)
+	switch i := slices.IndexFunc(queues, func(q *rpcpb.Queue) bool { return q.Name == name }); {
+	case err != nil:
+		return err
+	case i < 0 || name == "":
+		return refuse(codes.NotFound, "delete queue %.100s: not found", printable.Escape(name))
+	}
+	jobs, err := c.List(ctx)
+	if i := slices.IndexFunc(jobs, func(j *rpcpb.JobInfo) bool { return j.Queue == name && j.EndedMs == 0 }); i >= 0 {
+		return refuse(codes.FailedPrecondition, "delete queue %s: job %s has not ended", name, jobs[i].Id)
+	}
+	return err
 }
 
 // ListQueueSecrets returns the names of the secrets that the deletion of a queue would delete.
