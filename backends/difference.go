@@ -71,14 +71,14 @@ func (o Opener) compareProgram(ctx context.Context, now job.Program, c *Checkpoi
 }
 
 // compareStream refuses to continue a stream whose positions would mean other examples in this job.
-// That holds for a fork too.
-func (o Opener) compareStream(ctx context.Context, now job.What, c *Checkpoint) error {
-	if !now.Program.Stream || c.Manifest.Step == 0 || o.readJob(ctx, c) != nil || !c.Job.What.Program.Stream {
+// That holds for a fork too, unless it has epochs: then it has positions of its own.
+func (o Opener) compareStream(ctx context.Context, now job.What, c *Checkpoint, fork bool) error {
+	if !now.Program.Stream || fork && now.Epochs > 0 || c.Manifest.Step == 0 || o.readJob(ctx, c) != nil || !c.Job.What.Program.Stream {
 		return nil
 	}
 	if field := program.NameStreamChange(&c.Job.What, &now); field != "" {
 		return fmt.Errorf("it has positions in a stream, which mean other examples in this job (changed: %s); "+
-			"want no such change, or --start-from, which begins the stream anew", field)
+			"want no such change, --fork with what.epochs, or --start-from, which begins the stream anew", field)
 	}
 	return nil
 }

@@ -45,5 +45,8 @@ func (o Opener) OpenJob(ctx context.Context, r job.PinRequest) (job.Pin, error) 
 	}
 	pin := pins.Of(spec.What, from.URL, from.Step)
 	pin.Notes = strings.Join(m.Notes(), "\n")
+	if err == nil {
+		pin.File, err = DescribeProgram(m).PackParts(&spec.What)
+	}
 	return pin, err
 }

@@ -49,11 +49,21 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	}
 	options := o.programOptions(*spec, data)
 	options.Advise, options.What.Program.DataSample = true, ""
+	origin, step, err := o.openOrigin(ctx, w)
+	if err != nil {
+		return nil, fmt.Errorf("--resume %s: %w", o.Resumed, err)
+	}
+	if options.Origin = origin; origin != nil {
+		defer origin.Store.Close()
+	}
 	p, err := program.Open(ctx, options)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}
 	defer p.Close()
+	if err := p.CheckSchedule(w, step); err != nil && o.Forks {
+		return nil, exitcode.With(exitcode.Input, err)
+	}
 	if spec.How.Evaluate.Every > 0 && !p.Evaluates && (data == nil || !p.Embeds) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: %s has no function evaluate; want 0", spec.How.Evaluate.Every, w.Program.File))
 	}
@@ -69,7 +79,7 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	w.Program.Packages, w.Program.Joint, w.Program.UsesEpochs = p.Packages(), p.Joint, p.UsesEpochs
 	if !elsewhere {
 		w.DataDigest, w.Program.Examples, w.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
-		w.Program.DataSample = p.DataSample
+		w.Program.DataSample, w.Program.StreamVersion = p.DataSample, p.StreamVersion()
 	}
 	return programModel{p.ModelTensors(), p.Description}, nil
 }

@@ -54,9 +54,13 @@ func (o Opener) ExportProgram(ctx context.Context, c *Checkpoint, dir string) (e
 		return fmt.Errorf("what.data: %w", err)
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
-	p, err := o.OpenProgram(ctx, c.Job, data)
+	options := o.programOptions(c.Job, data)
+	if options.UseStore = o.useRun(c); !w.Program.Stream {
+		options.What.Program.DataSample = "" // only workers compare it
+	}
+	p, err := program.Open(ctx, options)
 	if err != nil {
-		return err
+		return exitcode.With(exitcode.Input, err)
 	}
 	defer p.Close()
 	switch file := filepath.Base(w.Program.File); {

@@ -40,7 +40,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		fmt.Fprintf(warn, "ringleader: note: an earlier version of ringleader wrote %s. It chose the users of each step in another way, and the job continues in the present way\n", c.URL)
 		fork = true
 	}
-	if err := o.compareStream(ctx, spec.What, c); err != nil {
+	if err := o.compareStream(ctx, spec.What, c, fork); err != nil {
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: %w", runURL, err))
 	}
 	last := spec.LastStep()
@@ -74,7 +74,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last))
 	case last > 0 && c.Manifest.Step == last:
 		fmt.Fprintf(warn, "note: --resume %s: it is at step %d, where the job ends: nothing is left to train\n", runURL, last)
-	case c.Manifest.Job != digest && c.Manifest.Step > 0:
+	case c.Manifest.Job != digest && c.Manifest.Step > 0 && (spec.What.Steps > 0 || !spec.What.EndsWithStream()):
 		noteSchedule(warn, spec.What, int64(c.Manifest.Step))
 	}
 	return Resume{URL: c.URL, Step: c.Manifest.Step, Forked: c.Manifest.Job != digest || differs != nil}, nil

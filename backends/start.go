@@ -82,10 +82,16 @@ func (o Opener) pinStart(ctx context.Context, w *job.What, m model.Trainable) (n
 	}
 	notes = append(notes, fit.Notes...)
 	w.Start = job.Start{From: c.URL, State: state}
+	tensors := m.Tensors()
+	if d := DescribeProgram(m); d != nil {
+		var grown []string
+		tensors, grown = d.FitTables(tensors, c.State.Params)
+		notes = append(notes, grown...)
+	}
 	if w.HasOwnOptimizer() {
 		return notes, o.checkOwnStart(ctx, DescribeProgram(m), c, now != nil)
 	}
-	weights, err := model.MatchStart(*w, m.Tensors(), fit.Params, nil, now)
+	weights, err := model.MatchStart(*w, tensors, fit.Params, nil, now)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, err)
 	}

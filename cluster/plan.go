@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
 )
 
 // Options select a job and the cluster that runs it. The fields are named after flags of
@@ -26,6 +27,8 @@ type Options struct {
 	Joiners      int    // workers that a Hook may start later
 	Resume       string // run or checkpoint to continue from; empty: none
 	Fork         bool   // allow a checkpoint of another job
+	// Program describes the program that was opened for Job, if any. It has the parts of a stream.
+	Program *program.Description
 
 	LivePage bool // serve the page of the run while it trains
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"math"
@@ -20,9 +21,11 @@ type Report struct {
 	Steps     ringleader.Step `json:"steps"`
 	FinalLoss float64         `json:"final_loss"`
 	// steps whose sums needed a second pass: what.reduction exact32 and exact16
-	Widened     int64        `json:"widened_steps,omitempty"`
-	StateDigest string       `json:"state_digest"`
-	Checkpoint  string       `json:"checkpoint"`
+	Widened     int64  `json:"widened_steps,omitempty"`
+	StateDigest string `json:"state_digest"`
+	Checkpoint  string `json:"checkpoint"`
+	// the lowest and the highest pass of the shards over a stream that has not ended, from 1 on
+	Passes      []int64      `json:"passes,omitempty"`
 	Generations []Generation `json:"generations"`
 	Seconds     float64      `json:"seconds"` // since the job was submitted
 	UsersPerS   float64      `json:"users_per_s"`
@@ -102,6 +105,11 @@ func (r *run) summarizeJob() {
 		c := r.job.Checkpoints[n-1]
 		report.Steps = max(report.Steps, ringleader.Step(c.Step))
 		report.StateDigest, report.Checkpoint = c.StateDigest, backends.JoinURL(r.plan.Job.How.Store, c.Directory)
+		if spec := &r.plan.Job; spec.What.Program.Stream {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Duration(spec.How.Deadlines.Store))
+			defer cancel()
+			report.Passes = r.plan.Opener.ReadPasses(ctx, spec.How.Store, c.Directory)
+		}
 	}
 }
 
@@ -128,6 +136,9 @@ func usersPerSecond(steps []CompletedStep) float64 {
 // Print writes the report for people.
 func (r *Report) Print(w io.Writer) error {
 	fmt.Fprintf(w, "steps         %d\n", r.Steps)
+	if len(r.Passes) > 0 {
+		fmt.Fprintf(w, "passes        %d to %d\n", r.Passes[0], r.Passes[1])
+	}
 	if len(r.Trace) > 0 { // a job that had already ended has no loss here
 		fmt.Fprintf(w, "final loss    %.6f\n", r.FinalLoss)
 	}

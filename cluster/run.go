@@ -42,6 +42,9 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if err := p.prepareStore(ctx); err != nil {
 		return r.report, err
 	}
+	if err := p.Opener.StoreParts(ctx, p.Job, p.Program); err != nil {
+		return r.report, err
+	}
 	submission, err := NewSubmission(ctx, p.Opener, p.Job, p.Resumed)
 	if err != nil {
 		return r.report, err

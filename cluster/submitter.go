@@ -87,7 +87,7 @@ func (s *Submitter) prepareJob(ctx context.Context, file string, set []string, k
 	onWorker := s.OpenOnWorker || program.HasProject() || program.Environment != "" || spec.How.Secrets != ""
 	var request *rpcpb.SubmitJobRequest
 	if !onWorker {
-		request, err = s.openHere(ctx, file, spec)
+		request, err = s.openHere(ctx, file, key, spec)
 		if onWorker = errors.As(err, new(outOfReach)) && ctx.Err() == nil; onWorker {
 			fmt.Fprintf(s.Warn, "note: a worker opens the job, since this machine cannot: %v\n", err)
 		}
@@ -141,10 +141,10 @@ func markOutOfReach(err error) error {
 }
 
 // openHere checks the job, its data, its store and the checkpoint to resume from on this machine.
-func (s *Submitter) openHere(ctx context.Context, file string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
+func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
 	start, resume := s.sourceOf(spec.What.Start.From), s.sourceOf(s.Resume)
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
-	resuming := s.Opener
+	resuming, unopened := s.Opener, spec
 	resuming.Resumed, resuming.Forks = cmp.Or(resume.checkpoint, s.Resume), s.Fork
 	m, err := resuming.PinData(ctx, &spec)
 	if err != nil {
@@ -169,7 +169,23 @@ func (s *Submitter) openHere(ctx context.Context, file string, spec job.Spec) (*
 			return nil, err
 		}
 	}
+	if spec.What.Program.Stream && (backends.DescribeProgram(m).NeedsParts() || s.hasJob(ctx, key)) {
+		// Only a worker writes to the store. And a retry has the parts of the first submission.
+		return s.leaveToWorker(unopened)
+	}
 	return NewSubmission(ctx, s.Opener, spec, resumed)
+}
+
+// hasJob tells whether the coordinators have a job under a key.
+func (s *Submitter) hasJob(ctx context.Context, key string) bool {
+	if key == "" {
+		return false
+	}
+	cl, err := s.Client()
+	if err == nil {
+		_, err = cl.Get(ctx, key)
+	}
+	return err == nil
 }
 
 // leaveToWorker returns the request for a job that a worker has to complete.

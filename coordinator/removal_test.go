@@ -41,8 +41,10 @@ func TestWhatStaysInAStore(t *testing.T) {
 		curve, otherCurve = "metrics/events.out.tfevents.0000000001.generation-000001.step-1", "metrics/events.out.tfevents.0000000002.generation-000001.step-9"
 		model, other      = storedStep + "/manifest.json", "step-00000900-00112233/manifest.json"
 		constants         = "constants/00112233445566778899aabbccddeeff.safetensors"
+		parts, repair     = "parts/0011223344556677.json.gz", "parts/0011223344556677-12.size"
 	)
-	own := []string{model, curve, constants, "logs/w.jsonl", "outputs/report.txt"}
+	needed := []string{curve, constants, parts, repair} // by any checkpoint that stays
+	own := []string{model, curve, constants, parts, repair, "logs/w.jsonl", "outputs/report.txt"}
 	type files struct {
 		by    string
 		names []string
@@ -59,9 +61,9 @@ func TestWhatStaysInAStore(t *testing.T) {
 		"other names":         {during: files{"", []string{"notes.txt", "logs/notes.txt", "metrics/mine.csv", storedStep + "/model.onnx"}}},
 		"our names":           {during: files{"", []string{"outputs/plot.png", "logs/mine.jsonl"}}, onlyListed: true},
 		"a replaced output":   {after: files{"", []string{"outputs/report.txt"}}},
-		"an earlier run":      {before: files{"job-local", []string{other, otherCurve}}, left: []string{curve, constants}},
-		"an earlier, no list": {before: files{"", []string{other, otherCurve}}, left: []string{curve, constants}},
-		"a copied checkpoint": {during: files{"", []string{other}}, left: []string{curve, constants}, onlyListed: true},
+		"an earlier run":      {before: files{"job-local", []string{other, otherCurve}}, left: needed},
+		"an earlier, no list": {before: files{"", []string{other, otherCurve}}, left: needed},
+		"a copied checkpoint": {during: files{"", []string{other}}, left: needed, onlyListed: true},
 		"a later run":         {after: files{"job-local", []string{"logs/w1.jsonl"}}, kept: "job-local"},
 		"a later checkpoint":  {after: files{"", []string{other}}, kept: "step-00000900"},
 		"a damaged list":      {during: files{"", []string{"written/list-AAAAAAAAAAAAAAAAAAAAAAAAAA.json"}}, kept: "damaged"},

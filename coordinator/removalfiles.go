@@ -60,6 +60,7 @@ func (s *storeContent) addJob(j *logpb.Job, isNewStore bool, ahead time.Duration
 var (
 	logName    = regexp.MustCompile(`^logs/[^/]+\.jsonl$`)
 	sharedName = regexp.MustCompile(`^(` + checkpoints.SharedFolder + `/[0-9a-f]{32}\.safetensors|` +
+		checkpoints.PartsFolder + `/[0-9a-f]{16}(\.json\.gz|-\d+\.size)|` +
 		checkpoints.TermsFolder + `/[0-9a-f]{16}\.json|` + project.CopyFolder + `/[0-9a-f]{64}\.zip)$`)
 )
 

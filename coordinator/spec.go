@@ -36,7 +36,7 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Mixed:  s.What.Mixed == "allow",
 		Shards: int32(s.What.Shards), MinWorkers: int32(w.Min), MaxWorkers: int32(w.Max),
 		Priority: int32(s.How.Priority), MaxRestarts: int32(s.How.MaxRestarts),
-		Steps: s.What.Steps, StopAt: s.How.StopAt, HolderMs: time.Duration(s.How.Deadlines.Holder).Milliseconds(),
+		Steps: s.What.KnownSteps(), StopAt: s.How.StopAt, HolderMs: time.Duration(s.How.Deadlines.Holder).Milliseconds(),
 		KeepCheckpoints: int32(s.How.Checkpoint.Keep), KeepEvery: s.How.Checkpoint.KeepEvery,
 		KeepBest: int32(s.How.Checkpoint.KeepBest),
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,

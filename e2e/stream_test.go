@@ -90,7 +90,7 @@ func TestClicksExample(t *testing.T) {
 	train := func(flags ...string) (digest, out string) {
 		dir := t.TempDir()
 		out = mustRun(t, append([]string{"local", "--job", "../examples/programs/clicks.yaml", "--dir", dir,
-			"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s", "--set", "how.deadlines.assemble=2m", "--set", "what.steps=40",
+			"--set", "how.python=" + python, "--set", "how.deadlines.hang=20s", "--set", "how.deadlines.assemble=2m", "--stop-at", "40",
 			"--set", "what.program.config.folder=" + log, "--set", "what.program.config.rows=50000"}, flags...)...)
 		return digestOf(t, dir), out
 	}

@@ -46,6 +46,9 @@ type Program struct {
 	// A function of the file has the parameter epoch or steps_per_epoch. The field keeps the job
 	// from workers that lack them, and is not part of the digest.
 	UsesEpochs bool `yaml:"uses_epochs" json:"uses_epochs,omitzero"`
+	// Workers of version 0.5 would read this stream in another way, and the field keeps the job
+	// from them. It is not part of the digest.
+	StreamVersion int `yaml:"stream_version" json:"stream_version,omitzero"`
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
 	Numerics string `yaml:"numerics" json:"numerics"`
@@ -69,6 +72,9 @@ const (
 	ShuffleNone   = "none"   // each step has the next examples
 )
 
+// StreamVersion is the highest what.program.stream_version that this program reads.
+const StreamVersion = 2
+
 // maxShuffleBlock bounds the memory for the order of the open blocks.
 const maxShuffleBlock = 1 << 24
 
@@ -80,6 +86,10 @@ func (w *What) HasProgram() bool { return w.Program != (Program{}) }
 
 // HasOwnOptimizer tells whether the program also updates the parameters.
 func (w *What) HasOwnOptimizer() bool { return w.Optimizer.Name == OfProgram }
+
+// EndsWithStream tells whether the job ends when its stream does. Steps is then only the length of
+// its schedule.
+func (w *What) EndsWithStream() bool { return w.Program.Stream && w.Epochs > 0 }
 
 // Gathers tells whether the workers gather more than the extras of the shards in a step.
 func (w *What) Gathers() bool { return w.Program.Sparse || w.Program.Joint }
@@ -152,14 +162,16 @@ func (c *checker) checkOrder(w *What) {
 	case hasBlocks && !p.Stream:
 		c.addError("what.program.shuffle_block", "is missing; want the examples that are read together, such as the rows of a row group")
 	}
-	if p.Stream && w.Epochs != 0 {
-		c.addError("what.epochs", "is %d with what.program.stream; want what.steps, because a stream has no length", w.Epochs)
+	if w.EndsWithStream() && w.Steps == 0 && !w.HasOwnOptimizer() && w.Optimizer.Schedule != "constant" {
+		c.addError("what.optimizer.schedule", "is %q with what.epochs of a stream, which has no length; "+
+			"want constant, or what.steps as the length of the schedule", clipText(w.Optimizer.Schedule))
 	}
+	c.checkInt("what.program.stream_version", int64(p.StreamVersion), 0, StreamVersion)
 	if p.Columns && !p.Stream {
 		c.addError("what.program.columns", "is true without what.program.stream; want both: it says what read yields")
 	}
 	if p.Stream && p.DropLast {
-		c.addError("what.program.drop_last", "is true with what.program.stream; want false: each batch of a stream is full")
+		c.addError("what.program.drop_last", "is true with what.program.stream; want false: only what.epochs ends a stream, and trains all of it")
 	}
 }
 

@@ -79,7 +79,7 @@ func TestOrderOfExamples(t *testing.T) {
 		seen[s.What.Digest().String()] = order
 	}
 	_, err := job.Parse([]byte("what: {epochs: 2, program: {file: a.py, stream: true}}"), "/jobs")
-	if err == nil || !strings.Contains(err.Error(), "what.epochs is 2 with what.program.stream") {
+	if err == nil || !strings.Contains(err.Error(), `what.optimizer.schedule is "cosine" with what.epochs of a stream`) {
 		t.Errorf("epochs of a stream: %v", err)
 	}
 }

@@ -209,5 +209,13 @@ type Duration time.Duration
 // LastStep returns the step after which a run of the job ends. 0: the job counts epochs, and only
 // its data tells.
 func (s Spec) LastStep() ringleader.Step {
-	return ringleader.LastStep(ringleader.Step(s.What.Steps), ringleader.Step(s.How.StopAt))
+	return ringleader.LastStep(ringleader.Step(s.What.KnownSteps()), ringleader.Step(s.How.StopAt))
+}
+
+// KnownSteps returns the steps of the job, or 0 if only its data tells.
+func (w *What) KnownSteps() int64 {
+	if w.EndsWithStream() {
+		return 0
+	}
+	return w.Steps
 }

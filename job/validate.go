@@ -130,7 +130,7 @@ func (c *checker) checkWhat(w *What) {
 	c.checkInt("what.users_per_shard", int64(w.UsersPerShard), 1, 1<<16)
 	c.checkInt("what.steps", w.Steps, 0, maxSteps)
 	c.checkInt("what.epochs", w.Epochs, 0, 1<<20)
-	if (w.Steps != 0) == (w.Epochs != 0) {
+	if (w.Steps != 0) == (w.Epochs != 0) && !w.EndsWithStream() {
 		c.addError("what.steps", "is %d and what.epochs is %d; want exactly one of them given", w.Steps, w.Epochs)
 	}
 	c.checkChoice("what.precision", w.Precision, "float32", "bfloat16")
@@ -278,7 +278,7 @@ func (c *checker) checkHow(h *How, w *What) {
 	}
 	c.checkInt("how.max_restarts", int64(h.MaxRestarts), 0, 10_000)
 	c.checkInt("how.stop_at", h.StopAt, 0, maxSteps)
-	if w.Steps > 0 && h.StopAt > w.Steps && h.StopAt <= maxSteps {
+	if w.Steps > 0 && h.StopAt > w.Steps && h.StopAt <= maxSteps && !w.EndsWithStream() {
 		c.addError("how.stop_at", "is %d; want at most what.steps, which is %d, or 0 to run to the end",
 			h.StopAt, w.Steps)
 	}

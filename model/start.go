@@ -43,7 +43,7 @@ func MatchStart(
 		case !ok:
 			return nil, fmt.Errorf("it has no tensor %q; want a checkpoint of the same network", t.Name)
 		case slices.Equal(p.Shape, t.Shape):
-		case now != nil && hasMoreRows(t.Shape, p.Shape) && (w.HasProgram() || was == nil && isVocabulary(t.Name)):
+		case now != nil && training.HasMoreRows(t.Shape, p.Shape) && (w.HasProgram() || was == nil && isVocabulary(t.Name)):
 			s.Notes = append(s.Notes, fmt.Sprintf("tensor %q gets %d new rows", t.Name, t.Shape[0]-p.Shape[0]))
 		default:
 			return nil, fmt.Errorf("its tensor %q has the shape %v, the job's has %v; want a checkpoint of the same network",
@@ -57,10 +57,6 @@ func MatchStart(
 		}
 	}
 	return s, nil
-}
-
-func hasMoreRows(shape, than []int) bool {
-	return len(shape) > 0 && len(than) > 0 && shape[0] > than[0] && slices.Equal(shape[1:], than[1:])
 }
 
 func isVocabulary(tensor string) bool {

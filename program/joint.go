@@ -30,11 +30,13 @@ func (s *Source) prepareShard(ctx context.Context, op string, step ringleader.St
 		request.Joint, request.Repeated, request.parts = true, p.isChecked(step), s.joint.encoded
 		return &request, nil
 	}
-	indices, err := p.sampler.drawIndices(ctx, step, shard)
+	indices, isLast, err := s.drawShard(ctx, step, shard)
 	if err != nil || len(indices) == 0 {
 		return nil, err
 	}
 	request := p.askForShard(step, shard, indices)
+	// The last step of a stream is not known before. A GPU repeats shards only with the update.
+	request.Repeated = request.Repeated || isLast && request.OwnsBuffers && p.options.isOnHost()
 	switch request.Op = op; {
 	case op == opEncode:
 		request.Keep, request.Repeated = !p.options.Recompute, false

@@ -260,7 +260,8 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	var answer published
 	var err error
 	grad := device.SharedFile(u.Device, u.Grad)
-	if u.Step == 0 || p.isChecked(u.Step) { // step 0: before members compare what they have written
+	// Step 0 is checked before members compare what they have written.
+	if u.Step == 0 || u.Last || p.isChecked(u.Step) {
 		answer, err = k.updateTwice(ctx, request, grad)
 	} else {
 		began := time.Now()

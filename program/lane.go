@@ -96,7 +96,7 @@ func newShardRequest(w *job.What, step ringleader.Step, s ringleader.Shard, indi
 // askForShard is newShardRequest for a shard of the training.
 func (p *Program) askForShard(step ringleader.Step, s ringleader.Shard, indices []int) shardRequest {
 	request := newShardRequest(&p.options.What, step, s, indices)
-	request.OwnsBuffers, request.Position = p.sampler.isLowest(step, s), p.findPosition(s)
+	request.OwnsBuffers, request.Position = p.isLowest(step, s), p.findPosition(s)
 	request.Repeated = request.OwnsBuffers && p.isChecked(step)
 	return request
 }

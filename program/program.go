@@ -8,6 +8,7 @@ package program
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -27,6 +28,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/parts"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -54,7 +56,8 @@ type Options struct {
 	Advise bool
 	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
 	Note func(text string)
-	// UseStore is that of training.Host. It gets the outputs of evaluate; nil: they are dropped.
+	// UseStore is that of training.Host. It gets the outputs of evaluate, and has the list of a
+	// stream's parts; nil: there is no store.
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
 	Recompute bool
@@ -73,6 +76,11 @@ type Options struct {
 	// Continues has no effect: Advise accepts a lock file that is out of date for every run.
 	Continues bool
 
+	// Origin is the checkpoint whose stream the job goes on with, for Advise; nil: none.
+	Origin *Origin
+
+	record    *parts.Record       // of a stream that was opened before
+	isApart   bool                // see parts.Record
 	imports   []string            // names of the packages to hash
 	sequences *sequences          // of Data
 	access    sandbox.Access      // to the project and the environment
@@ -87,14 +95,15 @@ type Description struct {
 	Fingerprint string `json:"fingerprint"`
 	Versions    string `json:"versions"` // of Python and of the library that computes
 	// hash of the first gradient: machines that compute other bits get another one
-	Gradient   string `json:"gradient"`
-	Evaluates  bool   `json:"evaluates"`  // the program has a function evaluate
-	Embeds     bool   `json:"embeds"`     // it has the functions users and items
-	Exports    bool   `json:"exports"`    // it has a function export
-	UsesEpochs bool   `json:"epochs"`     // a function has the parameter epoch or steps_per_epoch
-	Joint      bool   `json:"-"`          // it has encode and joint_loss in the place of loss
-	Statistics bool   `json:"statistics"` // its model has running statistics
-	Extras     bool   `json:"extras"`     // its shards have a Gradient.Extra
+	Gradient    string `json:"gradient"`
+	Evaluates   bool   `json:"evaluates"`  // the program has a function evaluate
+	Embeds      bool   `json:"embeds"`     // it has the functions users and items
+	Exports     bool   `json:"exports"`    // it has a function export
+	UsesEpochs  bool   `json:"epochs"`     // a function has the parameter epoch or steps_per_epoch
+	HasSchedule bool   `json:"schedules"`  // its optimizer or update has the parameter steps
+	Joint       bool   `json:"-"`          // it has encode and joint_loss in the place of loss
+	Statistics  bool   `json:"statistics"` // its model has running statistics
+	Extras      bool   `json:"extras"`     // its shards have a Gradient.Extra
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen
@@ -105,6 +114,8 @@ type Description struct {
 	Summed []Tensor               `json:"summed"`
 	// With what.program.sparse: the trained weights of the layers that have sparse=True.
 	Tables []string `json:"tables"`
+	// Embeddings has the weights of all nn.Embedding and nn.EmbeddingBag, which may grow.
+	Embeddings []string `json:"embeddings"`
 
 	Files      []string `json:"files"`  // that the program has read while it was opened
 	Notes      []string `json:"notes"`  // what the user should know
@@ -115,6 +126,7 @@ type Description struct {
 	Imports map[string]Import `json:"imports"`
 
 	inspection time.Duration // how long the first gradients took
+	stream     *openedStream // nil without a stream
 }
 
 // Tensor is a parameter, or a running statistic.
@@ -188,7 +200,12 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 		p.options.sequences, err = loadSequences(ctx, o.Data)
 	}
 	if err == nil {
+		unread := p.options.loadRecord(ctx)
 		p.opener, p.Description, p.first, err = openProgram(ctx, &p.options)
+		if err == nil && unread != nil && !SameData(p.DataSample, o.What.Program.DataSample) {
+			p.opener.end()
+			_, err = unix.Munmap(p.first), unread
+		}
 		err = p.explainEnvironment(err)
 	}
 	if err != nil {
@@ -204,6 +221,9 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 // followDescription sets the fields that follow from the description.
 func (p *Program) followDescription() {
 	p.recordShard(p.inspection)
+	if p.stream != nil { // for reopen
+		p.options.record, p.options.isApart = p.stream.record, p.stream.record.Apart
+	}
 	p.sampler, p.constants.Read = NewSampler(p.options.What, p.Examples), p.readConstants
 	p.steps, p.sampler.heartbeat = p.sampler.Steps(), p.options.Heartbeat
 }
@@ -218,7 +238,12 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 	}
 	d, first, err := opener.open(ctx, &patient)
 	if err != nil {
-		return nil, d, nil, opener.endAfter(ctx, err)
+		err = opener.endAfter(ctx, err)
+		if errors.Is(err, errLacksThreads) && !o.isApart {
+			patient.isApart = true
+			return openProgram(ctx, &patient)
+		}
+		return nil, d, nil, err
 	}
 	opener.patience = patience{} // its hang stays long: a lane with a GPU may need seconds to end
 	return opener, d, first, nil
@@ -234,7 +259,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse, "shards": o.What.Shards,
 	}
 	if w.Stream {
-		request["stream"] = newStreamOptions(&o.What)
+		request["stream"] = describeStream(o)
 	}
 	var files []*os.File
 	if s := o.sequences; s != nil {
@@ -258,27 +283,34 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		return d, nil, err
 	}
 	var left struct { // open by the program
-		Threads []string
-		Sockets int
+		Threads, Native []string
+		Sockets         int
 	}
 	request = map[string]any{"op": "model", "steps": sampler.Steps(), "steps_per_epoch": sampler.stepsOfEpoch()}
 	if err := p.call(ctx, request, &left); err != nil {
 		return d, nil, err
 	}
 	p.threads = left.Threads
+	var start []checkpoints.Position
+	if w.Stream {
+		if d.stream, err = p.openStream(ctx, o, left.Native); err != nil {
+			return d, nil, err
+		}
+		d.Examples, start = len(d.stream.places), d.stream.record.Start
+	}
 	file, err := memoryFile("first parameters")
 	if err != nil {
 		return d, nil, err
 	}
 	defer file.Close()
-	var shards []shardRequest
+	shards := []shardRequest{}
 	// A small data set leaves the first shards empty. A joint loss may need all examples.
 	for s := ringleader.Shard(0); int(s) < what.Shards && (len(shards) < 2 || d.Joint); s++ {
 		indices, err := sampler.drawIndices(ctx, 0, s)
 		if err != nil {
 			return d, nil, err
 		}
-		if len(indices) > 0 {
+		if len(indices) > 0 && (start == nil || !start[s].HasEnded()) {
 			shards = append(shards, newShardRequest(&o.What, 0, s, indices))
 		}
 	}
@@ -291,11 +323,18 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	request = map[string]any{
 		"op": "inspect", "shards": shards, "advise": o.Advise, "imports": append([]string{}, o.imports...),
 		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard,
+		"statistics": w.Stream && d.stream.record.Statistics,
 	}
 	if err := lane.call(ctx, request, &d, file); err != nil {
 		return d, nil, lane.endAfter(ctx, err)
 	}
 	d.inspection = time.Since(began)
+	if w.Stream {
+		d.DataSample, d.stream.record.Statistics = d.stream.record.Sample, d.Statistics
+		if o.Advise {
+			d.Notes = append(d.Notes, d.stream.notes...)
+		}
+	}
 	lane.end()
 	if o.Advise && left.Sockets > 0 {
 		d.Notes = append(d.Notes, filepath.Base(w.File)+" keeps a socket open, which all lanes share; "+

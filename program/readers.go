@@ -3,11 +3,13 @@ package program
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -47,9 +49,12 @@ type batch struct {
 	dropped  atomic.Bool
 	done     chan struct{} // closed when the fields below are set
 
-	file *os.File
-	next checkpoints.Position
-	err  error
+	file     *os.File
+	next     checkpoints.Position
+	examples int
+	opened   []partSize
+	err      error
+	hasDied  bool // the process that read it
 }
 
 // readRequest asks a reader for a batch.
@@ -75,30 +80,57 @@ func (r *readers) takeBatch(ctx context.Context, request shardRequest) ([]*os.Fi
 	if r == nil || request.Joint {
 		return nil, nil
 	}
-	step, s, b := ringleader.Step(request.Step), request.Shard, r.findShard(request.Shard)
+	b, err := r.awaitBatch(ctx, ringleader.Step(request.Step), request.Shard, request.Position)
+	switch {
+	case err != nil:
+		return nil, err
+	case errors.As(b.err, new(awayError)):
+		return nil, b.err // a second wait would outlast the hang deadline
+	case b.err != nil:
+		return nil, nil
+	}
+	return []*os.File{b.file}, nil
+}
+
+// awaitStream returns a batch of a stream, for takeBatch. Only its reader tells how many examples
+// it has, so a reader that dies is replaced.
+func (r *readers) awaitStream(ctx context.Context, step ringleader.Step, s ringleader.Shard, at checkpoints.Position) (*batch, error) {
+	for attempt := 1; ; attempt++ {
+		began := time.Now()
+		b, err := r.awaitBatch(ctx, step, s, at)
+		switch {
+		case err != nil:
+			return nil, err
+		case b.err == nil || !b.hasDied || errors.As(b.err, new(awayError)) || r.program.findPatience().endsWithin(time.Since(began)):
+			return b, b.err
+		case attempt == maxAttempts:
+			return nil, fmt.Errorf("%w (%d attempts)", &Error{b.err.Error(), true}, attempt)
+		}
+	}
+}
+
+// awaitBatch waits until a batch is read, or has failed, and begins to read that of the next step.
+func (r *readers) awaitBatch(ctx context.Context, step ringleader.Step, s ringleader.Shard, at checkpoints.Position) (*batch, error) {
+	b := r.findShard(s)
 	for range 2 { // the batch is that of the last call, or the next one, or none of them
-		if !b.now.serves(step, request.Position) {
+		if !b.now.serves(step, at) {
 			r.dropBatch(b.now)
 			b.now, b.next = b.next, nil
 		}
 	}
 	if b.now == nil {
-		b.now = r.beginBatch(b.reader, step, s, request.Position)
+		b.now = r.beginBatch(b.reader, step, s, at)
 	}
 	select {
 	case <-b.now.done:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	switch {
-	case errors.As(b.now.err, new(awayError)):
-		return nil, b.now.err // a second wait would outlast the hang deadline
-	case b.now.err != nil:
-		return nil, nil
-	case b.next == nil && step+1 < r.program.steps:
+	goesOn := step+1 < r.program.steps || r.program.options.What.EndsWithStream()
+	if b.now.err == nil && b.next == nil && goesOn && !b.now.next.HasEnded() {
 		b.next = r.beginBatch(b.reader, step+1, s, b.now.next)
 	}
-	return []*os.File{b.now.file}, nil
+	return b.now, nil
 }
 
 // serves tells whether b is the wanted batch, and has not failed. Its cause may be gone by now.
@@ -157,9 +189,13 @@ func (r *readers) readBatch(by *reader, s ringleader.Shard, b *batch) error {
 	request := readRequest{newShardRequest(&p.options.What, b.step, s, indices), slices.Clone(by.shards)}
 	r.mu.Unlock()
 	request.Op, request.Position, by.lane.patience = "read", b.position, p.findPatience()
-	var answer struct{ Position checkpoints.Position }
+	var answer struct {
+		Position checkpoints.Position
+		Examples int
+		Opened   []partSize
+	}
 	err = by.lane.ask(r.ctx, request, &answer, b.file)
-	b.next = answer.Position
+	b.next, b.examples, b.opened, b.hasDied = answer.Position, answer.Examples, answer.Opened, by.lane.process == nil
 	return err
 }
 

@@ -23,7 +23,7 @@ import (
 // each batch has the next examples. With DropLast an epoch ends before the first step that is not
 // full.
 //
-// Each batch of a stream is full, and its indices are only places in the batch.
+// The indices of a stream are only places in a full batch.
 type Sampler struct {
 	what     job.What
 	examples int
@@ -45,9 +45,10 @@ func NewSampler(what job.What, examples int) *Sampler {
 	return &Sampler{what: what, examples: examples, shards: make([]shardOrder, what.Shards)}
 }
 
-// Steps returns the number of steps of the job.
+// Steps returns the number of steps of the job. For a stream with epochs it is only the length of
+// the schedule, or 0.
 func (s *Sampler) Steps() ringleader.Step {
-	if s.what.Epochs == 0 {
+	if s.what.Epochs == 0 || s.what.Program.Stream {
 		return ringleader.Step(s.what.Steps)
 	}
 	return ringleader.Step(s.what.Epochs * s.stepsOfEpoch())

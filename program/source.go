@@ -28,6 +28,7 @@ type Source struct {
 	// for a stream, or a keeper that is alone; nil before the first lane
 	readers *readers
 	joint   jointLoss
+	checks  partChecks
 	// The program's processes cannot add to words, so the trainer converts each gradient.
 	lacksWords atomic.Bool
 
@@ -49,6 +50,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 	}
 	var s *Source
 	if err = cmp.Or(p.compareImports(&o.What), p.compare(&o.What)); err == nil {
+		p.shareRecord(ctx)
 		s, err = newSource(p)
 	}
 	if err != nil {
@@ -69,6 +71,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	spans, _ := cutSpans(tensors)
 	s.model = training.Model{
 		Tensors: tensors, Spans: spans, Steps: p.steps,
+		Growing:       p.Embeddings,
 		SharedMemory:  true,
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
@@ -78,7 +81,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}
 	if o.What.Program.Stream {
-		s.model.Seek = p.seekPositions
+		p.modelStream(&s.model)
 	}
 	if s.model.Tables = o.What.Program.Sparse; s.model.Tables {
 		s.model.Trained = training.SizeOf(p.ModelTensors())
@@ -246,7 +249,7 @@ func (g shardAnswer) result(indices []int, step ringleader.Step) training.Result
 		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.firstPart(),
 		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
 	}
-	if g.Position.Offset > 0 {
+	if g.Position != (checkpoints.Position{}) {
 		res.Ledger = ledgerOfStream(g.Position, step)
 	}
 	return res

@@ -8,6 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/parts"
 )
 
 // A stream has no indices. A request names the shard's position, and the answer has the next one,
@@ -20,22 +21,11 @@ const (
 	columnsBlock    = 8192
 )
 
-// streamOptions tell Python how to read a stream.
-type streamOptions struct {
-	Seed     uint64 `json:"seed"`
-	Shards   int    `json:"shards"`
-	Batch    int    `json:"batch"`
-	Block    int    `json:"block"`
-	Columns  bool   `json:"columns"`
-	Shuffled bool   `json:"shuffled"`
-	Compared bool   `json:"compared"` // a second reading must give the same examples
-}
-
-func newStreamOptions(w *job.What) streamOptions {
-	o := streamOptions{
-		Seed: seedOf(w), Shards: w.Shards, Batch: w.UsersPerShard, Block: w.Program.ShuffleBlock,
-		Columns:  w.Program.Columns,
-		Shuffled: w.Program.Shuffle != job.ShuffleNone,
+// newOrder returns how a job reads its stream.
+func newOrder(w *job.What) parts.Order {
+	o := parts.Order{
+		Seed: seedOf(w), Shards: w.Shards, Batch: w.UsersPerShard, Block: w.Program.ShuffleBlock, Epochs: w.Epochs,
+		Columns: w.Program.Columns, Shuffled: w.Program.Shuffle != job.ShuffleNone,
 		Compared: w.Mixed != "allow", // read may compute
 	}
 	switch {
@@ -53,7 +43,16 @@ func newStreamOptions(w *job.What) streamOptions {
 // NameStreamChange names the first difference of two jobs with streams that changes what a position
 // means, or returns "".
 func NameStreamChange(was, now *job.What) string {
-	switch a, b := newStreamOptions(was), newStreamOptions(now); {
+	if field := nameOrderChange(was, now); field != "" || SameData(was.Program.DataSample, now.Program.DataSample) {
+		return field
+	}
+	return nameChangedPart(was.Program.DataSample, now.Program.DataSample)
+}
+
+func nameOrderChange(was, now *job.What) string {
+	switch a, b := newOrder(was), newOrder(now); {
+	case a.Epochs != b.Epochs:
+		return "what.epochs"
 	case a.Shards != b.Shards:
 		return "what.shards"
 	case a.Seed != b.Seed:
@@ -66,23 +65,48 @@ func NameStreamChange(was, now *job.What) string {
 		return "what.program.shuffle_block"
 	case a.Compared != b.Compared:
 		return "what.mixed"
-	case !SameData(was.Program.DataSample, now.Program.DataSample):
-		return nameChangedPart(was.Program.DataSample, now.Program.DataSample)
 	}
 	return ""
 }
 
 // checkLength refuses data that is too short for the job's steps.
 func checkLength(w *job.What, examples int) error {
-	switch perStep := w.Shards * w.UsersPerShard; {
-	case w.Program.Stream && examples < w.Shards: // shards would train the same part side by side
-		return &Error{Text: fmt.Sprintf("what.shards is %d, and dataset returned %d parts; want at least a part for "+
-			"each shard: fewer shards, or smaller parts, such as row groups", w.Shards, examples)}
-	case w.Program.DropLast && examples < perStep:
+	if perStep := w.Shards * w.UsersPerShard; w.Program.DropLast && examples < perStep {
 		return &Error{Text: fmt.Sprintf("what.program.drop_last leaves no step: dataset has %d examples; "+
 			"want at least shards x examples_per_shard, which is %d", examples, perStep)}
 	}
 	return nil
+}
+
+// CheckSchedule refuses a step of a stream with epochs that lies beyond the job's schedule.
+func (d *Description) CheckSchedule(w *job.What, step ringleader.Step) error {
+	decays := d.HasSchedule || !w.HasOwnOptimizer() && w.Optimizer.Schedule != "constant"
+	if !w.EndsWithStream() || !decays || int64(step) < w.Steps {
+		return nil
+	}
+	return fmt.Errorf("what.steps is %d, where the schedule of the learning rate ends, and the stream goes on at step %d; "+
+		"want --fork with more what.steps, or a constant rate", w.Steps, step)
+}
+
+// StreamVersion returns what.program.stream_version.
+func (d *Description) StreamVersion() int {
+	if d.stream != nil && d.stream.record.Revised {
+		return job.StreamVersion
+	}
+	return 0
+}
+
+// NeedsParts tells whether workers can open the job only if its store has the file of PackParts.
+// Otherwise the first one finds the parts by their digest, and stores them.
+func (d *Description) NeedsParts() bool { return d.stream != nil && !d.stream.isPlain }
+
+// PackParts returns the list of a stream's parts for the store of its job, whose "what" is
+// complete. It is zero without a stream, and d may be nil.
+func (d *Description) PackParts(w *job.What) (job.StoreFile, error) {
+	if d == nil || d.stream == nil {
+		return job.StoreFile{}, nil
+	}
+	return d.stream.record.Pack(w.Digest())
 }
 
 // seekPositions implements training.Model.Seek.
@@ -94,6 +118,14 @@ func (p *Program) findPosition(s ringleader.Shard) checkpoints.Position {
 		return (*positions)[s]
 	}
 	return checkpoints.Position{}
+}
+
+// isLowest tells whether all shards before one have no examples at a step.
+func (p *Program) isLowest(step ringleader.Step, s ringleader.Shard) bool {
+	if positions := p.positions.Load(); positions != nil {
+		return s == 0 || checkpoints.HaveEnded((*positions)[:s])
+	}
+	return p.sampler.isLowest(step, s)
 }
 
 // ledgerOfStream returns what the batch that ends at a position adds to the ledger.

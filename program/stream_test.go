@@ -118,7 +118,7 @@ func TestPartsThatChange(t *testing.T) {
 	s := newStudio(t, pythontest.NumPy(t))
 	for text, want := range map[string]string{
 		strings.Repeat("2", 20): "read yields other examples of part",
-		strings.Repeat("1", 21): "the file has 21 bytes, and had 20 when the job began",
+		strings.Repeat("1", 11): "read yields other examples of part", // cut off before the offset
 		"":                      "in read: FileNotFoundError",
 		strings.Repeat("?", 20): "in read: ConnectionError: away (while reading example 0 of part",
 	} {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // DropFrozen returns the tensors of a whole model without those that the program makes itself:
@@ -36,9 +37,23 @@ func (d *Description) DropFrozen(model []checkpoints.RawTensor) []checkpoints.Ra
 	})
 }
 
+// FitTables returns the tensors of the program, in which each table that has more rows than in some
+// weights ends with those of the weights. The notes name both sizes.
+func (d *Description) FitTables(tensors []training.Tensor, weights []checkpoints.Tensor) (_ []training.Tensor, notes []string) {
+	tensors = slices.Clone(tensors)
+	for i, t := range tensors {
+		at := slices.IndexFunc(weights, func(w checkpoints.Tensor) bool { return w.Name == t.Name })
+		if at >= 0 && slices.Contains(d.Embeddings, t.Name) && training.HasMoreRows(t.Shape, weights[at].Shape) {
+			tensors[i].Shape = weights[at].Shape
+			notes = append(notes, training.DescribeGrowth(t.Name, weights[at].Shape, t.Shape))
+		}
+	}
+	return tensors, notes
+}
+
 // MatchWeights returns a state at step 0 for a program with its own optimizer. The weights must
-// have each trained parameter, and no tensor that the model lacks. With moreRows a tensor of the
-// model may have further rows, which keep their first values.
+// have each trained parameter, and no tensor that the model lacks. A table may have further rows
+// in the model, which keep their first values, and with moreRows any tensor may.
 func (d *Description) MatchWeights(weights []checkpoints.RawTensor, moreRows bool) (*checkpoints.OwnState, error) {
 	weights = d.DropFrozen(weights)
 	given := map[string]bool{}
@@ -49,7 +64,7 @@ func (d *Description) MatchWeights(weights []checkpoints.RawTensor, moreRows boo
 			return nil, fmt.Errorf("the job has no tensor %q; want weights of the same network", t.Name)
 		}
 		m := d.Model[i]
-		grown := moreRows && len(m.Shape) > 0 && len(t.Shape) > 0 && m.Shape[0] > t.Shape[0] && slices.Equal(m.Shape[1:], t.Shape[1:])
+		grown := (moreRows || slices.Contains(d.Embeddings, t.Name)) && training.HasMoreRows(m.Shape, t.Shape)
 		if m.Type != t.Type || !slices.Equal(m.Shape, t.Shape) && !grown {
 			return nil, fmt.Errorf("its tensor %q is %s %v, the job's is %s %v; want weights of the same network",
 				t.Name, t.Type, t.Shape, m.Type, m.Shape)

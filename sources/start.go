@@ -105,6 +105,9 @@ func loadStart(
 		own, err := p.Describe().MatchWeights(whole, now != nil)
 		return nil, own, err
 	}
+	if p, isProgram := source.(startedProgram); isProgram {
+		m.Tensors, _ = p.Describe().FitTables(m.Tensors, state.Params)
+	}
 	weights, err := model.MatchStart(w, m.Tensors, state.Params, was, now)
 	return weights, nil, err
 }

@@ -2,7 +2,10 @@ package training
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
@@ -10,6 +13,17 @@ import (
 type Fork struct {
 	State    *checkpoints.State // with its Frozen, which may be nil
 	Reseeded bool               // the other job had another what.seed
+	Digest   ringleader.Digest  // of State
+}
+
+// HasMoreRows tells whether a shape is another one with a longer first axis.
+func HasMoreRows(shape, than []int) bool {
+	return len(shape) > 0 && len(than) > 0 && shape[0] > than[0] && slices.Equal(shape[1:], than[1:])
+}
+
+// DescribeGrowth returns the note about a table that has more rows than in a checkpoint.
+func DescribeGrowth(name string, was, now []int) string {
+	return fmt.Sprintf("the table %s grows from %d to %d rows", name, was[0], now[0])
 }
 
 // Forker is a Keeper that tells what a state has learned from its settings.

@@ -49,6 +49,7 @@ type Update struct {
 	Device device.Device
 	Grad   device.F32 // mean gradient, in memory of device.AllocShared; the keeper may change it
 	Extras []string   // Result.Extra, by shard
+	Last   bool       // the job ends with this step, by Model.HasEnded
 	Count  int64      // by which Grad was divided, and by which the keeper divides rows
 }
 

@@ -57,7 +57,18 @@ type Model struct {
 	Figures func(extras []string, count int64) map[string]float64
 	// Seek, if it is not nil, makes Result.Position part of the state. The trainer calls it before
 	// the gradients of a step, with the position of each shard. The first positions are zero.
+	// A shard without a Result.Position stays where it is.
 	Seek func(positions []checkpoints.Position)
+	// FirstPositions, if it is not nil, takes the place of the first positions.
+	FirstPositions []checkpoints.Position
+	// ForkPositions, if it is not nil, returns the positions with which a fork begins.
+	ForkPositions func(Fork) (checkpoints.Positions, error)
+	// HasEnded, if it is not nil, tells by the state whether the job has made its last step, so all
+	// members learn that in the same step. Steps is then only the length of schedules, and may be
+	// 0.
+	HasEnded func(checkpoints.Scalars) bool
+	// Growing names the tensors that may have more rows than in the source of a fork.
+	Growing []string
 
 	// The settings of the job that decide how much memory the state needs, and how much a lane
 	// needs for a shard. Errors name them when a device has too little memory.

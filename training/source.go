@@ -116,6 +116,17 @@ func StepOf(ctx context.Context) ringleader.Step {
 	return step
 }
 
+type rehearsalKey struct{}
+
+// WithRehearsal returns the context of a step whose result is dropped, and whose state is not the
+// job's.
+func WithRehearsal(ctx context.Context) context.Context {
+	return context.WithValue(ctx, rehearsalKey{}, true)
+}
+
+// IsRehearsal tells whether a context comes from WithRehearsal.
+func IsRehearsal(ctx context.Context) bool { return ctx.Value(rehearsalKey{}) != nil }
+
 // Open opens the source of a job. ctx limits only the opening. A machine whose gradients would have
 // other bits than the job's gets an error.
 type Open func(ctx context.Context, spec job.Spec, host Host) (Source, error)
@@ -131,7 +142,7 @@ type Host struct {
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)
-	// UseStore calls do with the job's store, and again if the store was unavailable. Only an
-	// evaluation may call it, since the job has claimed its store by then. It may be nil.
+	// UseStore calls do with the job's store, and again if the store was unavailable. The job
+	// has claimed the store before its source is opened. It may be nil.
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 }

@@ -81,6 +81,8 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 	case tr.Raised(exact.FlagPause), tr.Count(exact.FlagDrain) == int64(g.size):
 		// If all members drain, none of them will hold the state.
 		return true, g.commitCheckpoint(ctx, saver.Pause)
+	case g.replica.StateStep() >= g.lastStep():
+		// No member knew that before, and the last checkpoint follows.
 	case tr.Raised(exact.FlagCheckpoint) && tr.Raised(exact.FlagRegroup):
 		g.saver.ReportSkipped(g.replica.StateStep(), saver.ErrRegroup)
 	case tr.Raised(exact.FlagCheckpoint):

@@ -29,7 +29,9 @@ func (g *generation) forkCheckpoint(
 	}
 	source, unreadable := job.FromCanonical(text) // Go programs may store any JSON
 	w := &g.spec.What
-	notes, err := g.replica.ForkState(ctx, training.Fork{State: st, Reseeded: unreadable == nil && source.What.Seed != w.Seed})
+	notes, err := g.replica.ForkState(ctx, training.Fork{
+		State: st, Digest: m.State, Reseeded: unreadable == nil && source.What.Seed != w.Seed,
+	})
 	if err != nil {
 		return err
 	}

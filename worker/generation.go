@@ -154,6 +154,7 @@ func (g *generation) train(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	g.notePasses()
 	return g.commitCheckpoint(ctx, saver.Final)
 }
 
@@ -284,7 +285,7 @@ func (g *generation) keepState(ctx context.Context, err error) error {
 
 // lastStep returns the step after which the job ends: its last one, or how.stop_at.
 func (g *generation) lastStep() ringleader.Step {
-	return ringleader.LastStep(g.replica.Steps(), ringleader.Step(g.spec.How.StopAt))
+	return g.replica.LastStep(ringleader.Step(g.spec.How.StopAt))
 }
 
 func (g *generation) membership() Membership {

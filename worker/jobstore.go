@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path"
 	"sync"
@@ -11,6 +12,8 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/written"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // storeOpener is the type of Config.OpenStore.
@@ -55,6 +58,18 @@ func (s *jobStores) outputsOpenerFor(id string) storeOpener {
 		}
 		return store, err
 	}
+}
+
+// writeFile writes one file to the store of a job.
+func (s *jobStores) writeFile(ctx context.Context, id string, how job.How, file job.StoreFile) error {
+	store := saver.Store{URL: how.Store, Open: s.openerFor(id), Limit: time.Duration(how.Deadlines.Store)}
+	err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) error {
+		return checkpoints.WriteObject(ctx, store, file.Name, []byte(file.Content), false)
+	})
+	if err != nil {
+		return fmt.Errorf("how.store %s: write %s: %w", how.Store, file.Name, err)
+	}
+	return nil
 }
 
 // listingStore announces each file before it writes the file.

@@ -95,6 +95,9 @@ func (a *agent) pinJob(ctx context.Context, spec job.Spec, m *rpcpb.Prepare, ans
 	default:
 		return errors.New("this worker cannot check a job whose data digest was not submitted")
 	}
+	if err == nil && pin.File.Name != "" {
+		err = a.stores.writeFile(ctx, m.JobId, spec.How, pin.File)
+	}
 	for note := range strings.Lines(pin.Notes) {
 		a.sendNote(ringleader.JobID(m.JobId), strings.TrimSpace(note))
 	}
@@ -139,8 +142,11 @@ func (a *agent) warmUp(ctx context.Context, id ringleader.JobID, spec job.Spec, 
 	} else if err != nil {
 		return err
 	}
+	if r.LastStep(0) == 0 {
+		return nil // a fork without new examples
+	}
 	work := engine.Work{Shards: shards[:min(2*a.cfg.Device.Lanes(), len(shards))]}
-	_, err = r.Step(ctx, group, work)
+	_, err = r.Step(training.WithRehearsal(ctx), group, work)
 	return err
 }
 

@@ -1,12 +1,15 @@
 package worker
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // reportProgress tells the leader about a completed step. Only rank 0 sends the report.
@@ -22,7 +25,7 @@ func (g *generation) reportProgress(s StepReport) {
 		JobId:        g.assign.JobId,
 		Generation:   g.assign.Generation,
 		Step:         int64(s.Step),
-		Steps:        int64(g.replica.Steps()),
+		Steps:        int64(g.countSteps()),
 		Loss:         s.Loss,
 		Users:        total.Users,
 		Tokens:       total.Tokens,
@@ -32,6 +35,23 @@ func (g *generation) reportProgress(s StepReport) {
 		TokensPerS:   tokens,
 		ShardSeconds: slices.Clone(g.speed.shardSeconds),
 	}}})
+}
+
+// countSteps returns the steps of the whole job, or 0 while they are not known.
+func (g *generation) countSteps() ringleader.Step {
+	if last := g.replica.LastStep(0); last != engine.Endless {
+		return last
+	}
+	return 0
+}
+
+// notePasses says at the end of a stream without epochs that its shards have come unequally far.
+func (g *generation) notePasses() {
+	positions, _ := g.replica.Scalars().Positions.List()
+	if lowest, highest, _ := checkpoints.FindPasses(positions); lowest != highest && g.rank == 0 && g.spec.What.Epochs == 0 {
+		g.replica.note(fmt.Sprintf("the shards end in the passes %d to %d over the stream, so some examples were trained "+
+			"more often than others; what.epochs trains each equally often", lowest+1, highest+1))
+	}
 }
 
 // speed has moving averages over the steps. Users, tokens and seconds are averaged separately, so

@@ -114,7 +114,16 @@ func describeCheckpoint(c *backends.Checkpoint) fields {
 		"numerics_class": c.Manifest.Numerics, "users": scalars.Users, "tokens": scalars.Tokens,
 		"ledger": fmt.Sprintf("%016x", scalars.Ledger), "files": files, "tensors": tensors, "parameters": parameters,
 	})
+	if passes := listPasses(c); passes != nil {
+		d["passes"] = passes
+	}
 	return d
+}
+
+// listPasses returns the lowest and the highest pass of the shards over a stream, or nil.
+func listPasses(c *backends.Checkpoint) []int64 {
+	positions, _ := c.State.Scalars.Positions.List()
+	return backends.ListPasses(positions)
 }
 
 func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
@@ -122,6 +131,9 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 		c.URL, c.State.Step, c.State.Digest(), c.Manifest.Job)
 	fmt.Fprintf(w, "numerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
 		printable.Escape(c.Manifest.Numerics), c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
+	if passes := listPasses(c); passes != nil {
+		fmt.Fprintf(w, "passes          %d to %d\n", passes[0], passes[1])
+	}
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, f := range c.Manifest.Files {
 		fmt.Fprintf(t, "file\t%s\t%d bytes\tsha256 %s\n", f.Name, f.Size, f.SHA256)

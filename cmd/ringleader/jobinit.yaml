@@ -44,7 +44,11 @@ what:
 {{- else}}
     name: adamw            # or adam, sgd, lion
     lr: 0.001
+{{- if index .Functions "read"}}
+    schedule: constant     # cosine and linear fall to 0 at steps
+{{- else}}
     # schedule: cosine     # or linear, constant
+{{- end}}
     # warmup: 0.05         # fraction of the steps
     # clip: 1              # global norm of the gradient; 0 = none
 {{- end}}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/progress"
@@ -93,7 +94,7 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt > 0 {
 		spec.How.StopAt = l.stopAt
 	}
-	l.Job, l.LivePage = spec, true
+	l.Job, l.Program, l.LivePage = spec, backends.DescribeProgram(m), true
 	var report *cluster.Report
 	if len(l.faults) > 0 {
 		report, err = chaos.RunFaults(ctx, opener, l.Options, l.faults, show)

@@ -24,18 +24,15 @@ def dataset(config):  # a part is a row group; the last day is held out
     return [(day, group) for day in days for group in range(pq.read_metadata(day).num_row_groups)]
 
 
-def to_arrays(table):
-    ids, numbers = (np.stack([table[c].to_numpy() for c in names], 1) for names in (IDS, NUMBERS))
-    return ids, numbers.astype(np.float32), table["clicked"].to_numpy().astype(np.float32)
-
-
-def read(part):
+def read(part):  # the job shuffles the rows, and cuts them into batches
     day, group = part
-    yield from zip(*to_arrays(pq.ParquetFile(day).read_row_group(group, use_threads=False)), strict=True)
+    yield pq.ParquetFile(day).read_row_group(group, use_threads=False)
 
 
-def collate(examples):  # several times as fast as PyTorch's default
-    return [torch.from_numpy(np.array(column)) for column in zip(*examples, strict=True)]
+def collate(columns):
+    ids, numbers = (np.stack([columns[c] for c in names], 1) for names in (IDS, NUMBERS))
+    arrays = ids, numbers.astype(np.float32), np.asarray(columns["clicked"], np.float32)
+    return [torch.from_numpy(array) for array in arrays]
 
 
 class Clicks(nn.Module):
@@ -48,7 +45,9 @@ class Clicks(nn.Module):
         self.top = nn.Sequential(nn.Linear(inputs, 256), nn.ReLU(), nn.Linear(256, 128), nn.ReLU(), nn.Linear(128, 1))
 
     def forward(self, ids, numbers):
-        rows = [table(ids[:, i] % table.num_embeddings) for i, table in enumerate(self.tables)]
+        # Ids beyond the tables share row 0. A hash would move all ids when the tables grow.
+        ids = ids.where(ids < self.tables[0].num_embeddings, 0)
+        rows = [table(ids[:, i]) for i, table in enumerate(self.tables)]
         return self.top(torch.cat([*rows, numbers], 1))[:, 0]
 
 
@@ -66,7 +65,7 @@ def optimizer(model, config):
 
 
 def evaluate(model, config):
-    ids, numbers, clicked = map(torch.from_numpy, to_arrays(pq.read_table(list_days(config)[-1])))
+    ids, numbers, clicked = collate(pq.read_table(list_days(config)[-1]))
     ranks = model(ids, numbers).argsort().argsort()[clicked == 1].double()
     return {"auc": (ranks.mean() - (len(ranks) - 1) / 2) / (len(clicked) - len(ranks))}
 

@@ -29,6 +29,7 @@ var packageLevels = map[string]int{
 	"coordinator/state":  1,
 	"device/cuda/blaslt": 1, // a library's calls
 
+	"program/internal/...":     2,
 	"curves":                   2,
 	"runlog":                   2,
 	"training":                 2, // the contract between the trainer and its sources

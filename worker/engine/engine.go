@@ -60,6 +60,7 @@ type Engine struct {
 	shardHashes []int64                    // of the gradients computed in this step, by shard
 	extras      []string                   // training.Result.Extra of this pass, by shard
 	positions   []checkpoints.Position     // training.Result.Position of this pass, by shard
+	sought      []checkpoints.Position     // of the state, in this pass
 	parcels     []parcel                   // of this pass: the extras by shard, then the rows
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
 }
@@ -251,5 +252,5 @@ func (e *Engine) DeviceError() error {
 // Size returns the number of parameters that are trained.
 func (e *Engine) Size() int { return max(e.size, e.model.Trained) }
 
-// Steps returns the number of steps of the whole job.
+// Steps returns the number of steps of the whole job, or of its schedule: see LastStep.
 func (e *Engine) Steps() ringleader.Step { return e.model.Steps }

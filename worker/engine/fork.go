@@ -17,6 +17,13 @@ import (
 // settings to this job. It returns notes about what differs from the source. A source that cannot
 // be continued is a *training.JobError; other errors may come from the source's store.
 func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
+	if choose := e.model.ForkPositions; choose != nil {
+		forked := *f.State
+		if forked.Scalars.Positions, err = choose(f); err != nil {
+			return nil, err
+		}
+		f.State = &forked
+	}
 	st := f.State
 	switch {
 	case e.kept != nil && st.Own != nil:
@@ -63,7 +70,8 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 		places[t.Name] = i
 	}
 	st.Params, st.Moment1, st.Moment2 = nil, nil, nil
-	for _, t := range e.namedTensors(nil) {
+	var first []checkpoints.Tensor // the job's own first parameters, once a table needs them
+	for at, t := range e.namedTensors(nil) {
 		param, m1, m2 := t, t, t
 		if i, found := places[t.Name]; found {
 			param, m1, m2 = old.Params[i], old.Moment1[i], old.Moment2[i]
@@ -73,6 +81,18 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 		} else {
 			m1.Data = make([]float32, len(param.Data))
 			m2.Data, thawed = m1.Data, append(thawed, t.Name)
+		}
+		if slices.Contains(e.model.Growing, t.Name) && training.HasMoreRows(t.Shape, param.Shape) {
+			if first == nil {
+				flat := make([]float32, e.size)
+				if err := e.source.Init(flat); err != nil {
+					return nil, nil, err
+				}
+				first = e.namedTensors(flat)
+			}
+			notes = append(notes, training.DescribeGrowth(t.Name, param.Shape, t.Shape))
+			t.Data = first[at].Data
+			param, m1, m2 = addRows(param, t, true), addRows(m1, t, false), addRows(m2, t, false)
 		}
 		if !slices.Equal(param.Shape, t.Shape) {
 			return nil, nil, refuseFork("the source has %q as %v, and the model as %v; want the model of the source", t.Name, param.Shape, t.Shape)
@@ -94,6 +114,15 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 		notes = append(notes, "the fork trains "+listSome(thawed)+", unlike its source")
 	}
 	return &st, notes, nil
+}
+
+// addRows returns a tensor with the further rows of a table: with their values, or with zeros.
+func addRows(old, table checkpoints.Tensor, withValues bool) checkpoints.Tensor {
+	data := make([]float32, len(table.Data))
+	if n := copy(data, old.Data); withValues {
+		copy(data[n:], table.Data[n:])
+	}
+	return checkpoints.Tensor{Name: old.Name, Shape: table.Shape, Data: data}
 }
 
 func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, bool) {

@@ -62,7 +62,7 @@ func (e *Engine) updateKept(tr *exact.Trailer) (norm float64, err error) {
 		return norm, fmt.Errorf("update: %w", err)
 	}
 	written, err := e.kept.keeper.Update(context.Background(),
-		training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras, Count: count})
+		training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras, Count: count, Last: e.endsWithPass()})
 	if err == nil {
 		norm = math.Hypot(norm, written.RowsNorm)
 		e.finishStep(tr)

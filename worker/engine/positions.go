@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -22,12 +23,15 @@ func (e *Engine) seekPositions() error {
 	switch {
 	case err != nil:
 		return &training.JobError{Err: err}
+	case list == nil && e.model.FirstPositions != nil:
+		list = e.model.FirstPositions
 	case list == nil:
 		list = make([]checkpoints.Position, e.what.Shards)
 	case len(list) != e.what.Shards:
 		return &training.JobError{Err: fmt.Errorf("what.shards is %d, and the state at step %d has the positions of %d "+
 			"shards in the stream; want the same shards, or --start-from", e.what.Shards, e.step, len(list))}
 	}
+	e.sought = list
 	e.model.Seek(list)
 	return nil
 }
@@ -53,10 +57,15 @@ func (e *Engine) gatherPositions(ctx context.Context, group *allreduce.Group) er
 	return nil
 }
 
-// commitPositions makes the positions of the pass those of the state. A fork without a stream drops
-// those of its checkpoint.
-func (e *Engine) commitPositions() {
-	if e.scalars.Positions = ""; e.model.Seek != nil {
-		e.scalars.Positions = checkpoints.PackPositions(e.positions)
+// nextPositions returns the positions after this pass. A fork without a stream drops those of its
+// checkpoint.
+func (e *Engine) nextPositions() checkpoints.Positions {
+	if e.model.Seek == nil {
+		return ""
 	}
+	next := make([]checkpoints.Position, len(e.positions))
+	for s, at := range e.positions {
+		next[s] = cmp.Or(at, e.sought[s])
+	}
+	return checkpoints.PackPositions(next)
 }

@@ -74,7 +74,7 @@ func (e *Engine) finishStep(tr *exact.Trailer) {
 	e.scalars.Ledger += tr.Ledger()
 	e.scalars.Users += uint64(tr.Users())
 	e.scalars.Tokens += uint64(tr.Tokens())
-	e.commitPositions()
+	e.scalars.Positions = e.nextPositions()
 	e.exponents.finishStep()
 	e.step++
 }

@@ -13,6 +13,7 @@ import numpy
 import pytest
 
 from ringleader_lane.checks.fingerprint import checksum_examples
+from ringleader_lane.data.listing import Listing
 from ringleader_lane.data.streamparts import StreamParts
 from ringleader_lane.data.streams import Stream
 from ringleader_lane.runtime.messages import Position, ShardRequest
@@ -30,8 +31,8 @@ def read(part: int) -> Iterator[Example]:
 
 def open_stream(shuffled: bool = True) -> Stream:
     options: Any = {"seed": 9, "shards": SHARDS, "batch": BATCH, "block": 8}
-    options |= {"shuffled": shuffled, "compared": True, "columns": False}
-    return Stream(StreamParts(range(len(SIZES))), read, options, lambda: None)
+    options |= {"shuffled": shuffled, "compared": True, "columns": False, "epochs": 0}
+    return Stream(Listing(range(len(SIZES))), read, options, lambda: None)
 
 
 def read_steps(steps: int, keeps_stream: bool, shuffled: bool = True) -> list[list[Example]]:
@@ -102,7 +103,7 @@ def test_sizes_of_files_are_listed(tmp_path: pathlib.Path) -> None:
     paths = [tmp_path / f"day={i}, a.txt" for i in range(2000)]
     paths[1].write_text("abc")
     assert StreamParts(paths[:2]).list_sizes() == " day=0%2C%20a.txt=0 day=1%2C%20a.txt=3"
-    assert not StreamParts(range(3)).list_sizes()
+    assert not StreamParts([0, 1, 2]).list_sizes()
     many = StreamParts(paths).list_sizes()
     assert many.startswith(" day=0%2C%20a.txt,day=31%2C%20a.txt=3 ")
     assert len(many) <= 3000

@@ -101,7 +101,7 @@ class ArrayProgram:
         """Returns the tree with these parameters."""
         return map_leaves(self.form, arrays.get)
 
-    def find_statistics(self, call: Callable[[], Any]) -> Arrays:
+    def find_statistics(self, call: Callable[[], Any] | None) -> Arrays:
         return {}
 
     def constants(self) -> Arrays:

@@ -50,9 +50,10 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     answer, gradient = inspect(program, request, file)
     if request["advise"] and not program.is_sparse and network.function != "gradient":
         cast("TorchProgram | TorchRecipe", network).advise_sparse()
-    if program.is_joint:
+    if program.is_joint and shards:
         shards = inspect_encoder(program, shards)
-    results, first_hash = check_gradients(program, shards, gradient)
+    # A day without new examples has no shards.
+    results, first_hash = check_gradients(program, shards, gradient) if shards else ([], "")
     answer |= {
         "aliases": network.list_aliases(),
         "outline": {**answer.get("outline", {}), **network.outline_export()},
@@ -64,13 +65,15 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         "extras": any("extra" in result for result in results),
         "evaluates": program.functions.has("evaluate"),
         "epochs": program.functions.uses_epochs(),
+        "schedules": program.has_recipe and program.functions.has_schedule(),
+        "embeddings": [] if program.functions.has_arrays() else list_embeddings(program),
         "exports": program.functions.has("export"),
         "embeds": program.functions.has("users") and program.functions.has("items"),
         "files": list_read(),
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)
-        answer["notes"] = list_notes(program, shards, results)
+        answer["notes"] = list_notes(program, shards, results) if shards else []
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     answer["imports"].update(program.modules.loose)
     if request["advise"] or request["sample"]:
@@ -79,10 +82,20 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     return answer
 
 
+def list_embeddings(program: Program) -> list[str]:
+    from ..fork.growth import list_tables  # it imports PyTorch
+
+    return list_tables(cast("TorchProgram | TorchRecipe", program.network).network)
+
+
 def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple[Description, Any]:
     """Begins the inspection of a program that the worker updates. Also returns the gradient."""
     network = cast("ArrayProgram | TorchProgram", program.network)
-    statistics = network.find_statistics(lambda: program.call_network(request["shards"][0]))
+    statistics = {}
+    if shards := request["shards"]:
+        statistics = network.find_statistics(lambda: program.call_network(shards[0]))
+    elif request["statistics"]:
+        statistics = network.find_statistics(None)
     first = {**statistics, **program.first_values()}
     tensors: list[Tensor] = [
         {"name": name, "shape": list(value.shape), "statistic": name in statistics}

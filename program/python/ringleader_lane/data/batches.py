@@ -15,6 +15,7 @@ from ..runtime.messages import Position
 class Batch(NamedTuple):
     value: Any  # what collate has returned
     position: Position | None  # where the shard of a stream goes on
+    examples: int = 0  # of a batch that was read
 
 
 class BatchPickler(pickle.Pickler):

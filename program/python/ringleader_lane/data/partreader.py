@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ..checks.fingerprint import checksum_examples, fingerprint
+from ..checks.fingerprint import checksum, checksum_examples, fingerprint
 from ..runtime.errors import ExampleError, Refused
 from .columns import ColumnError, ColumnReader, Columns, Form, join_columns
 from .snapshots import Snapshot, keep_example, restore_examples
@@ -67,6 +67,11 @@ class PartReader:
         if Snapshot in map(type, block):
             return checksum_examples(restore_examples(block), start)
         return checksum_examples(block, start, plain=True)
+
+    def refills_buffer(self, n: int) -> bool:
+        """Tells whether read changes one of its first examples after it has yielded it."""
+        hashes = [(x, checksum(x)) for x in itertools.islice(self.examples, n)]
+        return any(checksum(x) != first for x, first in hashes)
 
     def hash_first(self, n: int) -> str:
         block = self.read_examples(n)

@@ -33,12 +33,10 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     """Returns hashes of ever more examples, spread over the data set, with their numbers.
 
     It reads wanted examples, or, if that is 0, as many as the limits allow. A faster machine may so
-    return more hashes, but no other ones. A stream has one hash, of its parts, and the sizes of
-    their files follow it.
+    return more hashes, but no other ones. The worker makes the sample of a stream.
     """
     if isinstance(program.data, Stream):
-        parts = program.data.parts
-        return [(len(program.data), parts.digest[:12] + parts.list_sizes())]
+        return []
     size, digest, began = len(program.data), CountingDigest(), time.monotonic()
     stride = next(s for s in range(int(size * 0.618) + 1, 2 * size + 2) if math.gcd(s, size) == 1)
     hashes: list[tuple[int, str]] = []

@@ -1,43 +1,46 @@
-"""The parts of a stream: their names, and how machines and runs find out that they differ."""
+"""The parts of a job, and the digest by which machines and runs find out that they differ."""
 
 from __future__ import annotations
 
+import functools
 import os
-import reprlib
 import urllib.parse
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..checks.fingerprint import fingerprint
-from ..runtime.errors import Refused
-from ..runtime.paths import advise_relative
+from .listing import Listing, measure_files, spell_part
 
-MAX_MEASURED = 4096  # files whose sizes are compared
+MAX_MEASURED = 4096  # files whose sizes are in the digest
 MAX_LISTING, MAX_NAME = 3000, 100  # characters in what.program.data_sample, and of a name there
+MAX_SHOWN = 400  # characters of a part's name in an error
 
 
 class StreamParts:
-    """What dataset has returned. A part may be any value, and may have paths in it."""
+    """Some of the values that dataset has returned."""
 
-    def __init__(self, parts: Any) -> None:
-        is_list = hasattr(parts, "__len__") and hasattr(parts, "__getitem__")
-        if not is_list or isinstance(parts, (str, bytes, Mapping)):
-            raise Refused(
-                f"dataset returned a {type(parts).__name__}; want a list of parts, such as files, "
-                "because what.program.stream is true",
-                "dataset",
-            )
-        if len(parts) == 0:
-            raise Refused(f"dataset returned no parts{advise_relative()}", "dataset", local=True)
-        self.values = [parts[i] for i in range(len(parts))]
-        paths = list(dict.fromkeys(list_paths(self.values)))
-        measured = paths[:: 1 + len(paths) // MAX_MEASURED]
-        self.sizes = {path: os.path.getsize(path) for path in measured if os.path.isfile(path)}
-        # The data may lie in another folder on each machine.
-        folder = os.path.commonprefix(paths).rfind("/") + 1  # noqa: RUF071  URLs too
-        names = map_paths(self.values, lambda path: path[folder:])
-        self.digest = fingerprint([names, list(self.sizes.values())])
-        self.files = [(path[folder:], self.sizes.get(path, 0)) for path in paths]
+    def __init__(self, values: list[Any]) -> None:
+        self.values = values
+
+    @functools.cached_property
+    def paths(self) -> list[str]:
+        return list(dict.fromkeys(list_paths(self.values)))
+
+    @functools.cached_property
+    def folder(self) -> int:
+        """The length of the paths' common folder, which may be another one on each machine."""
+        return os.path.commonprefix(self.paths).rfind("/") + 1  # noqa: RUF071  URLs too
+
+    @functools.cached_property
+    def sizes(self) -> dict[str, int]:
+        measured = self.paths[:: 1 + len(self.paths) // MAX_MEASURED]
+        return {path: os.path.getsize(path) for path in measured if os.path.isfile(path)}
+
+    @functools.cached_property
+    def digest(self) -> str:
+        """Is in the job's digest and in each position. A job keeps that of its first opening."""
+        names = map_paths(self.values, lambda path: path[self.folder :])
+        return fingerprint([names, list(self.sizes.values())])
 
     def list_sizes(self) -> str:
         """Returns " NAME=BYTES" for each file, from which the worker names one that has changed.
@@ -50,30 +53,33 @@ class StreamParts:
             names = (urllib.parse.quote(os.fsencode(name), "/=")[-MAX_NAME:] for name, _ in ends)
             return f" {','.join(names)}={sum(size for _, size in run)}"
 
-        length = 1 + len(self.files) // MAX_LISTING
+        files = [(path[self.folder :], self.sizes.get(path, 0)) for path in self.paths]
+        length = 1 + len(files) // MAX_LISTING
         while True:
-            starts = range(0, len(self.files), length)
-            text = "".join(describe(self.files[at : at + length]) for at in starts)
+            starts = range(0, len(files), length)
+            text = "".join(describe(files[at : at + length]) for at in starts)
             if len(text) <= MAX_LISTING:
                 return text
             length *= 2
 
     def name_part(self, index: int) -> str:
-        short = reprlib.Repr()
-        short.maxstring = short.maxother = 200
-        return f"part {index}, {short.repr(map_paths(self.values[index], str))}"
+        return f"part {index}, {spell_part(self.values[index], [], str)[:MAX_SHOWN]}"
 
-    def check_sizes(self, index: int) -> None:
-        """Refuses a part whose file has changed. A missing file is left to read."""
-        for path in list_paths(self.values[index]):
-            size = self.sizes.get(path)
-            if size is not None and os.path.isfile(path) and os.path.getsize(path) != size:
-                raise Refused(
-                    f"read cannot go on with {self.name_part(index)}: the file has "
-                    f"{os.path.getsize(path)} bytes, and had {size} when the job began; "
-                    "want files that do not change",
-                    "read",
-                )
+    def measure_part(self, index: int) -> int:
+        return measure_files(self.values[index])
+
+
+def find_parts(listing: Listing, count: int, digest: str) -> list[int] | None:
+    """Finds the parts of a job whose store lacks their names. Further parts may have come since.
+
+    They are the first ones, the last ones or the oldest ones, if the digest says so.
+    """
+    places, changed = range(len(listing.values)), listing.describe()["changed"]
+    oldest = sorted(sorted(places, key=changed.__getitem__)[:count])
+    for listed in (list(places[:count]), list(places[-count:]), oldest):
+        if StreamParts([listing.values[i] for i in listed]).digest.startswith(digest):
+            return listed
+    return None
 
 
 def map_paths(value: Any, change: Callable[[str], Any]) -> Any:

@@ -1,33 +1,39 @@
 """Data without a length: parts, whose examples the program's function read yields.
 
-The parts of all passes form one endless row, of which shard s of n gets the turns s, s + n, s + 2n
+The parts of all passes form one sequence, of which shard s of n gets the turns s, s + n, s + 2n
 and so on. A part is read in blocks, and each block is shuffled within itself. So a Position says
 all about a shard: any process can go on from it, if it reads the open part again.
 
-The order decides the bits of a job, and must never change.
+The order decides the bits of a job, and must never change. The Go package parts deals the parts in
+the same way.
 """
 
 from __future__ import annotations
 
 import functools
-import hashlib
 import inspect
-import zlib
 from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from ..runtime.errors import Refused
-from ..runtime.messages import Position, ShardRequest, StreamOptions
+from ..runtime.messages import Position, ShardRequest
 from ..runtime.seeds import seed_libraries
-from .columns import Columns, Form
+from .columns import Form
+from .cursor import Cursor, draw_order
 from .dataset import Examples, pick_examples
+from .listing import Listing
+from .streammessages import Choice, ChosenPart, PartSize, Reading, StreamOptions
 from .streamparts import StreamParts
 
 if TYPE_CHECKING:
     from .partreader import PartReader
 
-SAMPLED_PARTS, SAMPLED_EXAMPLES = 4, 16  # of each of them, in the fingerprint of a stream
 MIN_EMPTY = 64  # empty parts in a row that a shard accepts, also if the stream has fewer parts
+ENDED = -1  # the offset of a shard that has no examples left
+
+
+class NoExamples(Refused):
+    """A shard of an endless stream gets only empty parts."""
 
 
 class Stream:
@@ -35,148 +41,154 @@ class Stream:
 
     def __init__(
         self,
-        parts: StreamParts,
+        listing: Listing,
         read: Callable[[Any], Any],
         options: StreamOptions,
         report_example: Callable[[], None],
     ) -> None:
-        self.parts, self.read, self.options = parts, read, options
+        self.listing, self.read, self.options = listing, read, options
         self.report_example = report_example
+        self.parts = StreamParts(listing.values)
+        self.inherited: dict[int, ChosenPart] = {}  # the parts that earlier jobs have trained of
         self.form: Form = {}  # of a stream of columns
+        self.sampled: list[str] = []  # hashes of the first examples of some parts
         self.cursors: dict[int, Cursor] = {}  # by shard
-        self.deal_parts = functools.lru_cache(4)(lambda pass_: self.draw_order(len(self), pass_))
+        self.opened: list[PartSize] = []  # the parts of the last batch
+        self.deal_parts = functools.lru_cache(4)(lambda p: draw_order(options, len(self), p))
 
     def __len__(self) -> int:
         return len(self.parts.values)
 
-    def draw_bytes(self, size: int, *purpose: int | str) -> bytes:
-        """Returns random bytes that no version of a library can change."""
-        return hashlib.shake_128(repr((self.options["seed"], *purpose)).encode()).digest(size)
-
-    def draw_order(self, size: int, *purpose: int) -> Sequence[int]:
-        if not self.options["shuffled"]:
-            return range(size)
-        import numpy  # after the program's own imports
-
-        keys = numpy.frombuffer(self.draw_bytes(8 * size, "order", *purpose), "<u8")
-        return cast("Sequence[int]", keys.argsort(kind="stable"))
+    def choose_parts(self, choice: Choice) -> None:
+        """Makes some of the listed parts those of the job."""
+        self.parts = StreamParts([self.listing.values[i] for i in choice["listed"]])
+        self.parts.digest = choice["digest"] or self.parts.digest
+        self.inherited = {chosen["part"]: chosen for chosen in choice["inherited"] or ()}
+        self.form, self.sampled = choice["form"] or {}, choice["sampled"] or []
+        self.deal_parts.cache_clear()
 
     def read_shard(self, request: ShardRequest) -> Examples:
         """Reads the batch at the request's position. Its indices are places in that batch."""
+        self.opened = []
         cursor = self.seek_position(request["shard"], request["position"])
         pieces: list[Any] = []
         runs: list[tuple[int, int, Sequence[int]]] = []  # part, beginning of the block, order
-        while wanted := self.options["batch"] - sum(map(len, pieces)):
-            if cursor.offset == cursor.loaded:
-                cursor = self.find_block(cursor)
-            order = cursor.take_places(wanted)
-            pieces.append(pick_examples(cursor.block, order))
-            runs.append((cursor.part, cursor.loaded - len(cursor.block), order))
-        self.cursors[request["shard"]] = cursor
+        reader, going = cursor.reader, self.find_examples(cursor)
+        while going and (wanted := self.options["batch"] - sum(map(len, pieces))):
+            order = going.take_places(wanted)
+            pieces.append(pick_examples(going.block, order))
+            runs.append((going.part, going.loaded - len(going.block), order))
+            # A job with epochs looks ahead, so that the position of its last batch is its end.
+            if len(order) < wanted or self.options["epochs"]:
+                going = self.find_examples(going)
+        if not pieces:
+            raise self.refuse_empty(cursor.part)
+        position: Position = {
+            "pass": self.options["epochs"],
+            "place": 0,
+            "offset": ENDED,
+            "hash": 0,
+        }
+        if going:
+            self.cursors[request["shard"]] = going
+            pass_, place = divmod(going.turn, len(self))
+            position = {"pass": pass_, "place": place, "offset": going.offset, "hash": going.hash}
         # collate must get the same numbers however many blocks were read.
         seed_libraries(request["seed"] ^ 1)
-        values, places = cursor.reader.join_pieces(pieces), request["indices"]
+        values = reader.join_pieces(pieces)
+        size = len(values)
+        places = [i for i in request["indices"] if i < size]
 
         def name_example(at: int) -> str:
             origins = [(part, first + i) for part, first, order in runs for i in order]
             part, index = origins[places[at]]
             return f"example {index} of {self.parts.name_part(part)}"
 
-        return Examples(pick_examples(values, places), name_example, cursor.tell_position())
+        return Examples(pick_examples(values, places), name_example, position)
 
     def seek_position(self, shard: int, position: Position) -> Cursor:
         """Takes the cursor of a shard, and moves it. After an error the shard has none."""
         cursor, offset = self.cursors.pop(shard, None), position["offset"]
-        turn = position["pass"] * len(self) + position["place"] if offset else shard
+        turn = position["pass"] * len(self) + position["place"] or shard
         if cursor is None or cursor.turn != turn or cursor.offset > offset:
-            cursor = Cursor(self, turn)
-        while cursor.loaded < offset and cursor.load_block():
-            pass
-        if offset and (cursor.loaded < offset or cursor.hash != position["hash"]):
-            raise Refused(
-                f"read yields other examples of {self.parts.name_part(cursor.part)} than when its "
-                f"first {offset} were trained; want the same parts, seed and shuffle, files that "
-                "do not change, and the random numbers of torch, numpy and random instead of a "
-                "generator without a seed; --start-from begins the stream anew",
-                "read",
-            )
-        cursor.offset = offset
+            cursor = self.open_turn(turn, offset)
+        if offset:
+            cursor.seek_offset(offset, position["hash"])
         return cursor
 
-    def find_block(self, cursor: Cursor) -> Cursor:
-        """Returns a cursor with the shard's next block, which may be in a later part."""
-        for _ in range(1 + max(len(self), MIN_EMPTY)):
-            if cursor.load_block():
-                return cursor
-            empty, cursor = cursor.part, Cursor(self, cursor.turn + self.options["shards"])
-        raise Refused(
-            f"read yields no examples for any part of a shard, such as {self.parts.name_part(empty)}"
-            "; want parts with examples",
-            "read",
-        )
+    def open_turn(self, turn: int, offset: int = 0) -> Cursor:
+        """Without an offset, the cursor stands behind what earlier jobs have trained of the turn."""
+        pass_, place = divmod(turn, len(self))
+        part = int(self.deal_parts(pass_)[place])
+        cursor = self.open_pass(part, pass_)
+        cursor.turn = turn
+        if cursor.reading["offset"] and not offset:
+            cursor.seek_offset(cursor.reading["offset"], cursor.reading["hash"])
+        return cursor
 
-    def open_part(self, part: int) -> PartReader:
+    def open_pass(self, part: int, pass_: int) -> Cursor:
+        """Returns a cursor at the beginning of a part. It is empty if the job has no such pass."""
+        reading: Reading = {
+            "options": self.options,
+            "digest": self.parts.digest,
+            "part": part,
+            "pass": pass_,
+            "offset": 0,
+            "hash": 0,
+        }
+        is_empty = 0 < self.options["epochs"] <= pass_
+        if inherited := self.inherited.get(part):
+            later, begun = pass_ - inherited["passes"], inherited["begun"] or []
+            is_empty = is_empty or later < 0
+            if not is_empty and later < len(begun):
+                reading = begun[later]
+        size = None if is_empty else self.parts.measure_part(part)
+        return Cursor(part, size, reading, self.open_part(part, is_empty))
+
+    def open_part(self, part: int, is_empty: bool = False) -> PartReader:
         from .partreader import PartReader  # it imports NumPy, after the program's own imports
 
         return PartReader(
-            functools.partial(self.read, self.parts.values[part]),
+            tuple if is_empty else functools.partial(self.read, self.parts.values[part]),
             functools.partial(self.parts.name_part, part),
             self.form if self.options["columns"] else None,
             self.report_example,
         )
 
+    def find_examples(self, cursor: Cursor) -> Cursor | None:
+        """Returns a cursor with the shard's next examples, or None at the end of its epochs."""
+        epochs, empty, tries = self.options["epochs"], set[int](), 0
+        while True:
+            if cursor.size is not None:
+                self.opened.append(
+                    {"part": cursor.part, "size": cursor.size, "compared": cursor.compared}
+                )
+            if cursor.offset < cursor.loaded or cursor.load_block():
+                return cursor
+            turn, tries = cursor.turn + self.options["shards"], tries + 1
+            if epochs and turn >= epochs * len(self):
+                return None
+            if not cursor.loaded:
+                empty.add(cursor.part)
+            has_seen_all = len(empty) == len(self) or not self.options["shuffled"]
+            if not epochs and tries > max(len(self), MIN_EMPTY) and has_seen_all:
+                raise self.refuse_empty(cursor.part)
+            cursor = self.open_turn(turn)
+
+    def refuse_empty(self, part: int) -> Refused:
+        return NoExamples(
+            f"read yields no examples for any part of a shard, such as {self.parts.name_part(part)}"
+            "; want parts with examples",
+            "read",
+        )
+
     def hash_some(self) -> list[str]:
         """Returns hashes of the parts and of some examples, for the job's digest."""
-        hashes = [self.parts.digest]
-        for part in range(0, len(self), -(-len(self) // SAMPLED_PARTS)):
-            seed_libraries(part)
-            hashes.append(self.open_part(part).hash_first(SAMPLED_EXAMPLES))
-        return hashes
+        return [self.parts.digest, *self.sampled]
 
     def keep_shards(self, shards: Collection[int]) -> None:
         """Closes the open parts of all other shards."""
         self.cursors = {shard: c for shard, c in self.cursors.items() if shard in shards}
-
-
-class Cursor:
-    """An open part. It loads a block only when a batch needs it, so hash follows from offset."""
-
-    def __init__(self, stream: Stream, turn: int) -> None:
-        self.stream, self.turn = stream, turn
-        self.pass_, self.place = divmod(turn, len(stream))
-        self.part = int(stream.deal_parts(self.pass_)[self.place])
-        stream.parts.check_sizes(self.part)
-        self.reader = stream.open_part(self.part)
-        self.block: list[Any] | Columns = []
-        self.order: Sequence[int] = ()  # of the block
-        self.loaded = self.offset = 0  # examples of the part that were read, and taken
-        options = stream.options
-        # A job with another order cannot go on from this one's positions.
-        order = options["seed"], options["shards"], options["shuffled"], options["block"]
-        self.hash = zlib.crc32(repr((*order, stream.parts.digest)).encode())
-
-    def load_block(self) -> bool:
-        """Reads the next block, and tells whether the part has one."""
-        stream, purpose = self.stream, (self.pass_, self.part, self.loaded)
-        # Other shards of this process use the generators between two blocks.
-        seed_libraries(int.from_bytes(stream.draw_bytes(8, "read", *purpose), "little") >> 1)
-        self.block = []  # makes room
-        self.block = self.reader.read_examples(stream.options["block"])
-        if stream.options["compared"]:
-            self.hash = self.reader.checksum_block(self.block, self.hash)
-        self.order = stream.draw_order(len(self.block), *purpose)
-        self.loaded += len(self.block)
-        return bool(self.block)
-
-    def take_places(self, wanted: int) -> Sequence[int]:
-        """Returns the places in the block of the next examples, as far as it has any."""
-        first = len(self.block) - (self.loaded - self.offset)
-        places = self.order[first : first + wanted]
-        self.offset += len(places)
-        return places
-
-    def tell_position(self) -> Position:
-        return {"pass": self.pass_, "place": self.place, "offset": self.offset, "hash": self.hash}
 
 
 def bind_read(read: Callable[..., Any], config: Any) -> Callable[[Any], Any]:

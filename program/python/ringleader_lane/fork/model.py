@@ -38,16 +38,18 @@ def describe_beginning(network: torch.nn.Module, first: Tensors) -> Beginning:
     }
 
 
-def carry_tensors(first: Tensors, state: State, fork: Fork) -> dict[str, Stored]:
+def carry_tensors(
+    first: Tensors, state: State, fork: Fork, grown: dict[str, int]
+) -> dict[str, Stored]:
     """Returns the tensors of a source that the model must load. first has its own first values.
 
     A tensor that training has never changed is a setting, such as a margin or the weights of the
-    classes, unless another seed may have drawn it anew.
+    classes, unless another seed may have drawn it anew. grown has the tables with more rows.
     """
     loaded = {name: t for name, t in state.tensors.items() if not name.startswith(OPTIMIZER)}
     for name, stored in loaded.items():
         t = store_tensor(first[name]) if name in first else None
-        if t is None or (t.dtype, t.shape) != (stored.dtype, stored.shape):
+        if t is None or t.dtype != stored.dtype or (t.shape != stored.shape and name not in grown):
             here = f"no tensor {name}" if t is None else f"{name} as {t.dtype} {t.shape}"
             cause = f"has {here}, and the source has {stored.dtype} {stored.shape}"
             raise refuse_fork("model", cause, "the model of the source")

@@ -22,6 +22,7 @@ from ..torch.states import (
     walk_states,
 )
 from .carryover import Fork, has_arrays, is_same, refuse_fork, show
+from .growth import Table, grow_copies
 from .ratewriters import may_write_rates
 from .schedules import Replay, Scheduler, count_steps, takes_no_argument
 
@@ -36,6 +37,7 @@ class Source(NamedTuple):
     now: dict[str, Any]
     classes: dict[str, str]
     groups: dict[str, list[list[str | None]]]  # the names of an optimizer's parameters
+    grown: dict[str, int]  # for each table that has more rows now, those that it had
 
 
 class Learned(NamedTuple):
@@ -117,7 +119,10 @@ class Carrier:
 
     def merge_state(self, path: Path) -> Any:
         first, now, new = self.read_versions(path)
-        return new if now is None else self.fork.merge(now, first, new)
+        if now is None:
+            return new
+        tables = {(rows, *self.parameters[n].shape) for n, rows in self.source.grown.items()}
+        return self.fork.merge(grow_copies(now, new, tables) if tables else now, first, new)
 
     def find_schedulers(self) -> dict[Path, tuple[Scheduler, Any]]:
         """Returns the objects that hold an optimizer and have step(), each with its param_groups.
@@ -159,6 +164,11 @@ class Carrier:
             for number, name in zip(group["params"], members, strict=True):
                 if name in learned:
                     state[number] = self.check_state(optimizer, group, name, learned[name])
+                    if name in self.source.grown:
+                        table = Table(name, self.parameters[name], self.source.grown[name])
+                        state[number] = table.grow_state(
+                            state[number], fresh.get(name), optimizer, group
+                        )
                 elif fresh.get(name):
                     state[number] = fresh[name]
         if names != self.name_parameters(optimizer):

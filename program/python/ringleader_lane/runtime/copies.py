@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import fcntl
 import gc
@@ -25,6 +26,7 @@ class Heritage:
         renewed = {thread for pool in self.pools for thread in pool._threads}
         others = set(threading.enumerate()) - renewed - {threading.current_thread()}
         self.threads = sorted(thread.name for thread in others)
+        self.native = list_native_threads()
         self.sockets = sum(
             stat.S_ISSOCK(mode) and file != own_socket for file, mode, _ in list_files()
         )
@@ -37,6 +39,16 @@ class Heritage:
         for pool in self.pools:
             pool._threads, pool._work_queue = set(), queue.SimpleQueue()
             pool._idle_semaphore = threading.Semaphore(0)
+
+
+def list_native_threads() -> list[str]:
+    """Returns the names of the threads that Python does not know."""
+    known, names = {thread.native_id for thread in threading.enumerate()}, set()
+    for task in os.listdir("/proc/self/task"):
+        if int(task) not in known:
+            with contextlib.suppress(OSError), open(f"/proc/self/task/{task}/comm", "rb") as file:
+                names.add(file.read().decode(errors="replace").strip())
+    return sorted(names - {"jemalloc_bg_thd"})  # an allocator, which is made for forks
 
 
 def find_pools() -> list[Any]:

@@ -125,7 +125,7 @@ def find_module(error: BaseException) -> str:
     return (name or "").partition(".")[0]
 
 
-def advise(error: BaseException) -> str:
+def advise(error: BaseException) -> str:  # noqa: PLR0911  one for each kind
     """Says what to do about an exception. Most are errors of the program, and need no advice."""
     if isinstance(error, ModuleNotFoundError):
         return advise_module()
@@ -135,9 +135,31 @@ def advise(error: BaseException) -> str:
         return advise_missing(str(error.filename))
     if isinstance(error, PermissionError) and os.path.dirname(str(error.filename)) in TEMPORARY:
         return "; a worker's sandbox may close this folder, want a path below os.environ['TMPDIR']"
+    if isinstance(error, (IndexError, RuntimeError)) and (table := name_table(error)):
+        return table
     if "does not have a deterministic implementation" in str(error):
         return "; a job needs deterministic operators: docs/guides/trainer/programs.md lists replacements"
     return f"; {USE_LESS_MEMORY}" if lacks_memory(error) else ""
+
+
+def name_table(error: BaseException) -> str:
+    """Names the table of PyTorch for which an id was out of range, or returns nothing."""
+    if (torch := sys.modules.get("torch")) is None:
+        return ""
+    frames = [frame.f_locals for frame, _ in traceback.walk_tb(error.__traceback__)]
+    layers = [x for frame in frames for x in frame.values() if isinstance(x, torch.nn.Module)]
+    for frame in frames:
+        table, ids = frame.get("self"), frame.get("input")
+        if not isinstance(table, (torch.nn.Embedding, torch.nn.EmbeddingBag)):
+            continue
+        if isinstance(ids, torch.Tensor) and ids.is_cpu and not ids.is_floating_point():
+            for beyond in ids[(ids < 0) | (ids >= len(table.weight))][:1].tolist():
+                name = next(n for x in layers for n, m in x.named_modules() if m is table)
+                return (
+                    f"; the table {name + '.' if name else ''}weight has {len(table.weight)} rows, "
+                    f"and gets the id {beyond}; want ids below that, or more rows, which a --fork may add"
+                )
+    return ""
 
 
 def advise_module() -> str:
@@ -216,7 +238,8 @@ def is_local(error: BaseException) -> bool:
         return is_local(error.cause)
     if isinstance(error, Refused):
         return error.local
-    return lacks_memory(error) or breaks_gpu(error) or isinstance(error, (OSError, ImportError))
+    lacks = lacks_memory(error) or isinstance(error, (OSError, ImportError))
+    return lacks or breaks_gpu(error) or is_outage(error)
 
 
 def is_away(error: BaseException) -> bool:

@@ -60,6 +60,11 @@ class Functions:
         wanted = (list_optional(n, getattr(self.module, n), 1) for n in CALLED if self.has(n))
         return any(name in OF_EPOCHS for names in wanted for name in names)
 
+    def has_schedule(self) -> bool:
+        """Tells whether the program's own optimizer asks for the number of steps."""
+        names = (name for name in ("optimizer", "update") if self.has(name))
+        return any("steps" in list_optional(n, getattr(self.module, n), 1) for n in names)
+
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.module, name), os.getpid()
         if name not in self.wanted:
@@ -72,8 +77,14 @@ class Functions:
     def offer(self, name: str, function: str) -> Any:
         if name in OF_EPOCHS and not self.steps_per_epoch:
             raise Refused(
-                f"{function} has the parameter {name}, and a stream has no epochs; "
+                f"{function} has the parameter {name}, and a stream has no epochs of a known length; "
                 "want step and steps, or no what.program.stream",
+                function,
+            )
+        if name == "steps" and not self.steps:
+            raise Refused(
+                f"{function} has the parameter steps, and a stream has no length; "
+                "want what.steps beside what.epochs, as the length of the schedule",
                 function,
             )
         if name == "epoch":

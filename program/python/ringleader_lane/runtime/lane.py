@@ -9,6 +9,9 @@ import numpy
 
 from ..checks.fingerprint import checksum
 from ..checks.inspection import inspect_program
+from ..data.streammessages import Surveyed, SurveyRequest
+from ..data.streams import Stream
+from ..data.survey import survey_stream
 from ..state.keeper import Keeper, read_state
 from ..state.keepers import open_keeper
 from ..state.tensorfile import write_file
@@ -95,6 +98,9 @@ class Lane:
         self.program.begin_call(0, self.program.seed)
         self.recipe.load_model(read_state(state))
         return {}
+
+    def survey(self, request: SurveyRequest) -> Surveyed:
+        return survey_stream(cast("Stream", self.program.data), request)
 
     def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
         return self.program.write_batch(request, batch)

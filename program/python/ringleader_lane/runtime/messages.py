@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Any, TypedDict
 
+from ..data.streammessages import PartSize, StreamRequest
+
 
 class Empty(TypedDict):
     """A request without arguments, or an answer without a result."""
@@ -32,20 +34,8 @@ class Notice(TypedDict, total=False):
 # The process that opens the program.
 
 
-class StreamOptions(TypedDict):
-    """See streamOptions in stream.go."""
-
-    seed: int
-    shards: int
-    batch: int  # examples of a shard in a step
-    block: int  # examples that are read at a time
-    columns: bool  # read yields tables, whose rows are the examples
-    shuffled: bool
-    compared: bool  # a second reading must give the same examples
-
-
 class _OpenOptions(TypedDict, total=False):
-    stream: StreamOptions
+    stream: StreamRequest
     data: str  # the digest of a data set of Ringleader
     items: int  # the size of its catalogue
 
@@ -78,6 +68,7 @@ class LeftOpen(TypedDict):
     """What the program has started before the first fork."""
 
     threads: list[str]
+    native: list[str]  # the threads that libraries have started outside of Python
     sockets: int
 
 
@@ -151,6 +142,8 @@ class ReadRequest(ShardRequest):
 
 class ReadAnswer(TypedDict):
     position: Position | None
+    examples: int
+    opened: list[PartSize]
 
 
 class ShardExtra(TypedDict, total=False):
@@ -223,6 +216,7 @@ class InspectRequest(TypedDict):
     advise: bool  # the answer must have notes, modules and a sample
     sample: int  # examples to hash; 0: as many as the limits allow
     batch: int  # examples of a shard
+    statistics: bool  # without shards: the job before has trained running statistics
     imports: list[str]  # packages to hash, unless the answer has all of them for advise
 
 
@@ -281,6 +275,8 @@ class Description(TypedDict, total=False):
     embeds: bool
     exports: bool
     epochs: bool
+    schedules: bool
+    embeddings: list[str]
     statistics: bool
     extras: bool
     constants: list[Constant]

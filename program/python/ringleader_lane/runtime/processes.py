@@ -11,8 +11,11 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
-from typing import NoReturn
+from typing import NoReturn, cast
 
+from ..data.streammessages import Choice, Chosen, FindRequest, Found, Listed
+from ..data.streamparts import find_parts
+from ..data.streams import Stream
 from .channel import Channel
 from .copies import Heritage
 from .errors import (
@@ -66,7 +69,21 @@ class Opener:
         importlib.import_module(".lane", __package__)  # once for all copies
         self.heritage = Heritage(self.control.socket.fileno())
         outlive_parent()
-        return {"threads": self.heritage.threads, "sockets": self.heritage.sockets}
+        left = self.heritage
+        return {"threads": left.threads, "native": left.native, "sockets": left.sockets}
+
+    def list_parts(self, _: Empty) -> Listed:
+        return cast(Stream, self.program.data).listing.describe()
+
+    def find_parts(self, request: FindRequest) -> Found:
+        listing = cast(Stream, self.program.data).listing
+        return {"listed": find_parts(listing, request["count"], request["digest"])}
+
+    def choose_parts(self, request: Choice) -> Chosen:
+        stream = cast(Stream, self.program.data)
+        stream.choose_parts(request)
+        sizes = "" if request["digest"] else stream.parts.list_sizes()
+        return {"digest": stream.parts.digest, "sizes": sizes}
 
     def forget(self, _: Empty) -> Empty:
         self.program.network.forget_parameters()

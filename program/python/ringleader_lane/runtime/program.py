@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import linecache
 import os
@@ -14,11 +15,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ..checks.fingerprint import checksum
 from ..checks.variables import GlobalNumbers
+from ..data.apart import call_apart
 from ..data.batches import Batch, pack_batch, unpack_batch
 from ..data.collation import collate_examples
 from ..data.columns import Columns
 from ..data.dataset import IndexedData
-from ..data.streamparts import StreamParts
+from ..data.listing import Listing
+from ..data.streammessages import StreamRequest
 from ..data.streams import Stream, bind_read
 from .channel import map_memory
 from .copies import offer_to_children
@@ -33,7 +36,6 @@ from .messages import (
     ReadRequest,
     ShardAnswer,
     ShardRequest,
-    StreamOptions,
 )
 from .metrics import read_metrics
 from .modules import Modules, add_to_path
@@ -139,12 +141,14 @@ class Program:
                 "joint_loss",
             )
 
-    def open_data(self, stream: StreamOptions | None) -> IndexedData | Stream:
-        data = self.module.dataset(self.config, *self.sequences)
+    def open_data(self, stream: StreamRequest | None) -> IndexedData | Stream:
+        dataset = functools.partial(self.module.dataset, self.config, *self.sequences)
         if stream is None:
-            return IndexedData(data, self.report_example)
+            return IndexedData(dataset(), self.report_example)
+        parts = call_apart(dataset, self.module) if stream["apart"] else dataset()
+        listing = Listing(parts, stream["secrets"], stream["continues"])
         read = bind_read(self.module.read, self.config)
-        return Stream(StreamParts(data), read, stream, self.report_example)
+        return Stream(listing, read, stream["options"], self.report_example)
 
     def begin_call(self, step: int, seed: int) -> None:
         """Sets what the next functions get as step and key, and their random numbers."""
@@ -183,7 +187,8 @@ class Program:
             # Data and model have numbers of their own, so that data may be read ahead.
             self.begin_call(request["step"], request["seed"] ^ 1)
             examples = self.data.read_shard(request)
-            return Batch(collate_examples(self.collate, examples), examples.position)
+            size = len(examples.values)
+            return Batch(collate_examples(self.collate, examples), examples.position, size)
 
         return self.numbers.find_cache_keys(read)
 
@@ -194,7 +199,8 @@ class Program:
             batch = self.read_batch(request)
             out.write(pack_batch(batch))
         self.numbers.check_values(self.network.function)
-        return {"position": batch.position}
+        opened = self.data.opened if isinstance(self.data, Stream) else []
+        return {"position": batch.position, "examples": batch.examples, "opened": opened}
 
     def load_batch(self, request: ShardRequest, file: int | None = None) -> Batch:
         """Returns the batch that write_batch has written to a file, or reads it.

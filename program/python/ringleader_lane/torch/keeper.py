@@ -12,6 +12,7 @@ import torch
 
 from ..checks.hidden import Survey
 from ..fork.carryover import Fork
+from ..fork.growth import find_grown
 from ..fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from ..fork.optimizers import Carrier, Source
 from ..runtime.channel import map_memory
@@ -91,16 +92,17 @@ class TorchKeeper(Keeper):
         self.stored |= self.tables
         self.tables.update(settings.get("tables", ()))  # a fork finds its own
         self.move_to_shared_memory()
-        load_tensors(self.network, state.tensors)
+        load_tensors(self.network, state.tensors, more_rows=self.fork is not None)
         apply_settings(self.network, settings)
 
     def describe_beginning(self) -> Beginning:
         return describe_beginning(self.network, self.recipe.first)
 
     def carry_over(self, state: State, fork: Fork) -> None:
-        tensors = carry_tensors(self.recipe.first, state, fork)
+        grown = find_grown(self.network, state.tensors, fork)
+        tensors = carry_tensors(self.recipe.first, state, fork, grown)
         now, new, parts = state.tree["settings"], read_settings(self.network), state.tree["parts"]
-        source = Source(*self.decode_optimizer(state), parts["classes"], parts["groups"])
+        source = Source(*self.decode_optimizer(state), parts["classes"], parts["groups"], grown)
         old, has_update = None, self.functions.has("update")
         if has_update:
             old = fork.beginning or infer_beginning(now, new, source, self.parts, fork)

@@ -42,10 +42,11 @@ class TorchProgram(TorchModel):
         """Returns the parameters with which the training begins."""
         return {name: p.detach().cpu().numpy() for name, p in self.parameters.items()}
 
-    def find_statistics(self, call: Callable[[], Any]) -> dict[str, Any]:
+    def find_statistics(self, call: Callable[[], Any] | None) -> dict[str, Any]:
         """Returns the first values of the running statistics, or none if all of them are frozen.
 
         call computes a loss. Only that shows frozen layers, since loss may call eval().
+        Without it they count as trained.
         """
         first = {
             name: buffer.clone()
@@ -53,11 +54,11 @@ class TorchProgram(TorchModel):
             if getattr(layer, "track_running_stats", False)
             for name, buffer in layer.named_buffers(prefix, recurse=False)
         }
-        if first:
+        if first and call:
             self.move_network()
             call()
-        if all(torch.equal(v, self.network.get_buffer(name).cpu()) for name, v in first.items()):
-            return {}
+            if all(torch.equal(v, self.network.get_buffer(n).cpu()) for n, v in first.items()):
+                return {}
         self.statistics = list(first)
         return {name: value.float().numpy() for name, value in first.items()}
 

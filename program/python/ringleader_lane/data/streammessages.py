@@ -1,0 +1,95 @@
+"""The JSON about a stream. Its peers are program/streamopening.go and the Go package parts."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+
+class StreamOptions(TypedDict):
+    """See parts.Order."""
+
+    seed: int
+    shards: int
+    batch: int  # examples of a shard in a step
+    block: int  # examples that are read at a time
+    epochs: int  # 0: the stream has no end
+    columns: bool  # read yields tables, whose rows are the examples
+    shuffled: bool
+    compared: bool  # a second reading must give the same examples
+
+
+class StreamRequest(TypedDict):
+    options: StreamOptions
+    secrets: list[str]  # the environment variables whose values no name may have
+    continues: bool  # an earlier job has trained, so there may be no parts
+    apart: bool  # dataset runs in a process of its own
+
+
+class Listed(TypedDict):
+    """See parts.Listing."""
+
+    names: list[str]
+    sizes: list[int]
+    changed: list[int]
+    folder: str
+    signed: bool
+
+
+class FindRequest(TypedDict):
+    count: int
+    digest: str  # its beginning
+
+
+class Found(TypedDict):
+    listed: list[int] | None
+
+
+# See parts.Reading.
+Reading = TypedDict(
+    "Reading",
+    {"options": StreamOptions, "digest": str, "part": int, "pass": int, "offset": int, "hash": int},
+)
+
+
+class ChosenPart(TypedDict):
+    part: int
+    passes: int
+    begun: list[Reading] | None
+
+
+class Choice(TypedDict):
+    listed: list[int]  # for each part of the job, its place among what dataset has returned
+    inherited: list[ChosenPart] | None
+    digest: str  # empty: that of the parts as they are now
+    form: dict[str, str] | None
+    sampled: list[str] | None
+
+
+class Chosen(TypedDict):
+    digest: str
+    sizes: str  # for what.program.data_sample
+
+
+class PartSize(TypedDict):
+    part: int
+    size: int
+    compared: bool  # its trained examples have been found unchanged
+
+
+# An offset in one pass over a part.
+Spot = TypedDict("Spot", {"part": int, "pass": int, "offset": int})
+
+
+class SurveyRequest(TypedDict):
+    sampled: list[int] | None  # parts
+    spots: list[Spot] | None
+    ends: bool  # the answer must have the empty shards
+    refills: bool  # the answer must say whether read fills a buffer again
+
+
+class Surveyed(TypedDict):
+    sampled: list[str]
+    hashes: list[int]  # of the spots; -1: the part ends before
+    empty: list[int]
+    form: dict[str, str]
+    refills: bool

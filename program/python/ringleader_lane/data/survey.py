@@ -1,0 +1,51 @@
+"""What the opening of a job reads of its stream. It runs in a copy of the process, like all reads."""
+
+from __future__ import annotations
+
+import contextlib
+
+from ..runtime.errors import ExampleError, Refused
+from ..runtime.seeds import seed_libraries
+from .streammessages import Spot, Surveyed, SurveyRequest
+from .streams import NoExamples, Stream
+
+SAMPLED_EXAMPLES = 16  # of a part, in the fingerprint of a stream
+
+
+def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
+    shards = range(stream.options["shards"] if request["ends"] else 0)
+    answer: Surveyed = {
+        "sampled": [hash_first(stream, part) for part in request["sampled"] or ()],
+        "hashes": [hash_spot(stream, spot) for spot in request["spots"] or ()],
+        "empty": [shard for shard in shards if is_empty(stream, shard)],
+        "form": stream.form,
+        "refills": False,
+    }
+    if not stream.options["epochs"] and len(answer["empty"]) == stream.options["shards"]:
+        raise stream.refuse_empty(0)
+    if stream.options["columns"] and not stream.form and not request["ends"]:
+        is_empty(stream, 0)  # the sampled parts were empty, and any rows tell the form
+    if request["refills"]:
+        with contextlib.suppress(Exception):  # an error is left to the step that meets it
+            answer["refills"] = stream.open_part(0).refills_buffer(stream.options["block"] + 1)
+    return answer
+
+
+def hash_first(stream: Stream, part: int) -> str:
+    seed_libraries(part)
+    return stream.open_part(part).hash_first(SAMPLED_EXAMPLES)
+
+
+def hash_spot(stream: Stream, spot: Spot) -> int:
+    cursor = stream.open_pass(spot["part"], spot["pass"])
+    return cursor.hash if cursor.skip_examples(spot["offset"]) else -1
+
+
+def is_empty(stream: Stream, shard: int) -> bool:
+    """Tells whether a shard gets no examples at all."""
+    try:
+        return not len(stream) or stream.find_examples(stream.open_turn(shard)) is None
+    except NoExamples:
+        return True
+    except (ExampleError, Refused):  # the first step meets it, and the file may be repaired by then
+        return False
