@@ -15,7 +15,7 @@ func TestCheckpointsByTime(t *testing.T) {
 			dev.pause.Store(int64(time.Second))
 			c.startWorkerOn(dev, name)
 		}
-		j, _ := c.waitForSuccess(c.submitJob(2, "what.steps=40", "what.shards=2", "how.deadlines.hang=10s",
+		j, _ := c.waitForSuccess(c.submitJob(2, "what.steps=40", "what.shards=2", "how.workers.max=2", "how.deadlines.hang=10s",
 			"how.checkpoint.every=0", "how.checkpoint.interval=9500ms", "how.checkpoint.keep=40", "how.checkpoint.keep_every=25"))
 		var steps []int64
 		for _, k := range j.Checkpoints {
