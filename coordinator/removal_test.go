@@ -156,10 +156,13 @@ func TestNoCoordinatorDecidesExpiryAlone(t *testing.T) {
 				c.waitForEqualReplicas()
 				var offset atomic.Int64
 				offset.Store(int64(x.ahead))
-				for _, addr := range c.peers {
+				// The leader stops last, so that no log is longer than its own, and it is elected again.
+				nodes := []string{c.waitForLeader().Addr()}
+				nodes = append(nodes, slices.DeleteFunc(slices.Clone(c.peers), func(addr string) bool { return addr == nodes[0] })...)
+				for _, addr := range slices.Backward(nodes) {
 					c.stopNode(addr)
 				}
-				for i, addr := range c.peers {
+				for i, addr := range nodes {
 					cfg := c.nodeConfig(addr)
 					if x.withoutStores {
 						cfg.OpenStore = nil
@@ -173,7 +176,7 @@ func TestNoCoordinatorDecidesExpiryAlone(t *testing.T) {
 						c.startNodeWith(cfg)
 					}
 				}
-				if leader := c.waitForLeader(); leader.Addr() != c.peers[0] {
+				if leader := c.waitForLeader(); leader.Addr() != nodes[0] {
 					t.Fatalf("%s leads", leader.Addr())
 				}
 				wait := 3 * keep
