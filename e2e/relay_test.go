@@ -160,9 +160,10 @@ func TestTokenIsEnough(t *testing.T) {
 		t.Error("the fork has the bits of the first job")
 	}
 
-	// Another person gets nothing of this.
+	// Another person gets only the curves, as on the job's page.
+	bob.run("runs compare "+first, 0, "loss at 20")
 	for _, command := range []string{
-		"job logs first", "runs compare " + first, "checkpoint export first --out m.safetensors",
+		"job logs first", "checkpoint export first --out m.safetensors",
 		"job submit job.yaml --resume first", "job submit job.yaml --start-from " + first,
 		"job submit job.yaml --resume s3://bucket/jobs/" + first, "job submit job.yaml --set how.store=s3://bucket/jobs/" + first,
 	} {
