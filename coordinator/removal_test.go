@@ -156,7 +156,7 @@ func TestNoCoordinatorDecidesExpiryAlone(t *testing.T) {
 				c.waitForEqualReplicas()
 				var offset atomic.Int64
 				offset.Store(int64(x.ahead))
-				// The leader stops last, so that no log is longer than its own, and it is elected again.
+				// The leader stops last. So no log is longer, and it is elected again.
 				nodes := []string{c.waitForLeader().Addr()}
 				nodes = append(nodes, slices.DeleteFunc(slices.Clone(c.peers), func(addr string) bool { return addr == nodes[0] })...)
 				for _, addr := range slices.Backward(nodes) {
