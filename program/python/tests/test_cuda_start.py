@@ -40,7 +40,7 @@ def test_a_failed_pinning_leaves_no_error(monkeypatch: pytest.MonkeyPatch, wante
         if errors and device.type == "cuda":
             raise RuntimeError(f"CUDA error: {errors.pop()}")
 
-    gradient = TorchGradient(torch.device("cuda"))
+    gradient = TorchGradient(torch.device("cuda"), is_padded=False)
     gradient.shared = torch.zeros(4)
     runtime = SimpleNamespace(cudaHostRegister=fail, cudaHostUnregister=fail)
     monkeypatch.setattr(torch.cuda, "cudart", lambda: runtime)

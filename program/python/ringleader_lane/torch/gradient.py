@@ -173,5 +173,5 @@ class TorchGradient(Gradient):
 
     def take(self) -> tuple[Any, Any, Any]:
         words = self.shared.view(torch.int32).copy_(self.sums.view(-1))
-        peak, totals = torch.stack([self.peak, self.sums.sum(1, dtype=torch.int32)]).to(CPU).numpy()
-        return words.numpy(), peak.view("float32"), totals
+        totals = self.sums.sum(1, dtype=torch.int32).to(CPU).numpy()
+        return words.numpy(), self.peak.to(CPU).numpy().view("float32"), totals
