@@ -94,7 +94,7 @@ test-numpy: ## the part of test that tests the Python code without PyTorch and J
 
 # .ci/run lists these targets too.
 .PHONY: test-all
-test-all: test-numpy test-python test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted ## run all tests; installs PyTorch, MinIO, Chromium and nvcc
+test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted ## run all tests; installs PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
 
 pythons   = $(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(call provide,RINGLEADER_TORCH,program-python.sh)
@@ -107,6 +107,11 @@ test-tools: ## install what several parts of test-all need: two Pythons, MinIO a
 .PHONY: test-python
 test-python: ## the part of test-all that tests the Python code with PyTorch and JAX
 	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q $(if $(RESULTS),--junitxml $(RESULTS)/python.xml)
+
+.PHONY: test-client
+test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook
+	@$(call provide,RINGLEADER_TORCH,program-python.sh) && python=$$(scripts/python-venv.sh python/tests/requirements.txt) && \
+		PYTHONPATH=$(CURDIR)/python $$python -m pytest -q python/tests $(if $(RESULTS),--junitxml $(RESULTS)/client.xml)
 
 # Other processes read the inputs of these packages' tests, so the cache of go test misses changes.
 PROGRAMS := ./program/... ./internal/testkit/strictdevice
@@ -235,11 +240,12 @@ test-airflow: build ## run the DAG in examples/schedulers with Airflow, through 
 	scripts/test-airflow.sh $(BIN)
 
 .PHONY: package
-package: build ## write bin/ringleader_*.tar.gz and a .deb, for the Debian or Ubuntu release of this machine
+package: build ## write a wheel, a tarball and a .deb to bin/, for systems that are no older than this machine's
 	scripts/package.sh $(BIN) $(VERSION) bin
+	scripts/wheel.sh bin
 
 .PHONY: test-deploy
-test-deploy: build ## test deploy/ with Helm, systemd, Podman and Slurm, and the Debian package; needs root on Debian; some minutes
+test-deploy: build ## test deploy/ with Helm, systemd, Podman and Slurm, the Debian package and the wheel; needs root on Debian; some minutes
 	scripts/deploy/test.sh
 
 .PHONY: test-kubernetes

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the files of deploy/ with the programs that read them. Runs as root on Debian 12 or a like system.
 #
-#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [prometheus]       default: all of them
+#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [wheel] [prometheus]       default: all of them
 #
 # Packages come from apt, PyPI and npm. They are installed on a copy of this machine's files. Downloads and images stay in .cache/deploy.
 set -euo pipefail
@@ -230,15 +230,47 @@ test_deb() {
   rm -rf "$root"
 }
 
+# test_wheel installs the wheel as an ordinary user of a Debian that has only Python, and compares the demo's digest with
+# that of bin/ringleader. Then pip builds the last commit from git.
+test_wheel() {
+  need ip iproute2
+  local root=$cache/wheel wheel want
+  rm -rf "$root" && mkdir -p "$root/wheels"
+  tar -xf "$(debian python3-venv)" -C "$root"
+  wheel=$(scripts/wheel.sh "$root/wheels")
+  python3 -m pip download --quiet --only-binary :all: --python-version 3.11 --constraint scripts/python-requirements.txt --dest "$root/wheels" numpy safetensors
+  cp examples/programs/regression.{py,yaml} "$root/wheels/"
+  cat >"$root/wheels/try.sh" <<SH
+set -e
+! command -v go gcc && ! /sbin/ldconfig -p | grep -e libdnnl -e libgomp || exit 1
+python3 -m venv env
+env/bin/pip install --quiet --no-index --find-links /wheels /wheels/$(basename "$wheel")
+env/bin/ringleader demo --dir demo
+env/bin/python -c 'import ringleader; print(list(ringleader.local("/wheels/regression.yaml", "run", workers=2).arrays()))'
+SH
+  unshare --net bash -c "ip link set lo up; $(declare -f in_root); in_root '$root' 'useradd -m ada && su - ada -c \"sh /wheels/try.sh\"'" ||
+    die "the wheel does not work in a fresh Debian"
+  bin/ringleader demo --dir "$root/own-demo" >/dev/null 2>&1
+  want=$(bin/ringleader checkpoint digest "$root/own-demo/faulted")
+  [ "$(bin/ringleader checkpoint digest "$root"/home/*/demo/faulted)" = "$want" ] || die "the wheel's demo does not end with the digest $want"
+
+  python3 -m venv "$root/from-git"
+  "$root/from-git/bin/pip" install --quiet "git+file://$PWD"
+  (cd "$root" && from-git/bin/ringleader demo --dir git-demo >/dev/null 2>&1) || die "ringleader demo fails after pip has built it"
+  [ "$(bin/ringleader checkpoint digest "$root/git-demo/faulted")" = "$want" ] || die "the demo of pip's build does not end with the digest $want"
+  echo "the wheel, pip's build and bin/ringleader end with the digest $want"
+  rm -rf "$root"
+}
+
 # in_root ROOT COMMAND: runs a shell command in a file system of its own, with /proc and /dev.
 in_root() {
   unshare --mount --pid --fork --kill-child bash -c 'mount --rbind /dev "$1/dev" && mount -t proc proc "$1/proc" && exec chroot "$1" sh -c "$2"' - "$1" "$2"
 }
 
 parts=("$@")
-[ $# -gt 0 ] || parts=(chart units image compose slurm deb prometheus)
+[ $# -gt 0 ] || parts=(chart units image compose slurm deb wheel prometheus)
 for part in "${parts[@]}"; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, prometheus"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, wheel, prometheus"
   say "$part (after $SECONDS s)"
   "test_$part"
 done

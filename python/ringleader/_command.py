@@ -1,0 +1,150 @@
+"""Runs the binary, and turns Python's values into its flags."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+from ringleader._errors import BY_EXIT_CODE, Error
+
+StrPath = str | os.PathLike[str]
+
+ERROR_LINE = re.compile(r"ringleader: (?!note: )(.*)")
+# A word that YAML reads as a text, also without quotes.
+PLAIN_WORD = re.compile(r"(?!(true|false|null)\Z)[a-z_][\w.+-]*", re.ASCII | re.IGNORECASE)
+
+
+def find_binary() -> Path:
+    """Returns the binary of the wheel, or that of the clone in which this package lies."""
+    package = Path(__file__).resolve().parent
+    places = [package / "bin/ringleader", package.parent.parent / "bin/ringleader"]
+    for binary in places:
+        if binary.is_file():
+            return binary
+    raise Error(f"find the binary: {places[0]} is missing; install the wheel, or run make")
+
+
+def make_environment(variables: Mapping[str, str]) -> dict[str, str]:
+    """Returns the command's environment, in which python3 is the Python that runs this code.
+
+    A notebook's kernel has often not activated its environment.
+    """
+    path = os.path.dirname(sys.executable) + os.pathsep + os.environ.get("PATH", os.defpath)
+    return {**os.environ, "PATH": path, **variables}
+
+
+def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], **flags: Any) -> str:
+    """Runs `ringleader COMMAND FLAGS -- OPERAND`, and returns its standard output.
+
+    Raises the Error for its exit code. After Ctrl-C, it waits until the command has cleaned up,
+    and raises KeyboardInterrupt with the command's message.
+    """
+    arguments = [str(find_binary()), *command.split(), *format_flags(flags)]
+    if operand is not None:
+        arguments += ["--", os.fspath(operand)]
+    # A file never fills up while this thread reads standard error.
+    with tempfile.TemporaryFile("w+", encoding="utf-8") as output:
+        with subprocess.Popen(
+            arguments,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.PIPE,
+            env=make_environment(env),
+            encoding="utf-8",
+            errors="replace",
+        ) as process:
+            assert process.stderr is not None
+            try:
+                message = forward_progress(process.stderr)
+            except KeyboardInterrupt:
+                process.send_signal(signal.SIGINT)
+                message = forward_progress(process.stderr)
+                process.wait()
+                raise KeyboardInterrupt(message) from None
+            except BaseException:
+                process.terminate()
+                raise
+        if code := process.returncode:
+            kind = BY_EXIT_CODE.get(code, Error) if message else Error  # a crash has no message
+            raise kind(message or f"ringleader {command} has ended with status {code}")
+        output.seek(0)
+        return output.read()
+
+
+def forward_progress(lines: Iterable[str]) -> str:
+    """Copies lines to sys.stderr, where a notebook shows them, and returns the error among them."""
+    message = ""
+    for line in lines:
+        if error := ERROR_LINE.match(line):
+            message = error[1]
+        else:
+            print(line, end="", file=sys.stderr, flush=True)
+    return message
+
+
+def format_flags(flags: Mapping[str, Any]) -> list[str]:
+    """Returns --NAME=VALUE for each value. None and False give no flag, and a list repeats it."""
+    words = []
+    for name, given in flags.items():
+        flag = "--" + name.replace("_", "-")
+        for value in given if isinstance(given, list) else [given]:
+            if value is True:
+                words.append(flag)
+            elif value is not None and value is not False:
+                words.append(f"{flag}={os.fspath(value) if is_path(value) else value}")
+    return words
+
+
+def is_path(value: object) -> bool:
+    return isinstance(value, str | os.PathLike)
+
+
+def format_assignments(fields: Mapping[str, Any] | None) -> list[str]:
+    """Returns the values of --set. It takes a text as it is, except in a program's config."""
+    return [
+        f"{field}={os.fspath(value)}"
+        if is_path(value) and not field.startswith("what.program.config")
+        else f"{field}={format_value(field, value)}"
+        for field, value in (fields or {}).items()
+    ]
+
+
+def format_grid(grid: Mapping[str, Iterable[Any]]) -> list[str]:
+    """Returns the values of --sweep."""
+    if not grid:
+        raise ValueError('grid is empty; want fields with values, as in {"what.seed": [1, 2]}')
+    axes = []
+    for field, values in grid.items():
+        if isinstance(values, str) or not isinstance(values, Iterable):
+            raise TypeError(f"{field} has the value {values!r}; want a list of values")
+        axes.append(field + "=" + ",".join(format_value(field, value) for value in values))
+    return axes
+
+
+def format_value(field: str, value: Any) -> str:
+    """Returns a value as YAML. A word gets no quotes, which would show in the key of its job."""
+
+    def simplify(other: Any) -> Any:
+        if is_path(other):
+            return os.fspath(other)
+        if hasattr(other, "tolist"):  # numbers and arrays of NumPy and PyTorch
+            return other.tolist()
+        raise TypeError(f"{field} has the value {other!r}; want numbers, texts, lists or dicts")
+
+    if isinstance(value, str) and PLAIN_WORD.fullmatch(value):
+        return value
+    try:
+        return json.dumps(value, default=simplify, ensure_ascii=False, allow_nan=False)
+    except ValueError:
+        raise ValueError(f"{field} has the value {value!r}; want finite numbers") from None
+
+
+def parse_lines(output: str) -> list[Any]:
+    """Returns the JSON documents of an output that has one on each line."""
+    return [json.loads(line) for line in output.split("\n") if line]

@@ -1,0 +1,146 @@
+"""Runs: training on this machine, and the results of any run."""
+
+import json
+import os
+import tempfile
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from ringleader._command import StrPath, format_assignments, parse_lines, run_command
+from ringleader._documents import LogLine, Output
+
+if TYPE_CHECKING:
+    import numpy as np
+    import torch
+
+T = TypeVar("T")
+
+ALL_POINTS = 2**31 - 1
+
+
+class Run:
+    """The results of a training, which may still go on.
+
+    Args:
+        name: the directory of `local`, a store such as "s3://bucket/run", or one of their
+            checkpoints. `Cluster.job` returns the run of a job.
+
+    The methods raise InputError if the run does not exist or lacks what they read, and Unreachable
+    if its store or its cluster does not answer.
+    """
+
+    def __init__(self, name: StrPath) -> None:
+        self.name = os.fspath(name)
+        self._env: Mapping[str, str] = {}
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.name!r})"
+
+    def curves(self, *, points: int | None = None) -> dict[str, list[float]]:
+        """Returns the curves as a table, which pandas.DataFrame and polars.DataFrame take.
+
+        The column "step" has each step at which some curve has a point, in order. Each curve, such
+        as "loss", is a column of the same length, with NaN where it has no point.
+
+        Args:
+            points: at most so many points of each curve, among them its peaks. Default: all.
+        """
+        limit = ALL_POINTS if points is None else points
+        curves = self._ask("runs compare", points=limit)["runs"][0]["curves"] or []
+        steps = sorted({step for curve in curves for step in curve["steps"]})
+        table = {"step": steps}
+        for curve in curves:
+            values = dict(zip(curve["steps"], curve["values"], strict=True))
+            # A program may call a number of its evaluation "step".
+            name = "step_" if curve["name"] == "step" else curve["name"]
+            table[name] = [float(values.get(step, "nan")) for step in steps]
+        return table
+
+    def logs(self, *, worker: str | None = None) -> list[LogLine]:
+        """Returns the stored lines of all workers, or of one, oldest first."""
+        return parse_lines(run_command("job logs", self.name, self._env, json=True, worker=worker))
+
+    def outputs(self, dir: StrPath | None = None) -> list[Output]:
+        """Lists the files that `evaluate` has written, and downloads them if `dir` is given.
+
+        Raises:
+            InputError: `dir` exists already, or there is nothing to download.
+        """
+        return cast(list[Output], self._ask("job outputs", dir=dir) or [])
+
+    def digest(self) -> str:
+        """Returns the state digest of the newest checkpoint. Equal digests mean equal bits."""
+        return cast(str, self._ask("checkpoint digest")["state_digest"])
+
+    def state_dict(self) -> "dict[str, torch.Tensor]":
+        """Returns the model of the newest checkpoint for `load_state_dict`. It needs PyTorch.
+
+        The tensors are on the CPU, and have the names, shapes and types of the model's own.
+        """
+        from safetensors.torch import load_file
+
+        return self._load_model(load_file)
+
+    def arrays(self) -> "dict[str, np.ndarray[Any, Any]]":
+        """Returns the tensors of `state_dict` as NumPy arrays, and needs no PyTorch."""
+        from safetensors.numpy import load_file
+
+        return self._load_model(load_file)
+
+    def _load_model(self, load: Callable[[Path], T]) -> T:
+        with tempfile.TemporaryDirectory(prefix="ringleader-") as folder:
+            file = Path(folder, "model.safetensors")
+            self._ask("checkpoint export", out=file)
+            return load(file)
+
+    def _ask(self, command: str, **flags: Any) -> Any:
+        return json.loads(run_command(command, self.name, self._env, json=True, **flags))
+
+
+def name_run(run: Run | StrPath | None) -> StrPath | None:
+    return run.name if isinstance(run, Run) else run
+
+
+def local(  # noqa: PLR0913
+    file: StrPath,
+    dir: StrPath,
+    *,
+    workers: int = 1,
+    set: Mapping[str, Any] | None = None,
+    resume: Run | StrPath | None = None,
+    fork: bool = False,
+    start_from: Run | StrPath | None = None,
+    stop_at: int | None = None,
+) -> Run:
+    """Trains a job on this machine, shows its progress, and returns when it has ended.
+
+    Args:
+        file: the job file. Unless it has `how.python`, its program runs in this Python.
+        dir: a new or empty directory for the run, or the one that `resume` names.
+        workers: how many to start, at most `what.shards`. The result does not depend on it.
+        set: fields that replace those of the file, such as {"what.optimizer.lr": 0.01}.
+        resume: a run or checkpoint to continue, with its step and its optimizer's state.
+        fork: `resume` may be of a job with another `what`.
+        start_from: a run or checkpoint whose weights the job begins with, at step 0.
+        stop_at: the step after which to stop, with a checkpoint.
+
+    Raises:
+        UsageError, InputError: an argument, the job file or the program is wrong.
+        Failed: the training has failed.
+        KeyboardInterrupt: the workers have ended, and `dir` keeps the last checkpoint.
+    """
+    source = resume or start_from
+    run_command(
+        "local",
+        file,
+        source._env if isinstance(source, Run) else {},  # a job knows its cluster
+        dir=dir,
+        workers=workers,
+        set=format_assignments(set),
+        resume=name_run(resume),
+        fork=fork,
+        start_from=name_run(start_from),
+        stop_at=stop_at,
+    )
+    return Run(os.path.abspath(dir))

@@ -1,0 +1,160 @@
+import json
+import math
+import os
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+
+import ringleader
+from ringleader._command import find_binary
+
+# The gradient is 1, so each step of SGD lowers the weight by the learning rate.
+PROGRAM = """
+import json, pathlib
+import numpy as np
+
+def dataset(config):
+    return np.zeros(8, np.float32)
+
+def init(config):
+    return {"weight": np.zeros((2, 3), np.float32)}
+
+def gradient(params, batch, step):
+    if step == 2 and FAILS:
+        raise ValueError("two is too many")
+    return params["weight"].sum() * len(batch), {"weight": np.full((2, 3), len(batch), np.float32)}
+
+def evaluate(params, config, outputs):
+    print("evaluated")
+    pathlib.Path(outputs, "config.json").write_text(json.dumps(config))
+    return {"depth": -params["weight"].mean()}
+"""
+JOB = """
+what:
+  program: {file: train.py}
+  shards: 1
+  examples_per_shard: 2
+  steps: 4
+  optimizer: {name: sgd, lr: 0.5, momentum: 0, weight_decay: 0, clip: 0, warmup: 0, schedule: constant}
+"""
+NO_WORKER = {"how.where.rack": "none"}
+
+
+@pytest.fixture(autouse=True)
+def job_file(tmp_path: Path) -> None:
+    (tmp_path / "train.py").write_text(PROGRAM.replace("FAILS", "False"))
+    (tmp_path / "fails.py").write_text(PROGRAM.replace("FAILS", "True"))
+    (tmp_path / "job.yaml").write_text(JOB)
+
+
+def test_results(cluster: ringleader.Cluster) -> None:
+    config = {"number": "1", "word": "true", "text": 'a: "b", c', "list": [1, None], "small": 1e-7}
+    fields: dict[str, Any] = {f"what.program.config.{name}": v for name, v in config.items()}
+    fields |= {"name": "a: b", "what.seed": np.int64(3), "what.program.file": Path("train.py")}
+    job = cluster.submit("job.yaml", key="--results", set=fields).wait()
+
+    info = job.info()
+    assert (info["name"], info["state"], info["spec"]["what"]["seed"]) == ("a: b", "succeeded", 3)
+    assert ringleader.JobInfo.__required_keys__ <= info.keys()
+    assert cluster.job("--results").id == job.id
+    assert job.id in [j["id"] for j in cluster.jobs(state=("succeeded", "failed"), owner="ada")]
+    assert job.id not in [j["id"] for j in cluster.jobs(state="queued")]
+
+    curves = job.curves()
+    assert (curves["step"], curves["loss"]) == ([1, 2, 3, 4], [0, -3, -6, -9])
+    np.testing.assert_equal(curves["depth"], [math.nan, math.nan, math.nan, 2])
+    assert job.logs()[0].keys() == ringleader.LogLine.__required_keys__
+    assert job.logs(worker="another") == []
+    assert [file["name"] for file in job.outputs("files")] == ["config.json"]
+    assert json.loads(Path("files/config.json").read_text()) == config
+    np.testing.assert_equal(job.arrays(), {"weight": np.full((2, 3), -2, np.float32)})
+
+    # A run on this machine forks the job, and PyTorch loads its weights.
+    run = ringleader.local("job.yaml", "run", resume=job, fork=True, set={"what.steps": 6})
+    script = f"""
+import ringleader, torch
+layer = torch.nn.Linear(3, 2, bias=False)
+layer.load_state_dict(ringleader.{run!r}.state_dict())
+assert (layer.weight == -3).all()
+"""
+    subprocess.run([os.environ["RINGLEADER_TORCH"], "-c", script], check=True)
+
+
+def test_sweep_with_a_failure(cluster: ringleader.Cluster) -> None:
+    sweep = cluster.sweep("job.yaml", {"what.program.file": ["fails.py", "train.py"]}, key="two")
+    with pytest.raises(
+        ringleader.Failed, match=f"job {sweep.jobs[0].id} failed: .*two is too many"
+    ):
+        sweep.wait()
+    best = sweep.ranking()[0]
+    assert (best["key"], best["state"], best["best"]) == ("two:file=train.py", "succeeded", 2)
+    assert ringleader.RankedJob.__required_keys__ <= best.keys()
+
+
+def test_interruption_and_timeout_leave_the_job(
+    cluster: ringleader.Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sweep = cluster.sweep("job.yaml", {"what.seed": range(2)}, key="waits", set=NO_WORKER)
+    job = sweep.jobs[0]
+
+    class Keyboard:
+        """Interrupts only this process, at the first line of progress."""
+
+        def write(self, text: str) -> None:
+            monkeypatch.setattr(sys, "stderr", sys.__stderr__)
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(sys, "stderr", Keyboard())
+    with pytest.raises(KeyboardInterrupt, match=f"interrupted; job {job.id} continues"):
+        job.wait()
+    with pytest.raises(ringleader.Unreachable, match=r"has not ended after .* and continues"):
+        sweep.wait(timeout=0)
+    assert job.info()["state"] == "queued"
+
+    job.cancel()
+    with pytest.raises(ringleader.Failed, match="was cancelled"):
+        job.wait()
+    sweep.cancel()
+    assert [j["state"] for j in cluster.jobs(sweep="waits")] == ["cancelled", "cancelled"]
+
+
+def test_bad_input_submits_nothing(cluster: ringleader.Cluster) -> None:
+    before = cluster.jobs()
+    with pytest.raises(ringleader.InputError, match=r"^read job file: .*none\.yaml"):
+        cluster.submit("none.yaml")
+    with pytest.raises(ringleader.InputError, match=r"what\.shards.*-1"):
+        cluster.sweep("job.yaml", {"what.shards": [-1, 1]}, key="wrong")
+    with pytest.raises(ringleader.UsageError, match="--retry: want the --key"):
+        cluster.submit("job.yaml", retry=True)
+    with pytest.raises(ringleader.InputError, match="no-such-key"):
+        cluster.job("no-such-key")
+    with pytest.raises(TypeError, match=r"what\.seed has the value '12'; want a list"):
+        cluster.sweep("job.yaml", {"what.seed": "12"}, key="wrong")
+    with pytest.raises(ValueError, match="grid is empty"):
+        cluster.sweep("job.yaml", {}, key="wrong")
+    with pytest.raises(TypeError, match=r"what\.seed has the value <built-in function len>"):
+        cluster.submit("job.yaml", set={"what.seed": len})
+    with pytest.raises(ValueError, match=r"what\.seed has the value nan; want finite"):
+        cluster.submit("job.yaml", set={"what.seed": math.nan})
+    assert [j["id"] for j in cluster.jobs()] == [j["id"] for j in before]
+
+
+def test_wrong_token(variables: dict[str, str]) -> None:
+    Path("other").touch(0o600)
+    Path("other").write_bytes(subprocess.check_output([find_binary(), "token", "new"]))
+    with pytest.raises(ringleader.InputError, match="token"):
+        ringleader.Cluster(variables["RINGLEADER_COORDINATORS"], "other").submit("job.yaml")
+
+
+def test_no_cluster(variables: dict[str, str]) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        address = "{}:{}".format(*closed.getsockname())
+        with pytest.raises(ringleader.Unreachable, match=address):
+            ringleader.Cluster([address], variables["RINGLEADER_TOKEN_FILE"]).jobs()
