@@ -17,7 +17,7 @@ def main() -> None:
         binary = find_binary()
     except Error as error:
         sys.exit(f"ringleader: {error}")
-    os.execv(binary, [binary, *sys.argv[1:]])
+    os.execv(binary, [str(binary), *sys.argv[1:]])
 
 
 if __name__ == "__main__":
