@@ -81,7 +81,8 @@ type knowledge struct {
 type attachedWorker struct {
 	draining bool
 	version  string
-	programs *bool // nil: the worker does not say whether it runs programs
+	programs *bool                       // nil: the worker does not say whether it runs programs
+	load     *atomic.Pointer[rpcpb.Load] // of its session; it changes without the leader's loop
 }
 
 type mark struct {
@@ -350,7 +351,7 @@ func (l *leadership) publishKnowledge() {
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
 		for id, s := range l.sessions {
-			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs}
+			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs, &s.load}
 		}
 	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) {
 		return

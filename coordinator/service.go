@@ -240,6 +240,9 @@ func (s *service) Cluster(context.Context, *rpcpb.ClusterRequest) (*rpcpb.Cluste
 			Attached: here, Draining: known.draining, Label: w.Label, RingClear: s.c.cfg.Policy.ClearRing,
 			Version: known.version, Programs: known.programs,
 		}
+		if here {
+			info.Load = known.load.Load()
+		}
 		if j := v.GangOf(w.Id); j != nil {
 			info.JobId = j.Id
 			if g := state.Current(j); len(g.Members) > 1 { // a gang of one sends no gradients

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -18,8 +19,9 @@ import (
 // repeats everything.
 type session struct {
 	id       string
-	version  string // of the worker's program
-	programs *bool  // as in attachedWorker
+	version  string                     // of the worker's program
+	programs *bool                      // as in attachedWorker
+	load     atomic.Pointer[rpcpb.Load] // of the newest heartbeat
 
 	out  chan *rpcpb.AttachResponse
 	over chan struct{} // closed by endStream
@@ -61,6 +63,16 @@ func newSession(reg *rpcpb.Register) *session {
 // endStream ends the stream with a status. Later calls have no effect.
 func (s *session) endStream(err error) {
 	s.once.Do(func() { s.err = err; close(s.over) })
+}
+
+// maxCPUs is more than any machine has.
+const maxCPUs = 1 << 20
+
+// storeLoad keeps the load of a heartbeat, unless no worker can have it: JSON has no NaN.
+func (s *session) storeLoad(l *rpcpb.Load) {
+	if l != nil && l.Cpus >= 0 && l.Cpus <= maxCPUs && l.MemoryBytes >= 0 {
+		s.load.Store(&rpcpb.Load{Cpus: l.Cpus, MemoryBytes: l.MemoryBytes})
+	}
 }
 
 // queueMessage queues a message for the worker. If the queue is full, the stream ends, and the
@@ -121,7 +133,8 @@ func (s *service) receiveMessages(stream rpcpb.CoordinatorService_AttachServer, 
 			return
 		}
 		if b := m.GetHeartbeat(); b != nil {
-			sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Heartbeat{Heartbeat: b}})
+			sess.storeLoad(b.Load)
+			sess.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Heartbeat{Heartbeat: &rpcpb.Heartbeat{Count: b.Count}}})
 		}
 		if !l.postEvent(ctx, func() error { return l.handleMessage(sess, m) }) {
 			return

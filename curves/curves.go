@@ -41,6 +41,15 @@ func IsScore(name string) bool {
 	return !slices.Contains(ofSteps, name) && !strings.HasSuffix(name, Low) && !strings.HasSuffix(name, High)
 }
 
+// NameEvaluated returns the name of the curve of a number that an evaluation returns. It differs
+// from the number's name if each run has another curve of that name.
+func NameEvaluated(number string) string {
+	if IsScore(number) {
+		return number
+	}
+	return "evaluated " + number
+}
+
 // Entry has the values of several curves at one step.
 type Entry struct {
 	Step   ringleader.Step

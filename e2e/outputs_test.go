@@ -20,6 +20,7 @@ def evaluate(params, config, outputs, step):
     (outputs / "plots").mkdir()
     (outputs / "plots" / "50% é").write_text(str(step))
     (outputs / "plots.csv").write_text("other")
+    print("id:", __import__("os").environ["RINGLEADER_JOB_ID"])
     print(f"unfinished line of step {step}", end="")
 `), 0o666))
 	check := func(t *testing.T, args ...string) {
@@ -34,6 +35,8 @@ def evaluate(params, config, outputs, step):
 		}
 		if log := mustRun(t, "job", "logs", trained); !strings.Contains(log, "unfinished line of step 5") {
 			t.Errorf("the log lacks the program's last line:\n%s", log)
+		} else if !strings.Contains(log, "id: job-") {
+			t.Errorf("the program has not got the job's id:\n%s", log)
 		}
 		for _, refused := range [][]string{{"--dir", dir}, {"--only", "../logs"}} {
 			if _, stderr, err := runProgram(t, append([]string{"job", "outputs", trained}, refused...)...); err == nil || !strings.Contains(stderr, refused[0]) {

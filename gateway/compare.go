@@ -62,7 +62,7 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 		if err != nil {
 			return err
 		}
-		for _, c := range orderCurves(g.readCurves(r.Context(), got, drawnPoints)) {
+		for _, c := range orderCurves(g.readCurves(r.Context(), got, drawnPoints, addMetric)) {
 			if byName[c.Name] == nil { // the place of a curve decides its colour
 				byName[c.Name] = slices.Repeat([]api.Curve{{Name: c.Name, Steps: []int64{}, Values: []float64{}}}, len(v.Jobs))
 			}
@@ -77,6 +77,7 @@ func (g *Gateway) showComparison(w http.ResponseWriter, r *http.Request, s *sess
 	}
 	kind, _ := commonKind(v.Jobs)
 	kind.titlePlots(v.Plots)
+	kind.orderPlots(v.Plots)
 	return writePage(w, http.StatusOK, "compare", v)
 }
 

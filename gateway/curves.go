@@ -26,16 +26,18 @@ func (g *Gateway) getSeries(r *http.Request, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	curves := g.readCurves(r.Context(), got, points)
+	curves := g.readCurves(r.Context(), got, points, addScores)
 	if names := q["name"]; len(names) > 0 {
 		curves = slices.DeleteFunc(curves, func(c api.Curve) bool { return !slices.Contains(names, c.Name) })
 	}
 	return map[string]any{"series": curves}, nil
 }
 
-// readCurves returns the stored curves of a job, and their ends from the leader's memory. The
-// result is not nil.
-func (g *Gateway) readCurves(ctx context.Context, got *rpcpb.GetJobResponse, points int) []api.Curve {
+// readCurves returns the stored curves of a job, and their ends from the leader's memory. add
+// completes them from the job's checkpoints. The result is not nil.
+func (g *Gateway) readCurves(
+	ctx context.Context, got *rpcpb.GetJobResponse, points int, add func([]api.Curve, *rpcpb.JobInfo) []api.Curve,
+) []api.Curve {
 	curves := []api.Curve{}
 	if g.ReadCurves != nil {
 		stored, err := g.ReadCurves(ctx, api.DescribeJob(got.Job))
@@ -46,7 +48,7 @@ func (g *Gateway) readCurves(ctx context.Context, got *rpcpb.GetJobResponse, poi
 	}
 	curves = extendCurve(curves, "loss", got.Curve, (*rpcpb.CurvePoint).GetLoss)
 	curves = extendCurve(curves, "users_per_s", got.Curve, (*rpcpb.CurvePoint).GetUsersPerS)
-	curves = addScores(curves, got.Job)
+	curves = add(curves, got.Job)
 	for i, c := range curves {
 		curves[i] = c.Thin(points)
 	}
@@ -83,4 +85,21 @@ func addScores(all []api.Curve, j *rpcpb.JobInfo) []api.Curve {
 		}
 	}
 	return append(all, c)
+}
+
+// addMetric is addScores for pages, which show the values of the metric under its name. The store
+// may lack the newest of them.
+func addMetric(all []api.Curve, info *rpcpb.JobInfo) []api.Curve {
+	j := api.DescribeJob(info)
+	kind := readKind(j)
+	if kind.metricCurve == "" {
+		return addScores(all, info)
+	}
+	var points []*rpcpb.CurvePoint
+	for _, c := range j.Checkpoints {
+		if c.Score != nil {
+			points = append(points, &rpcpb.CurvePoint{Step: c.Step, Loss: kind.Value(*c.Score)})
+		}
+	}
+	return extendCurve(all, kind.metricCurve, points, (*rpcpb.CurvePoint).GetLoss)
 }

@@ -13,16 +13,17 @@ import (
 
 // formats are the functions of the templates.
 var formats = template.FuncMap{
-	"count":  formatCount,
-	"number": formatNumber,
-	"rate":   func(x float64) string { return formatNumber(float64(int64(x + .5))) },
-	"score":  formatScore,
-	"hours":  formatHours,
-	"bytes":  printable.Bytes,
-	"key":    sweep.ChosenKey,
-	"ago":    func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
-	"date":   func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },
+	"count":   formatCount,
+	"number":  formatNumber,
+	"rate":    func(x float64) string { return formatNumber(float64(int64(x + .5))) },
+	"percent": func(x float64) string { return formatCount(int64(math.Round(100*x))) + "\u202f%" },
+	"score":   formatScore,
+	"hours":   formatHours,
+	"bytes":   printable.Bytes,
+	"key":     sweep.ChosenKey,
+	"ago":     func(t time.Time) string { return formatDuration(time.Since(t)) + " ago" },
+	"date":    func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
+	"clock":   func(t time.Time) string { return t.UTC().Format("15:04:05") },
 }
 
 // formatCount writes a number with a thin space between thousands, in which it does not break.

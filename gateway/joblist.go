@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -68,6 +69,9 @@ type jobsView struct {
 	frame
 	Chips    []chip
 	Search   string
+	Mine     chip   // selects the caller's jobs
+	Sort     string // as in the query
+	Columns  []column
 	Filters  []filter // without the search
 	States   []string // that were asked for
 	Compare  string   // link to the comparison of all jobs that the filters select
@@ -92,11 +96,12 @@ type filter struct {
 
 type jobRow struct {
 	api.Job
-	ChosenKey           string
-	Workers, MaxWorkers int
-	Left                string
-	Spark               string
-	Notable             bool // the reason says what the job waits for, or why it failed
+	ChosenKey             string
+	Workers, MaxWorkers   int
+	Left                  string
+	Spark                 string
+	MetricName, BestValue string // empty without a score
+	Notable               bool   // the reason says what the job waits for, or why it failed
 }
 
 func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) error {
@@ -105,21 +110,34 @@ func (g *Gateway) showJobs(w http.ResponseWriter, r *http.Request, s *session) e
 	if err != nil {
 		return err
 	}
+	order := q.Get("sort")
+	if err := checkOrder(order); err != nil {
+		return err
+	}
+	if order != "" && !q.Has("limit") {
+		req.Limit = maxJobs // the best job may not be among the newest
+	}
 	list, err := s.ListPage(r.Context(), req)
 	if err != nil {
 		return err
 	}
 	v := newJobsView(q, req, list)
 	v.frame = g.newFrame(s, "Jobs", "jobs")
-	v.Problem = joinProblems(findIgnored("GET /v1/jobs", r.URL.RawQuery))
-	if req.After == "" { // older jobs hardly change
+	v.Mine = chip{Link: jobsLink(q, "owner", s.name)}
+	if req.Owner == s.name {
+		v.Mine = chip{Link: jobsLink(q, "owner", ""), Chosen: true}
+	}
+	ignored := findIgnored("GET /v1/jobs", r.URL.RawQuery)
+	v.Problem = joinProblems(slices.DeleteFunc(ignored, func(p *problem) bool { return p.Field == "sort" }))
+	// Older jobs hardly change, and sorted rows would move under the pointer.
+	if req.After == "" && order == "" {
 		v.Live = "/jobs/live?" + q.Encode()
 	}
 	return writePage(w, http.StatusOK, "jobs", v)
 }
 
 func newJobsView(q url.Values, req *rpcpb.ListJobsRequest, list *rpcpb.ListJobsResponse) *jobsView {
-	v := &jobsView{Search: q.Get("search"), States: q["state"]}
+	v := &jobsView{Search: q.Get("search"), States: q["state"], Sort: q.Get("sort")}
 	if !req.Filter.GetArchived() {
 		v.Archived = jobsLink(q, "archived", "true")
 	}
@@ -141,6 +159,7 @@ func newJobsView(q url.Values, req *rpcpb.ListJobsRequest, list *rpcpb.ListJobsR
 	for _, j := range list.Jobs {
 		v.Jobs = append(v.Jobs, newJobRow(j))
 	}
+	v.sortJobs(q)
 	if list.Next != "" {
 		v.Next = jobsLink(q, "after", list.Next)
 	}
@@ -162,8 +181,10 @@ func keepFilters(q url.Values) url.Values {
 // job.
 func jobsLink(q url.Values, key, value string) string {
 	changed := keepFilters(q)
-	if q.Get("limit") != "" {
-		changed["limit"] = q["limit"]
+	for _, name := range []string{"limit", "sort"} {
+		if q.Get(name) != "" {
+			changed[name] = q[name]
+		}
 	}
 	changed.Set(key, value)
 	if value == "" {
@@ -178,6 +199,9 @@ func jobsLink(q url.Values, key, value string) string {
 func newJobRow(j *rpcpb.JobInfo) jobRow {
 	row := jobRow{Job: api.DescribeJob(j), MaxWorkers: int(j.MaxWorkers), Spark: drawSparkline(j.Losses)}
 	row.Left, row.ChosenKey = timeLeft(&row.Job), sweep.ChosenKey(j.Key)
+	if best := findBestValue(row.Job); !math.IsNaN(best) {
+		row.MetricName, row.BestValue = readKind(row.Job).Score, formatScore(best)
+	}
 	switch row.State {
 	case "running", "finishing":
 		row.Workers = len(lastOf(row.Generations)[0].Members)

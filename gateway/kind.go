@@ -6,16 +6,18 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
 // jobKind has the words in which pages differ between recommenders, rankers and programs.
 type jobKind struct {
-	Examples   string // what a step trains
-	Score      string // name of the metric
-	Lowest     bool   // its lowest value is best
-	scoreCurve string // name of the curve of the scores
+	Examples    string // what a step trains
+	Score       string // name of the metric
+	Lowest      bool   // its lowest value is best
+	scoreCurve  string // name of the curve of the scores
+	metricCurve string // name of the curve of the metric's values; empty: unknown
 }
 
 // anyKind has words that are true for all jobs.
@@ -35,13 +37,14 @@ func readKind(j api.Job) jobKind {
 	case json.Unmarshal(j.Spec, &known) != nil || known.What.Program != nil:
 		best := known.How.Checkpoint.Best
 		kind.Score, kind.Lowest = cmp.Or(best.Min, best.Max, kind.Score), best.Min != ""
+		kind.metricCurve = curves.NameEvaluated(cmp.Or(best.Min, best.Max))
 	case known.What.Task == job.TaskRank:
 		kind.Examples = "Users"
 	default:
-		kind = jobKind{Examples: "Users", Score: "Recall@10", scoreCurve: "recall@10"}
+		kind = jobKind{Examples: "Users", Score: "Recall@10", scoreCurve: "recall@10", metricCurve: "recall@10"}
 	}
 	if m := j.Metric; m != nil {
-		kind.Score, kind.Lowest = titleOf(m.Name), m.Lowest
+		kind.Score, kind.Lowest, kind.metricCurve = titleOf(m.Name), m.Lowest, curves.NameEvaluated(m.Name)
 	}
 	return kind
 }
@@ -68,6 +71,9 @@ func commonKind(jobs []api.Job) (common jobKind, alike bool) {
 // findBestValue returns the value of the metric at the job's best checkpoint, or NaN.
 func findBestValue(j api.Job) float64 {
 	best := math.NaN()
+	if j.Best != nil && j.Best.Score != nil { // a list has no other checkpoint but the newest
+		best = *j.Best.Score
+	}
 	for _, c := range j.Checkpoints {
 		if c.Score != nil && cmp.Less(best, *c.Score) {
 			best = *c.Score
@@ -89,6 +95,15 @@ func formatBest(j api.Job, alike bool) string {
 		return formatScore(best)
 	default:
 		return readKind(j).Score + " " + formatScore(best)
+	}
+}
+
+// orderPlots puts the plot of the metric first, and makes it wide.
+func (k jobKind) orderPlots(plots []plot) {
+	if i := slices.IndexFunc(plots, func(p plot) bool { return p.Name == k.metricCurve }); i >= 0 {
+		first := plots[i]
+		copy(plots[1:], plots[:i])
+		plots[0], plots[0].Wide = first, true
 	}
 }
 

@@ -186,7 +186,7 @@ func (g *Gateway) showJob(w http.ResponseWriter, r *http.Request, s *session) er
 	if err != nil {
 		return err
 	}
-	v := newJobView(api.DescribeJob(got.Job), g.readCurves(r.Context(), got, drawnPoints), time.Now())
+	v := newJobView(api.DescribeJob(got.Job), g.readCurves(r.Context(), got, drawnPoints, addMetric), time.Now())
 	v.frame = g.newFrame(s, v.Job.Name, "jobs")
 	v.CanSteer, v.SameBits = maySteer(s, got.Job), findSameBits(&v.Job, newest.Jobs)
 	v.Files = g.viewFiles(r.Context(), s, v.Job)

@@ -110,6 +110,7 @@ func newJobView(j api.Job, curves []api.Curve, now time.Time) *jobView {
 	v.specText = showSpec(j.Spec)
 	v.jobKind = readKind(j)
 	v.titlePlots(v.Plots)
+	v.orderPlots(v.Plots)
 	return v
 }
 

@@ -132,11 +132,8 @@ func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluatio
 	shown := hideInNumbers(s.program.options.redactor, numbers)
 	for _, n := range shown {
 		texts = append(texts, fmt.Sprintf("%s %.4g", n.Name, n.Value))
-		if !curves.IsScore(n.Name) {
-			n.Name = "evaluated " + n.Name // the job has another curve of this name
-		}
 		if isFinite(n.Value) {
-			e.Figures[n.Name] = n.Value
+			e.Figures[curves.NameEvaluated(n.Name)] = n.Value
 		}
 	}
 	var remark string

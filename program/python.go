@@ -70,6 +70,9 @@ func startPython(o *Options) (*process, error) {
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
 	access := o.access
 	access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
+	if o.Job != "" {
+		access.Variables = append(access.Variables, "RINGLEADER_JOB_ID="+o.Job)
+	}
 	p.tree, err = box.Start(cmd, access)
 	if err != nil {
 		log.Close(time.Second)

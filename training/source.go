@@ -139,6 +139,7 @@ type Host struct {
 	Heartbeat *atomic.Uint64
 	Log       *slog.Logger
 	Secrets   job.Secrets // the values of how.secrets
+	Job       ringleader.JobID
 	// Note, which may be nil, adds a note to the job's history, once for each text. Any goroutine
 	// may call it.
 	Note func(text string)

@@ -73,6 +73,11 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 	live, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	a.attachment = cl.Attach(live, a.registration, a.heartbeat.Load)
+	if a.cfg.MeasureUsage != nil {
+		var reporter sync.WaitGroup
+		reporter.Go(func() { a.reportLoad(live) })
+		defer func() { stop(); reporter.Wait() }()
+	}
 	defer func() {
 		// Run frees the memory that a generation and a preparation use.
 		a.stopGeneration(errStopping)

@@ -45,7 +45,7 @@ func (a *agent) openReplica(ctx context.Context, id ringleader.JobID, spec job.S
 	log := cfg.Log.With("job", string(id))
 	store := &saver.Store{URL: spec.How.Store, Open: a.stores.outputsOpenerFor(string(id)), Limit: time.Duration(spec.How.Deadlines.Store)}
 	source, err := cfg.OpenSource(ctx, spec, training.Host{
-		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets,
+		OpenStore: cfg.OpenStore, Heartbeat: h, Log: log, Note: note, UseStore: store.Use, Secrets: secrets, Job: id,
 	})
 	if err != nil {
 		return nil, err

@@ -82,6 +82,9 @@ type Config struct {
 	// that leader gives the worker anything to do. nil: nothing is called.
 	LearnStores func(url string)
 	Metrics     *Metrics // nil: the worker keeps them for itself
+	// MeasureUsage returns the CPU time of the worker and its programs so far, and their bytes of
+	// memory. nil: the leader is not told.
+	MeasureUsage func() (cpu time.Duration, memory int64)
 }
 
 // validate returns an error for each required field that is missing.

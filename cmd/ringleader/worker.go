@@ -29,6 +29,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/loopback"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/sources"
 	"github.com/ringleader-dev/ringleader/worker"
@@ -143,7 +144,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	}
 	cfg = worker.Config{OpenStore: confined.OpenStore, OpenJob: confined.OpenJob, NoPrograms: !w.programs, Libraries: libraryVersions(), Program: version, Log: log}
 	cfg.CheckStore, cfg.LearnStores = confined.CheckStore, hideStores(confined.Sandbox)
-	cfg.Private = w.listPrivate()
+	cfg.Private, cfg.MeasureUsage = w.listPrivate(), sandbox.MeasureUsage
 	if cfg.Keys, err = w.cluster.openKeys(cfg.Log); err != nil {
 		return cfg, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -40,6 +41,7 @@ type Attachment struct {
 	c         *Client
 	register  func() *rpcpb.Register
 	heartbeat func() uint64
+	load      atomic.Pointer[rpcpb.Load]
 
 	cancel  context.CancelFunc
 	closing chan struct{}
@@ -108,6 +110,9 @@ func (a *Attachment) Close() error {
 	<-a.done
 	return a.err
 }
+
+// SetLoad sets the load that heartbeats report from now on. The caller must not change it later.
+func (a *Attachment) SetLoad(load *rpcpb.Load) { a.load.Store(load) }
 
 func (a *Attachment) wakeSender() {
 	select {
@@ -242,7 +247,8 @@ func (a *Attachment) sendMessages(ctx context.Context, stream attachStream, regi
 			return
 		case <-a.wake:
 		case <-beats.C:
-			err := stream.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Heartbeat{Heartbeat: &rpcpb.Heartbeat{Count: a.heartbeat()}}})
+			beat := &rpcpb.Heartbeat{Count: a.heartbeat(), Load: a.load.Load()}
+			err := stream.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Heartbeat{Heartbeat: beat}})
 			if err != nil && !errors.Is(err, io.EOF) {
 				return
 			}

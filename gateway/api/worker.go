@@ -28,6 +28,21 @@ type Worker struct {
 	Programs string `json:"programs,omitempty"`
 	// Drained says that the worker was started again after a drain, and waits. Its State is away.
 	Drained bool `json:"drained"`
+	// Load is missing if the worker is away or does not say.
+	Load *Load `json:"load,omitempty"`
+}
+
+// Load is what a worker and its programs have used in the last seconds.
+type Load struct {
+	CPUs        float64 `json:"cpus"` // CPU seconds for each second
+	MemoryBytes int64   `json:"memory_bytes"`
+}
+
+func describeLoad(l *rpcpb.Load) *Load {
+	if l == nil {
+		return nil
+	}
+	return &Load{l.Cpus, l.MemoryBytes}
 }
 
 // ShownState returns the state for people, who tell a drained worker from one that is away.
@@ -63,7 +78,7 @@ func DescribeWorkers(workers []*rpcpb.WorkerInfo) []Worker {
 		}
 		list = append(list, Worker{
 			w.Id, workerState(w), w.JobId, w.Host, w.Address, w.Device, w.NumericsClass, labels, encryption,
-			w.Version, describePrograms(w), w.Drained,
+			w.Version, describePrograms(w), w.Drained, describeLoad(w.Load),
 		})
 	}
 	return list

@@ -23,14 +23,18 @@ function smooth(values, weight) {
   });
 }
 
+// The browser remembers the scale for each name of a curve.
+const isLogarithmic = name => localStorage.getItem(`log ${name}`) === 'true';
+
 // arrange returns the data of a picture: the steps, the values of each curve, and their means.
 function arrange(name, [steps, ...values]) {
   const weight = readWeight();
+  if (isLogarithmic(name)) values = values.map(curve => curve.map(v => v > 0 ? v : null));
   return name === smoothed ? [steps, ...values, ...values.map(v => smooth(v, weight))] : [steps, ...values];
 }
 
 function addSlider(caption) {
-  if (caption.querySelector('input')) return;
+  if (caption.querySelector('.smoothing')) return;
   const label = document.createElement('label');
   label.className = 'smoothing small soft';
   const slider = Object.assign(document.createElement('input'), {type: 'range', min: 0, max: .99, step: .01});
@@ -43,8 +47,26 @@ function addSlider(caption) {
   caption.append(label);
 }
 
-// Curves of one name share a picture. uPlot wants one list of steps for all of them.
-function drawPlots() {
+function addScaleSwitch(caption, name) {
+  if (caption.querySelector('.scale')) return;
+  const label = Object.assign(document.createElement('label'), {className: 'scale small soft', title: 'Logarithmic scale, without values of 0 or less'});
+  const box = Object.assign(document.createElement('input'), {type: 'checkbox', checked: isLogarithmic(name)});
+  box.addEventListener('change', () => {
+    localStorage.setItem(`log ${name}`, box.checked);
+    drawPlots(new Map(plots.map(p => [p.name, p.curves])));
+  });
+  label.append(box, 'log');
+  caption.append(label);
+}
+
+function formatTick(v) {
+  if (v == null) return ''; // a line of a logarithmic scale without a label
+  return v && Math.abs(v) < 1e-4 ? (+v.toPrecision(2)).toExponential() : v.toLocaleString('en', {maximumSignificantDigits: 4});
+}
+
+// Curves of one name share a picture. uPlot wants one list of steps for all of them. shown has
+// the curves that have grown since the page was loaded.
+function drawPlots(shown = new Map()) {
   const source = document.getElementById('curves');
   plots.forEach(p => p.chart.destroy());
   plots = [];
@@ -56,21 +78,22 @@ function drawPlots() {
     const node = figure.querySelector('.plot');
     const height = figure.classList.contains('wide') ? 240 : 190;
     const name = figure.dataset.curve;
-    const joined = uPlot.join(own.map(c => [c.steps, c.values]));
+    const joined = shown.get(name) ?? uPlot.join(own.map(c => [c.steps, c.values]));
     const series = own.map((c, i) => ({stroke: css(colours[i]), width: 1.8, spanGaps: true, points: {show: c.steps.length <= 30}}));
     if (name === smoothed) {
       series.push(...series.map(s => ({...s, width: 2.2, points: {show: false}})));
       series.slice(0, own.length).forEach(s => Object.assign(s, {width: 1.2, alpha: .35}));
       addSlider(figure.querySelector('figcaption'));
     }
+    addScaleSwitch(figure.querySelector('figcaption'), name);
     node.replaceChildren();
     node.classList.add('drawn');
     const axis = {stroke: css('--soft'), grid: {stroke: css('--faint'), width: 1}, ticks: {show: false}, font: '11px system-ui, sans-serif'};
     const reading = figure.querySelector('.reading');
     const chart = new uPlot({
-      width: node.clientWidth, height, scales: {x: {time: false}}, legend: {show: false}, padding: [8, 18, 0, 0],
+      width: node.clientWidth, height, scales: {x: {time: false}, y: {distr: isLogarithmic(name) ? 3 : 1}}, legend: {show: false}, padding: [8, 18, 0, 0],
       cursor: {sync: {key: 'steps'}, points: {size: 6}}, series: [{}, ...series],
-      axes: [{...axis, grid: {show: false}, size: 26}, {...axis, size: 52, values: (_, ticks) => ticks.map(v => (+v.toPrecision(4)).toLocaleString('en', {maximumSignificantDigits: 4}))}],
+      axes: [{...axis, grid: {show: false}, size: 26}, {...axis, size: 52, values: (_, ticks) => ticks.map(formatTick)}],
       hooks: {draw: [u => drawMarks(u, marks ?? [])], setCursor: [u => { reading.textContent = describeCursor(u, own.length); }]},
     }, arrange(name, joined), node);
     plots.push({node, chart, height, name, curves: joined});
@@ -165,6 +188,6 @@ document.addEventListener('submit', e => {
   if (question && !confirm(question)) e.preventDefault();
 });
 addEventListener('resize', () => plots.forEach(p => p.chart.setSize({width: p.node.clientWidth, height: p.height})));
-matchMedia('(prefers-color-scheme: dark)').addEventListener('change', drawPlots);
+matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => drawPlots());
 drawPlots();
 follow();

@@ -110,6 +110,7 @@ type process struct {
 	pid, parent, group, session int
 	isZombie                    bool
 	began                       string // tells it from a later process with its number; empty: gone
+	ticks                       int64  // of CPU time, with the children that it has waited for
 }
 
 func readProcess(pid int) process {
@@ -123,7 +124,12 @@ func readProcess(pid int) process {
 	parent, _ := strconv.Atoi(fields[1])
 	group, _ := strconv.Atoi(fields[2])
 	session, _ := strconv.Atoi(fields[3])
-	return process{pid, parent, group, session, fields[0] == "Z", fields[19]}
+	p := process{pid, parent, group, session, fields[0] == "Z", fields[19], 0}
+	for _, field := range fields[11:15] {
+		ticks, _ := strconv.ParseInt(field, 10, 64)
+		p.ticks += ticks
+	}
+	return p
 }
 
 func listProcesses() (all []process) {
