@@ -110,6 +110,7 @@ def test_interruption_and_timeout_leave_the_job(
             monkeypatch.setattr(sys, "stderr", sys.__stderr__)
             signal.raise_signal(signal.SIGINT)
 
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # background commands ignore it
     monkeypatch.setattr(sys, "stderr", Keyboard())
     with pytest.raises(KeyboardInterrupt, match=f"interrupted; job {job.id} continues"):
         job.wait()
