@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -101,6 +102,9 @@ func (e *Engine) spreadShards(ctx context.Context, shards []ringleader.Shard, co
 		isLast := func() bool { return int(next.Load()) >= len(shards) }
 		if r, ok := l.gradients.(training.Reloader); ok {
 			r.Reload()
+		}
+		if len(working) == 1 { // a new goroutine would have to be woken, and to grow its stack
+			return cmp.Or(compute(l, mine, isLast), ctx.Err(), lanes.Wait())
 		}
 		lanes.Go(func() error { return compute(l, mine, isLast) })
 	}

@@ -158,13 +158,11 @@ func (e *Engine) computeWhileSumming(
 ) error {
 	ctx, end := WhileGroupLives(ctx, group)
 	early := make(chan error, 1)
-	go func() {
-		if group.Size() == 1 {
-			early <- nil // no other member waits for a bucket
-			return
-		}
-		early <- e.sum.sumEarly(ctx, group)
-	}()
+	if group.Size() == 1 || len(e.sum.buckets) == 1 {
+		early <- nil // no bucket can travel before the last one is complete
+	} else {
+		go func() { early <- e.sum.sumEarly(ctx, group) }()
+	}
 	began := time.Now()
 	if joint != nil {
 		began = began.Add(-joint.encoding)

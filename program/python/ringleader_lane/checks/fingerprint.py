@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import hashlib
 import marshal
 import random
@@ -123,11 +124,24 @@ def add_parts(digest: Checksum, parts: Iterable[Any]) -> None:
 
 def add_tensor(digest: Digest, tensor: Any) -> None:
     torch = sys.modules["torch"]
+    if is_small_and_plain(tensor):  # as most examples are
+        digest.update(f"{tensor.dtype} {list(tensor.shape)} ".encode())
+        digest.update(ctypes.string_at(tensor.data_ptr(), tensor.nbytes))
+        return
     for part in split_tensor(tensor):
         dense = part.detach().cpu().resolve_conj().resolve_neg().contiguous()
         digest.update(f"{dense.dtype} {list(dense.shape)} ".encode())
         if dense.numel():
             digest.update(dense.as_strided([dense.numel()], [1]).view(torch.uint8).numpy())
+
+
+def is_small_and_plain(t: Any) -> bool:
+    """Tells whether the memory of a tensor has just its values, and a copy costs little."""
+    torch = sys.modules["torch"]
+    if type(t) is not torch.Tensor or t.layout is not torch.strided or t.is_nested or not t.is_cpu:
+        return False
+    has_flag = t.is_conj() or t.is_neg() or t.is_quantized or t._is_zerotensor()
+    return not has_flag and t.is_contiguous() and 0 < t.nbytes <= 1 << 14
 
 
 def split_tensor(t: Any) -> list[Any]:
