@@ -131,7 +131,7 @@ func printDeletions(w io.Writer, list []api.Deletion, dryRun bool) {
 			case r == nil:
 			case r.Removed && r.LeftCount > 0:
 				fmt.Fprintf(w, "  %s the job's files in %s %s\n", removed, kind, r.URL)
-				for _, f := range r.Left {
+				for _, f := range r.Named() {
 					fmt.Fprintf(w, "    %s %s: %s\n", kept, printable.Escape(f.Name), f.Reason)
 				}
 				if n := r.Unnamed(); n > 0 {

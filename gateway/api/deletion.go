@@ -23,9 +23,9 @@ type Removal struct {
 	Bytes   int64  `json:"bytes"`            // a place that several jobs name counts for the first
 	Reason  string `json:"reason,omitempty"` // why the files stay
 	// Left has the first of the files that stay although others are removed, and LeftCount counts
-	// all.
-	Left      []LeftFile `json:"left,omitempty"`
-	LeftCount int64      `json:"left_count,omitempty"`
+	// all. It is a pointer, so that callers can compare values of this type.
+	Left      *[]LeftFile `json:"left,omitempty"`
+	LeftCount int64       `json:"left_count,omitempty"`
 }
 
 // LeftFile is a file in a store that is not surely the job's.
@@ -34,15 +34,23 @@ type LeftFile struct {
 	Reason string `json:"reason"`
 }
 
+// Named returns the files of Left, which may be nil.
+func (r Removal) Named() []LeftFile {
+	if r.Left == nil {
+		return nil
+	}
+	return *r.Left
+}
+
 // Unnamed returns the number of files that stay and are not in Left.
-func (r Removal) Unnamed() int64 { return r.LeftCount - int64(len(r.Left)) }
+func (r Removal) Unnamed() int64 { return r.LeftCount - int64(len(r.Named())) }
 
 // DescribeDeletions converts the plan that coordinators send. The result is not nil.
 func DescribeDeletions(plan []*rpcpb.Deletion) []Deletion {
 	describe := func(r *rpcpb.Removal) Removal {
 		o := Removal{URL: r.GetUrl(), Removed: r.GetKept() == "", Bytes: r.GetBytes(), Reason: r.GetKept(), LeftCount: r.GetLeftCount()}
 		for _, f := range r.GetLeft() {
-			o.Left = append(o.Left, LeftFile{f.Name, f.Reason})
+			o.Left = new(append(o.Named(), LeftFile{f.Name, f.Reason}))
 		}
 		return o
 	}
