@@ -82,7 +82,7 @@ type attachedWorker struct {
 	draining bool
 	version  string
 	programs *bool                       // nil: the worker does not say whether it runs programs
-	load     *atomic.Pointer[rpcpb.Load] // of its session; it changes without the leader's loop
+	load     *atomic.Pointer[rpcpb.Load] // The session writes load outside of the leader's loop.
 }
 
 type mark struct {

@@ -21,7 +21,7 @@ type session struct {
 	id       string
 	version  string                     // of the worker's program
 	programs *bool                      // as in attachedWorker
-	load     atomic.Pointer[rpcpb.Load] // of the newest heartbeat
+	load     atomic.Pointer[rpcpb.Load] // Each heartbeat replaces load.
 
 	out  chan *rpcpb.AttachResponse
 	over chan struct{} // closed by endStream

@@ -47,7 +47,7 @@ type Options struct {
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
 	Environment []string
 	Secrets     job.Secrets  // further variables, whose values are hidden in what the program says
-	Job         string       // id of the job, for $RINGLEADER_JOB_ID; empty: there is none yet
+	Job         string       // Job sets $RINGLEADER_JOB_ID. It is empty until the job has an id.
 	Device      string       // on which the program computes: cpu, or cuda:N; empty: cpu
 	Log         *slog.Logger // for replaced lanes and printed lines; nil: print to stderr
 	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.

@@ -83,7 +83,7 @@ type Config struct {
 	LearnStores func(url string)
 	Metrics     *Metrics // nil: the worker keeps them for itself
 	// MeasureUsage returns the CPU time of the worker and its programs so far, and their bytes of
-	// memory. nil: the leader is not told.
+	// memory. If it is nil, the worker reports no load.
 	MeasureUsage func() (cpu time.Duration, memory int64)
 }
 

@@ -110,7 +110,7 @@ type process struct {
 	pid, parent, group, session int
 	isZombie                    bool
 	began                       string // tells it from a later process with its number; empty: gone
-	ticks                       int64  // of CPU time, with the children that it has waited for
+	ticks                       int64  // ticks counts CPU time, including that of reaped children.
 }
 
 func readProcess(pid int) process {
