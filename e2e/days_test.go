@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/written"
 )
 
 // tally is a program whose parameter counts how often each row was trained. A row is its own
@@ -236,6 +237,25 @@ func TestFilesThatChange(t *testing.T) {
 	}
 }
 
+// wantListedParts checks that a store has a list of parts, and that it would go with its job.
+func wantListedParts(t *testing.T, dir string) {
+	t.Helper()
+	store, err := file.Open(dir)
+	noError(t, err)
+	defer store.Close()
+	lists, err := written.Read(t.Context(), store)
+	noError(t, err)
+	files, err := store.List(t.Context(), checkpoints.PartsFolder+"/")
+	if noError(t, err); len(files) == 0 {
+		t.Errorf("%s has no list of parts", dir)
+	}
+	for _, f := range files {
+		if lists.Writers(f.Name, f.Size) == nil {
+			t.Errorf("no job has announced %s in %s", f.Name, dir)
+		}
+	}
+}
+
 // TestDailyClicks runs examples/schedulers/clicks.sh on a cluster: with a file that comes while the
 // job waits, a day that fails and is repaired, and a day without files.
 func TestDailyClicks(t *testing.T) {
@@ -255,7 +275,9 @@ func TestDailyClicks(t *testing.T) {
 			t.Fatalf("day %s: %v\n%s", day, err, out)
 		}
 		id, _, _ := strings.Cut(strings.TrimPrefix(mustRun(t, append([]string{"job", "show", "clicks-" + day}, d.flags...)...), "job"), "\n")
-		found, _ := filepath.Glob(filepath.Join(l.dir, "stores", strings.Fields(id)[0], "step-*"))
+		store := filepath.Join(l.dir, "stores", strings.Fields(id)[0])
+		wantListedParts(t, store)
+		found, _ := filepath.Glob(filepath.Join(store, "step-*"))
 		if len(found) == 0 {
 			t.Fatalf("job %q has no checkpoint", id)
 		}
