@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sweep"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -64,11 +64,6 @@ func hideInAnswer(caller identity.Caller, answer any) {
 	})
 }
 
-// secretField matches a text in JSON whose name says that it is a credential. Most names that end
-// in "token" are those of a tokenizer.
-var secretField = regexp.MustCompile(
-	`(?i)([{,]"[\w.-]*(?:password|passwd|secret|(?:api|access|secret|private)[_-]?key|(?:access|auth|api|hf|hub)[_-]?token)":")(?:[^"\\]|\\.)+`)
-
 // hideInJob leaves the spec to those who may control the job, so that they can submit it again.
 func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
 	j.Reason = printable.HideCredentials(j.Reason)
@@ -81,8 +76,10 @@ func hideInJob(caller identity.Caller, j *rpcpb.JobInfo) {
 	if len(j.Spec) > 0 {
 		j.Spec = printable.DropPartNames(j.Spec)
 	}
-	if len(j.Spec) > 0 && (caller.Role == identity.Viewer || caller.Role == identity.Submitter && caller.Name != j.Owner) {
-		j.Spec = secretField.ReplaceAll([]byte(printable.HideCredentials(string(j.Spec))), []byte("${1}"+printable.Hidden))
+	if caller.Role == identity.Viewer || caller.Role == identity.Submitter && caller.Name != j.Owner {
+		if j.Key = sweep.HideValues(j.Key); len(j.Spec) > 0 {
+			j.Spec = []byte(printable.HideInJSON(string(j.Spec)))
+		}
 	}
 }
 

@@ -30,6 +30,16 @@ func HideCredentials(text string) string {
 	return secretParameter.ReplaceAllString(text, "${1}"+Hidden)
 }
 
+// secretField matches a text in JSON whose name says that it is a credential. Most names that end
+// in "token" are those of a tokenizer.
+var secretField = regexp.MustCompile(
+	`(?i)([{,]"[\w.-]*(?:password|passwd|secret|(?:api|access|secret|private)[_-]?key|(?:access|auth|api|hf|hub)[_-]?token)":")(?:[^"\\]|\\.)+`)
+
+// HideInJSON is HideCredentials for compact JSON. It also hides the texts of secret fields.
+func HideInJSON(text string) string {
+	return secretField.ReplaceAllString(HideCredentials(text), "${1}"+Hidden)
+}
+
 // RemoveLogins takes users and passwords out of the URLs in a text, which stay valid.
 func RemoveLogins(text string) string { return replaceLogins(text, "") }
 

@@ -2,11 +2,15 @@ package sweep
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // The keys below name jobs in the logs of clusters. If their form changed, a repeated sweep would
@@ -56,6 +60,9 @@ func joinKey(key string, names, values []string) string {
 	parts := make([]string, len(names))
 	for i := range parts {
 		parts[i] = makeWord(names[i]) + "=" + makeWord(values[i])
+		if hasCredential(names[i], values[i]) {
+			parts[i] = fmt.Sprintf("%s=~%.4x", makeWord(names[i]), sha256.Sum256([]byte(values[i])))
+		}
 	}
 	slices.Sort(parts)
 	all := strings.Join(parts, ":")
@@ -63,6 +70,44 @@ func joinKey(key string, names, values []string) string {
 		all = fmt.Sprintf("values=%.8x", sha256.Sum256([]byte(all)))
 	}
 	return key + ":" + all
+}
+
+// hasCredential reports whether the view of a job hides a value, or a part of it. Every token sees
+// the key, so the key must not show more.
+func hasCredential(name, text string) bool {
+	hides := func(value any) bool {
+		field, _ := json.Marshal(map[string]any{name: value}) // a text, or valid JSON
+		return printable.HideInJSON(string(field)) != string(field)
+	}
+	if !hides(text) && !strings.ContainsAny(text, `:\`) { // it has no fields or URLs of its own
+		return false
+	}
+	// The parser of jobs tells a number from a text, and finds the fields within a value.
+	const file = "what: {steps: 1, program: {file: a.py}}\nhow: {store: /a}"
+	spec, err := job.Parse([]byte(file), "/", "what.program.config.x="+text)
+	var config struct{ X json.RawMessage }
+	if err != nil || json.Unmarshal([]byte(spec.What.Program.Config), &config) != nil {
+		return hides(text)
+	}
+	return hides(config.X)
+}
+
+var hashedWord = regexp.MustCompile(`^~[0-9a-f]{8}$`)
+
+// HideValues hides the values of secret fields in a job's key that Grid has not made: version 0.5
+// and scripts write them as they are.
+func HideValues(jobKey string) string {
+	key := Of(jobKey)
+	if key == "" {
+		return jobKey
+	}
+	parts := strings.Split(jobKey[len(key)+1:], ":")
+	for i, part := range parts {
+		if name, value, _ := strings.Cut(part, "="); !hashedWord.MatchString(value) && hasCredential(name, value) {
+			parts[i] = name + "=" + printable.Hidden
+		}
+	}
+	return printable.HideCredentials(key + ":" + strings.Join(parts, ":"))
 }
 
 var notInWord = regexp.MustCompile(`[^A-Za-z0-9._+-]+`)

@@ -156,3 +156,29 @@ func TestOtherKeysAreNoSweeps(t *testing.T) {
 		}
 	}
 }
+
+// TestKeysHaveNoCredentials: a key shows no more of a value than the view of its job does.
+func TestKeysHaveNoCredentials(t *testing.T) {
+	for axis, isShown := range map[string]bool{
+		"db.password=Zq8a,Zq8b": false, `api_key="Zq8a",'Zq8b'`: false, "password=@Zq8a,@Zq8b": false,
+		"db={password: Zq8a},{password: Zq8b}": false, "dbs=[{secret: Zq8a}],[{secret: Zq8b}]": false,
+		"dsn=pg://u:Zq8a@h,pg://u:Zq8b@h": false, "url=s3://b?sig=Zq8a,s3://b?sig=Zq8b": false,
+		"pad_token=Zq8a,Zq8b": true, "url=s3://Zq8a,s3://Zq8b": true,
+	} {
+		points, err := makeGrid("t", "what.program.config."+axis)
+		if err != nil || points[0].Key == points[1].Key {
+			t.Fatalf("%s: %v, %v; want two keys", axis, points, err)
+		}
+		if key := points[0].Key; strings.Contains(key, "Zq8") != isShown || Of(key) != "t" || HideValues(key) != key {
+			t.Errorf("%s has the key %s, shown as %s", axis, key, HideValues(key))
+		}
+	}
+	for key, want := range map[string]string{
+		"t:lr=1:password=Zq8": "t:lr=1:password=****", "t:dsn=pg://u:Zq8@h": "t:dsn=pg://****@h",
+		"t:use_secret=true": "t:use_secret=true", "password": "password",
+	} {
+		if got := HideValues(key); got != want {
+			t.Errorf("%s is shown as %s; want %s", key, got, want)
+		}
+	}
+}
