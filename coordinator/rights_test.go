@@ -93,6 +93,20 @@ func TestNamesakes(t *testing.T) {
 		if events := c.getJob(j.Id).Events; !strings.Contains(events[len(events)-1].Text, "token for queue vision") {
 			t.Errorf("the history does not say whose secret the job gets: %v", events)
 		}
+		for _, x := range []struct {
+			cl      *client.Client
+			s       client.Selection
+			refusal string
+		}{
+			{vision, client.Selection{Owner: "nightly"}, "queue ads"}, {vision, client.Selection{Sweep: "tune"}, ""},
+			{vision, client.Selection{Jobs: []string{"tune:lr=1"}}, ""}, {ads, client.Selection{Owner: "nightly"}, ""},
+			{c.tool, client.Selection{Owner: "nightly"}, ""},
+		} {
+			_, err := x.cl.CancelJobs(ctx, x.s, true)
+			if wantAnswer(t, err, x.refusal); (x.cl.DescribeNamesake(j) != "") != (x.cl == vision) {
+				t.Errorf("%v: the warning is %q", x.s, x.cl.DescribeNamesake(j))
+			}
+		}
 		c.controlJob(j.Id, rpcpb.JobAction_JOB_ACTION_CANCEL)
 		for _, x := range []struct {
 			s    client.Selection

@@ -146,6 +146,7 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	} else if err != nil {
 		return run, err
 	}
+	warnOfNamesake(c.dialed, j, name)
 	run, err = c.reachStore(ctx, j)
 	run.url += dir
 	return run, err

@@ -75,6 +75,7 @@ func jobControl(verb, short string, control controlFunc) *cobra.Command {
 	return clusterCommand(cmd, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := control(cl, ctx, args[0])
 		if err == nil {
+			warnOfNamesake(cl, j, args[0])
 			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s: %s\n", j.Id, api.StateName(j.State), j.Reason)
 		}
 		return err
@@ -93,6 +94,7 @@ and keep_best.`,
 	}, listJobIDs, func(ctx context.Context, cl *client.Client, args []string, out io.Writer) error {
 		j, err := cl.Change(ctx, args[0], args[1:]...)
 		if err == nil {
+			warnOfNamesake(cl, j, args[0])
 			err = printValue(out, asJSON, api.DescribeJob(j), "%s %s\n", j.Id, j.Events[len(j.Events)-1].Text)
 		}
 		return err

@@ -45,6 +45,13 @@ func (s *selectionFlags) warnOfOwner(w io.Writer, person, id, owner string) {
 	}
 }
 
+// warnOfNamesake warns if a name other than its id has found a job that may be another team's.
+func warnOfNamesake(cl *client.Client, j *rpcpb.JobInfo, names ...string) {
+	if text := cl.DescribeNamesake(j); text != "" && !slices.Contains(names, j.Id) {
+		fmt.Fprintln(stderr, printable.Escape("ringleader: warning: "+text))
+	}
+}
+
 // nameHolder returns " of ada in queue ads", or as much of it as is known.
 func nameHolder(owner, queue string) (text string) {
 	if owner != "" {
@@ -68,6 +75,7 @@ func jobCancel() *cobra.Command {
 		jobs, err := cl.CancelJobs(ctx, chosen.Selection, chosen.dryRun)
 		for _, j := range jobs {
 			chosen.warnOfOwner(cmd.ErrOrStderr(), cl.Person(), j.Id, j.Owner)
+			warnOfNamesake(cl, j, chosen.Jobs...)
 		}
 		if chosen.asJSON && (err == nil || len(jobs) > 0) {
 			return errors.Join(err, writeJSON(out, "-", api.DescribeJobs(jobs)))
@@ -165,6 +173,7 @@ func jobKeep() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnOfNamesake(cl, info, args[0])
 		j := api.DescribeJob(info)
 		return printValue(out, asJSON, j, "%s expires %s\n", j.ID, cmp.Or(formatExpiry(j), "as other jobs do"))
 	})

@@ -108,6 +108,9 @@ func (c *Client) findCancellable(ctx context.Context, s Selection) (jobs []*rpcp
 		if role == identity.Submitter && j.Owner != person {
 			return nil, refuse(codes.PermissionDenied, "cancel job %s: it belongs to %q; the token is of %s %q", j.Id, j.Owner, role, person)
 		}
+		if other := c.DescribeNamesake(j); other != "" && len(s.Jobs) == 0 && s.Sweep == "" {
+			return nil, refuse(codes.FailedPrecondition, "cancel jobs of %.100q: %s", s.Owner, other)
+		}
 		if isDone(j) && j.State != rpcpb.JobState_JOB_STATE_CANCELLED {
 			return nil, refuse(codes.FailedPrecondition, "cancel job %s: not possible now: it has ended: %s", j.Id, j.Reason)
 		}
@@ -166,4 +169,15 @@ func (c *Client) DeleteJobs(ctx context.Context, plan []*rpcpb.Deletion) error {
 func (c *Client) Person() string {
 	name, _ := c.who.Owner()
 	return name
+}
+
+// DescribeNamesake returns a warning if a job has the client's person as its owner, but another
+// queue than the client's token: it may be another team's. For other jobs it returns "".
+func (c *Client) DescribeNamesake(j *rpcpb.JobInfo) string {
+	queue := c.who.Queue()
+	if queue == "" || j.Queue == "" || j.Queue == queue || j.Owner != c.Person() {
+		return ""
+	}
+	return fmt.Sprintf("job %s of %q is in queue %s, and this token is for queue %s; if the job is yours, want its id. "+
+		"Two teams need tokens of different names", j.Id, j.Owner, j.Queue, queue)
 }

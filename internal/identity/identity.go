@@ -111,6 +111,14 @@ func (i *Identity) Owner() (name string, role Role) {
 	return i.name, i.role
 }
 
+// Queue returns the queue of this process's token, or "".
+func (i *Identity) Queue() string {
+	if t := i.ring.Token(); t != nil {
+		return t.Queue
+	}
+	return ""
+}
+
 // currentCertificates returns the certificates of this process, one for each secret, and the
 // secrets.
 func (i *Identity) currentCertificates() ([]tls.Certificate, *keys, error) {
