@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/claim"
 	"github.com/ringleader-dev/ringleader/internal/object"
@@ -77,6 +78,13 @@ func (a *agent) claimStore(ctx context.Context, id string, spec job.Spec, c *rpc
 	}
 	if err != nil {
 		return fmt.Errorf("how.store %s: %w", spec.How.Store, err)
+	}
+	// The coordinators warn of their own --stores, and may not see other folders.
+	if at := place.Of(spec.How.Store); opened && !c.Stored && !at.Within(guard.Stores) && at.IsOpenToAll() {
+		text := fmt.Sprintf("all users of a worker's machine can read how.store %s, with the weights, logs and outputs; "+
+			"want chmod o-rwx on it or on a folder above it", at)
+		a.cfg.Log.Warn(text, "job", id)
+		a.sendNote(ringleader.JobID(id), text)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/coordinator"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/place"
 )
 
 // coordinatorFlags are the flags of coordinator.
@@ -141,9 +141,12 @@ func runCoordinator(ctx context.Context, cfg coordinator.Config, web httpFlags) 
 	if err != nil {
 		return exitcode.With(exitcode.Input, err) // the address or the directory
 	}
-	if dir, err := backends.LocalPath(cfg.Stores); cfg.Stores != "" && err == nil && isOpenToAll(dir) {
-		cfg.Log.Warn("all users of this machine can read --stores, with the weights, logs and outputs of every job; "+
-			"want chmod o-rwx on it, and a user or group that coordinators and workers share", "stores", dir)
+	if dir, err := backends.LocalPath(cfg.Stores); cfg.Stores != "" && err == nil {
+		_ = atomicfile.MkdirAll(dir, 0o777) // the store reports a folder that is missing
+		if at, _ := place.FromHere(dir); at.IsOpenToAll() {
+			cfg.Log.Warn("all users of this machine can read --stores, with the weights, logs and outputs of every job; "+
+				"want chmod o-rwx on it, and a user or group that coordinators and workers share", "stores", dir)
+		}
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -159,20 +162,6 @@ func runCoordinator(ctx context.Context, cfg coordinator.Config, web httpFlags) 
 	}
 	stop()
 	return errors.Join(<-served, node.Close())
-}
-
-// isOpenToAll reports whether every user may enter a folder, which it creates if it is missing.
-func isOpenToAll(dir string) bool {
-	_ = atomicfile.MkdirAll(dir, 0o777) // the store reports a folder that is missing
-	dir, err := filepath.EvalSymlinks(dir)
-	for ; err == nil; dir = filepath.Dir(dir) {
-		if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 == 0 {
-			return false
-		} else if dir == filepath.Dir(dir) {
-			return true
-		}
-	}
-	return false
 }
 
 // registerSupervised registers the hidden flag --supervised, with which a parent process starts

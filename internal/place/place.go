@@ -7,6 +7,7 @@ package place
 import (
 	"fmt"
 	"net/url"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -120,6 +121,16 @@ func (p Place) Resolve() Place {
 		return Place{path: target}
 	}
 	return p.Parent().Resolve().Join(p.Base())
+}
+
+// IsOpenToAll reports whether p is a folder that every user of this machine may enter.
+func (p Place) IsOpenToAll() bool {
+	for at := p.Resolve(); at.IsFolder(); at = at.Parent() {
+		if info, err := os.Stat(at.path); err != nil || info.Mode()&0o001 == 0 {
+			return false
+		}
+	}
+	return p.IsFolder()
 }
 
 // Move returns the place that p has when the folder from becomes to. A place outside of from stays.
