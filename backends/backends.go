@@ -41,6 +41,8 @@ type Opener struct {
 	// what.start, whose source may be gone.
 	Resumed string
 	Forks   bool // the job may differ from Resumed
+	// Impatient: an opening does not wait for data that is away, since a worker may reach it.
+	Impatient bool
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 	// Log gets what programs print. nil: standard error does.

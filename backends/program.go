@@ -111,6 +111,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
 		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize, Secrets: secrets,
+		Impatient: o.Impatient,
 	}
 }
 

@@ -91,3 +91,12 @@ func ListPasses(positions []checkpoints.Position) []int64 {
 	}
 	return nil
 }
+
+// FormatPasses returns a result of ListPasses as a text for people.
+func FormatPasses(passes []int64) string {
+	text := fmt.Sprintf("%d to %d", passes[0], passes[1])
+	if passes[0] == 1 {
+		text += "; pass 1 has not ended, so examples may be untrained: what.epochs trains all before a job succeeds"
+	}
+	return text
+}

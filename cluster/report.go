@@ -137,7 +137,7 @@ func usersPerSecond(steps []CompletedStep) float64 {
 func (r *Report) Print(w io.Writer) error {
 	fmt.Fprintf(w, "steps         %d\n", r.Steps)
 	if len(r.Passes) > 0 {
-		fmt.Fprintf(w, "passes        %d to %d\n", r.Passes[0], r.Passes[1])
+		fmt.Fprintf(w, "passes        %s\n", backends.FormatPasses(r.Passes))
 	}
 	if len(r.Trace) > 0 { // a job that had already ended has no loss here
 		fmt.Fprintf(w, "final loss    %.6f\n", r.FinalLoss)

@@ -146,6 +146,7 @@ func (s *Submitter) openHere(ctx context.Context, file, key string, spec job.Spe
 	spec.What.Start.From = cmp.Or(start.checkpoint, spec.What.Start.From)
 	resuming, unopened := s.Opener, spec
 	resuming.Resumed, resuming.Forks = cmp.Or(resume.checkpoint, s.Resume), s.Fork
+	resuming.Impatient = true
 	m, err := resuming.PinData(ctx, &spec)
 	if err != nil {
 		return nil, markOutOfReach(fmt.Errorf("job file %s: %w", file, err))

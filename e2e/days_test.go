@@ -237,6 +237,39 @@ func TestFilesThatChange(t *testing.T) {
 	}
 }
 
+// TestRepairBehindTheOffset: the sample of a part reaches beyond the block that was trained, and
+// the repair takes the last example of a shard.
+func TestRepairBehindTheOffset(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	for i, sizes := range [][]int{{14}, {14, 40}} { // it is the job's last example, or not
+		l := newLogs(t, tallyOptimizers[i], false)
+		l.addDay(0, sizes...)
+		const path = "logs/day-0/part-0"
+		whole := readFile(t, filepath.Join(l.dir, path))
+		l.write(path, whole+"9999\n")
+		small := []string{"--set", "what.program.shuffle_block=2", "--set", "what.examples_per_shard=2"}
+		failed := l.wantFailure("(the shard was reading "+filepath.Join(l.dir, path), small...)
+		l.write(path, whole)
+		_, r := runLocal(t, l.job, append(small, "--resume", failed)...)
+		l.wantCounts(r.Checkpoint, l.rows, 1)
+	}
+}
+
+// TestColumnThatChangesInAFork: a fork with other settings may have other columns, and says so.
+func TestColumnThatChangesInAFork(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	l := newLogs(t, tallyOptimizers[0], true)
+	l.addDay(0, 4)
+	first, _ := runLocal(t, l.job)
+	l.addDay(1, 4)
+	out, _, err := runProgram(t, "local", l.job, "--dir", filepath.Join(l.dir, "fork"), "--resume", first, "--fork", "--set", "what.program.config.scale=0.5")
+	if err != nil || !strings.Contains(out, "the column scaled is float64, and was int64") || strings.Contains(out, "the column id") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // wantListedParts checks that a store has a list of parts, and that it would go with its job.
 func wantListedParts(t *testing.T, dir string) {
 	t.Helper()

@@ -65,6 +65,8 @@ func (g *gradients) AddShards(
 		}
 		if request != nil {
 			requests, places = append(requests, *request), append(places, i)
+		} else {
+			added[i].Result = g.source.skipShard(s)
 		}
 	}
 	if len(requests) == 0 {

@@ -55,6 +55,8 @@ type Options struct {
 	Data *dataset.Dataset
 	// Advise fills in Description.Notes and DataSample, which takes some further shards' time.
 	Advise bool
+	// Impatient: Open does not wait for a stream whose data is away.
+	Impatient bool
 	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
 	Note func(text string)
 	// UseStore is that of training.Host. It gets the outputs of evaluate, and has the list of a
@@ -202,7 +204,7 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 	}
 	if err == nil {
 		unread := p.options.loadRecord(ctx)
-		p.opener, p.Description, p.first, err = openProgram(ctx, &p.options)
+		err = p.openPatiently(ctx)
 		if err == nil && unread != nil && !SameData(p.DataSample, o.What.Program.DataSample) {
 			p.opener.end()
 			_, err = unix.Munmap(p.first), unread
@@ -217,6 +219,32 @@ func Open(ctx context.Context, o Options) (*Program, error) {
 	p.printed.Store(p.opener.printed)
 	p.followDescription()
 	return p, nil
+}
+
+// openPatiently opens the program, and waits for a stream whose data is away. The wait has a limit,
+// since a wrong address looks like an outage.
+func (p *Program) openPatiently(ctx context.Context) (err error) {
+	o, began := &p.options, time.Now()
+	limit := max(o.Hang, openLimit)
+	for pause := time.Second / 2; ; pause = min(2*pause, limit/8) {
+		p.opener, p.Description, p.first, err = openProgram(ctx, o)
+		if !o.What.Program.Stream || o.Impatient || !errors.As(err, new(awayError)) {
+			return err
+		}
+		if time.Since(began) >= limit {
+			return fmt.Errorf("%w; the data has been away for %v; a longer how.deadlines.hang waits longer", err, limit)
+		}
+		if o.Log != nil {
+			o.Log.Warn("the opening waits for the stream's data", "limit", limit, "error", err)
+		} else {
+			fmt.Fprintf(os.Stderr, "note: the opening waits up to %v for the stream's data: %v\n", limit, err)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(pause):
+		}
+	}
 }
 
 // followDescription sets the fields that follow from the description.

@@ -29,6 +29,7 @@ type Source struct {
 	readers *readers
 	joint   jointLoss
 	checks  partChecks
+	drawn   sync.Map // by shard of a stream: a drawnBatch
 	// The program's processes cannot add to words, so the trainer converts each gradient.
 	lacksWords atomic.Bool
 
@@ -202,8 +203,10 @@ func (g *gradients) Gradient(
 		}
 	}
 	request, answer, err := g.askShard(ctx, opGradient, step, s, early)
-	if err != nil || request == nil {
+	if err != nil {
 		return training.Result{}, err
+	} else if request == nil {
+		return g.source.skipShard(s), nil
 	}
 	for ; final != nil && known < len(g.listSpans()); known++ {
 		final(known)
@@ -273,7 +276,7 @@ func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleade
 	}
 	failed := (*Error)(nil)
 	if !errors.As(err, &failed) || !failed.Local {
-		return asTrainingError(err)
+		return asTrainingError(s.nameParts(err, shard))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -103,6 +103,7 @@ func TestRefusedStreams(t *testing.T) {
 		"def read(part): return [(0, np.random.default_rng().random())] * 9": "line 45: read yields other examples when it reads a part again",
 		fmt.Sprintf(late, "1 / 0", "1"):                                      "step 6, shard 0: train.py line 47 in read: ZeroDivisionError: division by zero (while reading example 22 of part ",
 		fmt.Sprintf(late, "pass", "np.nan if i == 22 else 1"):                "gradient returns NaN for example 22 of part ",
+		"def gradient(params, batch, step): return [0, 0][step], params":     "list index out of range (the shard was reading ",
 		// Only the check of a later step sees this.
 		fmt.Sprintf(late, "pass", "np.random.default_rng().random() if i == 22 else 1"): "line 45: read yields other examples of part ",
 	} {
@@ -154,6 +155,36 @@ def read(part):
 		write(strings.Repeat("1", 20))
 		if a, b := joiner.finish(t).Digest(), tr.finish(t).Digest(); a != b {
 			t.Errorf("digest %s after the files came back, %s without a change", a, b)
+		}
+	}
+}
+
+// TestOutageAtTheOpening: the first call of dataset or read fails.
+func TestOutageAtTheOpening(t *testing.T) {
+	slowtest.Mark(t)
+	s := newStudio(t, pythontest.NumPy(t))
+	for _, c := range []struct {
+		function, raised string
+		impatient, opens bool
+	}{
+		{"dataset", "ConnectionError", false, true}, {"read", "RuntimeError from TimeoutError", false, true},
+		{"read", "ConnectionError", true, false}, {"read", "ValueError", false, false},
+	} {
+		o := s.streamJob(t, fmt.Sprintf(`
+import os
+def %s(x, usual=%[1]s):
+    if not os.path.exists(%q):
+        os.mkdir(%[2]q)
+        raise %s
+    return usual(x)
+`, c.function, filepath.Join(t.TempDir(), "failed"), c.raised))
+		o.Impatient = c.impatient
+		p, err := Open(t.Context(), o)
+		if err == nil {
+			p.Close()
+		}
+		if (err == nil) != c.opens {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

@@ -130,6 +130,9 @@ func (s *streamOpening) surveyParts(ctx context.Context) error {
 	for i, part := range request.Sampled {
 		r.Sampled = append(r.Sampled, parts.Sample{Part: part, First: found.Sampled[i], Now: found.Sampled[i]})
 	}
+	if found.Tables {
+		s.note("read yields tables, and each counts as one example; if their rows are the examples, want what.program.columns: true")
+	}
 	if len(found.Empty) > 0 || s.order.Epochs > 0 {
 		r.Start = make([]checkpoints.Position, s.order.Shards)
 	}
@@ -302,6 +305,7 @@ type surveyed struct {
 	Empty   []ringleader.Shard
 	Form    map[string]string
 	Refills bool
+	Tables  bool
 }
 
 // errLacksThreads says that read has hung in a fork of a process with native threads.

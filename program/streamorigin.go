@@ -1,10 +1,12 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader"
@@ -121,6 +123,7 @@ func (s *streamOpening) keepParts(ctx context.Context, was *parts.Record, traine
 			return err
 		}
 		r.Revised = r.Revised || revised
+		s.noteColumns(was.Form)
 		err = s.comparePositions(ctx, was)
 	} else {
 		repaired, err = s.compareSamples(ctx, trained, isMoved, repaired)
@@ -153,17 +156,41 @@ func (s *streamOpening) compareSamples(ctx context.Context, trained []parts.Part
 	hashes, err := s.hashSamples(ctx, r.Sampled)
 	for i, hash := range hashes {
 		sample := &r.Sampled[i]
-		switch p := trained[sample.Part]; {
-		case hash == sample.Now:
-		case p.IsTouched() || isMoved:
+		if hash == sample.Now {
+			continue
+		}
+		p := trained[sample.Part]
+		isRepair := !isMoved && mayChange(p)
+		if isRepair {
+			if isRepair, err = s.hasSameBeginning(ctx, sample.Part, p); err != nil {
+				return nil, err
+			}
+		}
+		if !isRepair {
 			return nil, s.refuse("read yields other examples of %s than when the job began; want the file as it was, "+
 				"or --fork for another read", parts.Show(p.Name))
-		case !slices.Contains(repaired, p.Name):
+		}
+		if !slices.Contains(repaired, p.Name) {
 			repaired = append(repaired, p.Name)
 		}
 		sample.Now = hash
 	}
 	return repaired, err
+}
+
+// hasSameBeginning tells whether read still yields what was trained of a part that no pass has
+// ended. A sample may reach beyond that, into rows that were repaired.
+func (s *streamOpening) hasSameBeginning(ctx context.Context, part int, p parts.Part) (bool, error) {
+	var request surveyRequest
+	var hashes []int64
+	for pass, reading := range p.Begun {
+		request.Spots, hashes = append(request.Spots, spot{part, int64(pass), reading.Offset}), append(hashes, reading.Hash)
+	}
+	if len(hashes) == 0 {
+		return true, nil
+	}
+	found, err := s.survey(ctx, request)
+	return slices.Equal(found.Hashes, hashes), err
 }
 
 // comparePositions reads the open parts of a fork without epochs again. If read has changed, the
@@ -259,5 +286,19 @@ func (s *streamOpening) inheritParts(ctx context.Context, was *parts.Record, tra
 		return err
 	}
 	s.noteParts()
-	return s.surveyParts(ctx)
+	err = s.surveyParts(ctx)
+	s.noteColumns(was.Form)
+	return err
+}
+
+// noteColumns names a column that differs from the source's. A fork with other code or settings may
+// mean that, but a daily fork with a larger table does not.
+func (s *streamOpening) noteColumns(was map[string]string) {
+	now := s.record.Form
+	for _, name := range slices.Sorted(maps.Keys(was)) {
+		if len(now) > 0 && now[name] != was[name] {
+			s.note("the column %s is %s, and was %s in the source; if the fork's read has not changed it, the files have",
+				parts.Show(name), cmp.Or(now[name], "missing"), was[name])
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/ringleader-dev/ringleader"
@@ -65,6 +66,7 @@ func (s *Source) drawShard(ctx context.Context, step ringleader.Step, shard ring
 		indices, err := p.sampler.drawIndices(ctx, step, shard)
 		return indices, false, err
 	}
+	s.drawn.Delete(shard)
 	at := p.findPosition(shard)
 	if at.HasEnded() {
 		return nil, false, nil
@@ -79,7 +81,42 @@ func (s *Source) drawShard(ctx context.Context, step ringleader.Step, shard ring
 	if err != nil {
 		return nil, false, s.explainFailure(err, step, shard)
 	}
+	s.drawn.Store(shard, drawnBatch{b.opened, b.next})
 	return listRange(0, b.examples), b.next.HasEnded(), nil
+}
+
+// drawnBatch is what stays of the newest batch of a shard.
+type drawnBatch struct {
+	opened []partSize
+	next   checkpoints.Position
+}
+
+// skipShard returns the result of a shard without examples. It ends a shard of a stream whose last
+// examples a repair has removed.
+func (s *Source) skipShard(shard ringleader.Shard) training.Result {
+	if b, found := s.drawn.Load(shard); found {
+		return training.Result{Position: b.(drawnBatch).next}
+	}
+	return training.Result{}
+}
+
+// nameParts adds the parts of a shard's batch to an error of the program: a file may be its cause.
+func (s *Source) nameParts(err error, shard ringleader.Shard) error {
+	b, found := s.drawn.Load(shard)
+	if !found || !errors.As(err, new(*Error)) {
+		return err
+	}
+	const shown = 4
+	var names []string
+	for _, o := range b.(drawnBatch).opened {
+		if name := parts.Show(s.program.stream.record.Parts[o.Part].Name); !slices.Contains(names, name) {
+			if names = append(names, name); len(names) > shown {
+				names[shown] = "..."
+				break
+			}
+		}
+	}
+	return fmt.Errorf("%w (the shard was reading %s)", err, s.program.options.redactor.Hide(strings.Join(names, ", ")))
 }
 
 // checkParts compares the sizes of the parts of a batch with the record. Only a part whose trained

@@ -132,7 +132,7 @@ func printCheckpoint(w io.Writer, c *backends.Checkpoint) error {
 	fmt.Fprintf(w, "numerics class  %s\nusers trained   %d\ntokens          %d\nledger          %016x\n",
 		printable.Escape(c.Manifest.Numerics), c.State.Scalars.Users, c.State.Scalars.Tokens, c.State.Scalars.Ledger)
 	if passes := listPasses(c); passes != nil {
-		fmt.Fprintf(w, "passes          %d to %d\n", passes[0], passes[1])
+		fmt.Fprintf(w, "passes          %s\n", backends.FormatPasses(passes))
 	}
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, f := range c.Manifest.Files {

@@ -12,9 +12,12 @@ import pyarrow
 import pytest
 
 from ringleader_lane.checks.fingerprint import checksum_examples
+from ringleader_lane.data.collation import collate_examples
 from ringleader_lane.data.columns import Columns, Form
+from ringleader_lane.data.dataset import Examples
 from ringleader_lane.data.partreader import PartReader
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.data.survey import are_tables
+from ringleader_lane.runtime.errors import ExampleError, Refused
 
 Pair = collections.namedtuple("Pair", "ids label")
 
@@ -146,3 +149,34 @@ def test_types_of_arrow() -> None:
 def test_tables_that_do_not_fit(second: Any, want: str) -> None:
     with pytest.raises(Refused, match=want):
         read_columns({"id": [1, 2]}, second)
+
+
+ROWS = {"id": numpy.arange(3)}
+
+
+@pytest.mark.parametrize("table", [ROWS, pyarrow.table(ROWS), pyarrow.record_batch(ROWS)])
+def test_read_may_return_one_table(table: Any) -> None:
+    assert open_reader(lambda: table, {}).read_first(9)["id"].tolist() == [0, 1, 2]
+
+
+@pytest.mark.parametrize(
+    ("examples", "batch", "noted"),
+    [
+        ([ROWS], 4, True),
+        ([pyarrow.record_batch(ROWS)] * 2, 4, True),
+        ([ROWS], 1, False),
+        ([ROWS, ROWS], 4, False),  # sequences of tokens
+        ([{"image": numpy.ones((3, 3)), "label": 1}], 4, False),
+        ([{"label": numpy.ones(1)}], 4, False),
+        ([{}], 4, False),
+        ([numpy.ones(3)], 4, False),
+    ],
+)
+def test_tables_without_columns(examples: list[Any], batch: int, noted: bool) -> None:
+    assert are_tables(examples, batch) == noted
+
+
+def test_a_batch_of_tables_names_the_field() -> None:
+    tables = [pyarrow.record_batch({"id": range(n)}) for n in (2, 3)]
+    with pytest.raises(ExampleError, match=r"what\.program\.columns"):
+        collate_examples(numpy.stack, Examples(tables, str, None))

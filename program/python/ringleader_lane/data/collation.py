@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..runtime.errors import ExampleError, Refused, lacks_memory, list_some
-from .columns import Columns
+from .columns import Columns, is_arrow
 from .dataset import Examples
 
 Collate = Callable[[Any], Any]
@@ -27,7 +27,10 @@ def collate_examples(collate: Collate, examples: Examples) -> Any:
         if lacks_memory(error):
             raise
         which = name_failing(collate, values, examples.name) or name_outlier(values, examples.name)
-        raise ExampleError(which or name_all(examples), error, "collating") from error
+        which = which or name_all(examples)
+        if any(map(is_arrow, values)):
+            which += "; if a table's rows are the examples, want a stream with what.program.columns"
+        raise ExampleError(which, error, "collating") from error
 
 
 def name_outlier(values: list[Any], name: Callable[[int], str]) -> str:

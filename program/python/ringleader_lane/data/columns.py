@@ -95,8 +95,27 @@ class ColumnReader:
                 )
 
 
+def is_arrow(value: Any) -> bool:
+    """Tells whether a value is a table or a record batch of Arrow."""
+    return hasattr(value, "column_names") and hasattr(value, "columns")
+
+
+def is_table(value: Any) -> bool:
+    return is_arrow(value) or hasattr(value, "items")
+
+
+def has_rows(value: Any) -> bool:
+    """Tells whether a value is a table whose columns all have the same several rows."""
+    if is_arrow(value):
+        return len(value) > 1
+    if not isinstance(value, dict):
+        return False
+    lengths = {tuple(getattr(column, "shape", ()))[:1] for column in value.values()}
+    return len(lengths) == 1 and min(lengths) > (1,)
+
+
 def list_columns(table: Any) -> Iterable[tuple[str, Any]]:
-    if hasattr(table, "column_names") and hasattr(table, "columns"):  # Arrow
+    if is_arrow(table):
         columns = list(zip(table.column_names, table.columns, strict=True))
     else:
         columns = list(table.items()) if hasattr(table, "items") else []

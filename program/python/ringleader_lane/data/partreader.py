@@ -6,9 +6,9 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ..checks.fingerprint import checksum, checksum_examples, fingerprint
+from ..checks.fingerprint import checksum, checksum_examples
 from ..runtime.errors import ExampleError, Refused
-from .columns import ColumnError, ColumnReader, Columns, Form, join_columns
+from .columns import ColumnError, ColumnReader, Columns, Form, is_table, join_columns
 from .snapshots import Snapshot, keep_example, restore_examples
 
 Block = list[Any] | Columns  # a list has what keep_example returns
@@ -26,7 +26,7 @@ class PartReader:
     ) -> None:
         """form is None unless read yields columns."""
         self.name_part, self.report_example = name_part, report_example
-        self.examples = call_read(read)
+        self.examples = call_read(read, has_columns=form is not None)
         self.columns = None if form is None else ColumnReader(self.examples, form)
         self.taken = 0  # examples
 
@@ -73,13 +73,16 @@ class PartReader:
         hashes = [(x, checksum(x)) for x in itertools.islice(self.examples, n)]
         return any(checksum(x) != first for x, first in hashes)
 
-    def hash_first(self, n: int) -> str:
+    def read_first(self, n: int) -> Any:
+        """Returns a list of the first examples, or a dict of their columns."""
         block = self.read_examples(n)
-        return fingerprint(block.arrays if isinstance(block, Columns) else restore_examples(block))
+        return block.arrays if isinstance(block, Columns) else restore_examples(block)
 
 
-def call_read(read: Callable[[], Any]) -> Iterator[Any]:
+def call_read(read: Callable[[], Any], has_columns: bool) -> Iterator[Any]:
     examples = read()
     if examples is None:
         raise Refused("read returned None; want a function that yields examples", "read")
+    if has_columns and is_table(examples):  # a loop over it would give its columns or their names
+        examples = [examples]
     yield from examples

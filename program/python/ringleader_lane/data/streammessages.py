@@ -93,3 +93,4 @@ class Surveyed(TypedDict):
     empty: list[int]
     form: dict[str, str]
     refills: bool
+    tables: bool  # the sampled examples have rows, in a stream without columns

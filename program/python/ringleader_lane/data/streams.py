@@ -33,7 +33,7 @@ ENDED = -1  # the offset of a shard that has no examples left
 
 
 class NoExamples(Refused):
-    """A shard of an endless stream gets only empty parts."""
+    """A shard gets only empty parts from its position on."""
 
 
 class Stream:
@@ -83,12 +83,7 @@ class Stream:
                 going = self.find_examples(going)
         if not pieces:
             raise self.refuse_empty(cursor.part)
-        position: Position = {
-            "pass": self.options["epochs"],
-            "place": 0,
-            "offset": ENDED,
-            "hash": 0,
-        }
+        position = self.make_end()
         if going:
             self.cursors[request["shard"]] = going
             pass_, place = divmod(going.turn, len(self))
@@ -105,6 +100,10 @@ class Stream:
             return f"example {index} of {self.parts.name_part(part)}"
 
         return Examples(pick_examples(values, places), name_example, position)
+
+    def make_end(self) -> Position:
+        """Returns the position of a shard that has no examples left."""
+        return {"pass": self.options["epochs"], "place": 0, "offset": ENDED, "hash": 0}
 
     def seek_position(self, shard: int, position: Position) -> Cursor:
         """Takes the cursor of a shard, and moves it. After an error the shard has none."""

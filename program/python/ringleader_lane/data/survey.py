@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+from typing import Any
 
+from ..checks.fingerprint import fingerprint
 from ..runtime.errors import ExampleError, Refused
 from ..runtime.seeds import seed_libraries
+from .columns import has_rows, is_arrow
 from .streammessages import Spot, Surveyed, SurveyRequest
 from .streams import NoExamples, Stream
 
@@ -14,8 +17,11 @@ SAMPLED_EXAMPLES = 16  # of a part, in the fingerprint of a stream
 
 def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
     shards = range(stream.options["shards"] if request["ends"] else 0)
+    samples = [sample_part(stream, part) for part in request["sampled"] or ()]
+    tables = {found for _, found in samples} - {None}
     answer: Surveyed = {
-        "sampled": [hash_first(stream, part) for part in request["sampled"] or ()],
+        "sampled": [hash_ for hash_, _ in samples],
+        "tables": tables == {True},
         "hashes": [hash_spot(stream, spot) for spot in request["spots"] or ()],
         "empty": [shard for shard in shards if is_empty(stream, shard)],
         "form": stream.form,
@@ -31,9 +37,18 @@ def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
     return answer
 
 
-def hash_first(stream: Stream, part: int) -> str:
+def sample_part(stream: Stream, part: int) -> tuple[str, bool | None]:
+    """Returns the hash of a part's first examples, and whether they are tables; None: it has none."""
     seed_libraries(part)
-    return stream.open_part(part).hash_first(SAMPLED_EXAMPLES)
+    first = stream.open_part(part).read_first(SAMPLED_EXAMPLES)
+    if stream.options["columns"] or not first:
+        return fingerprint(first), None
+    return fingerprint(first), are_tables(first, stream.options["batch"])
+
+
+def are_tables(examples: list[Any], batch: int) -> bool:
+    """A dict of arrays counts only if it is a whole part. With batch 1, tables are meant."""
+    return batch > 1 and has_rows(examples[0]) and (is_arrow(examples[0]) or len(examples) == 1)
 
 
 def hash_spot(stream: Stream, spot: Spot) -> int:

@@ -242,9 +242,11 @@ def is_local(error: BaseException) -> bool:
     return lacks or breaks_gpu(error) or is_outage(error)
 
 
-def is_away(error: BaseException) -> bool:
-    """Tells whether the data set says that it cannot reach its data for now."""
-    return isinstance(error, ExampleError) and is_outage(error.cause)
+def is_away(error: BaseException, opening: bool = False) -> bool:
+    """Tells whether the data is out of reach for now. opening: the error may be one of dataset."""
+    if isinstance(error, ExampleError):
+        return is_outage(error.cause)
+    return opening and is_outage(error)
 
 
 def breaks_gpu(error: BaseException) -> bool:

@@ -203,9 +203,8 @@ def serve(channel: Channel, find_method: Callable[[str], Method], file: Callable
         except BaseException as error:  # SystemExit too
             if os.getpid() != own:
                 end_copy(error, file())
-            reply = Failure(
-                error=describe_error(error, file()), local=is_local(error), away=is_away(error)
-            )
+            away = is_away(error, opening=request["op"] == "open")
+            reply = Failure(error=describe_error(error, file()), local=is_local(error), away=away)
             print_trace(error, file())
             broken = breaks_gpu(error)
         if os.getpid() != own:

@@ -22,7 +22,7 @@ from ..data.columns import Columns
 from ..data.dataset import IndexedData
 from ..data.listing import Listing
 from ..data.streammessages import StreamRequest
-from ..data.streams import Stream, bind_read
+from ..data.streams import NoExamples, Stream, bind_read
 from .channel import map_memory
 from .copies import offer_to_children
 from .errors import MODULE, Refused, refuse_state
@@ -196,7 +196,12 @@ class Program:
         """Reads a batch ahead, for another copy of this process."""
         with open(file, "wb") as out:
             self.data.keep_shards(request["shards"])
-            batch = self.read_batch(request)
+            try:
+                batch = self.read_batch(request)
+            except NoExamples:
+                if not (isinstance(self.data, Stream) and self.data.options["epochs"]):
+                    raise
+                batch = Batch(None, self.data.make_end())  # a repair has removed its last examples
             out.write(pack_batch(batch))
         self.numbers.check_values(self.network.function)
         opened = self.data.opened if isinstance(self.data, Stream) else []
