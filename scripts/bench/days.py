@@ -10,6 +10,7 @@ The program trains almost nothing, so the times are those of the opening. Each i
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import pathlib
 import resource
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from typing import BinaryIO
 
 PROGRAM = """
 import glob
@@ -62,10 +64,33 @@ class Logs:
             for file in range(files):
                 (folder / f"part-{file:05}").write_text("1\n")
 
+    def prepare_run(self, run: str, *flags: str) -> list[str]:
+        """Removes the folder of a run, and returns the command that makes it."""
+        shutil.rmtree(self.folder / run, ignore_errors=True)
+        return [self.ringleader, "local", "job.yaml", "--dir", run, "--lanes", "1", *flags]
+
+    def measure_log(self, *flags: str) -> int:
+        """Returns the bytes of the coordinator's log at the end of a run that is not timed.
+
+        A run removes its log when it ends, so the files are held open.
+        """
+        command, quiet = self.prepare_run("run", *flags), subprocess.DEVNULL
+        logs: dict[pathlib.Path, BinaryIO] = {}
+        with contextlib.ExitStack() as files:
+            with subprocess.Popen(command, cwd=self.folder, stdout=quiet, stderr=quiet) as run:
+                while run.poll() is None:
+                    with contextlib.suppress(FileNotFoundError):
+                        for path in set(self.folder.glob("run/cluster/**/*.wal")) - set(logs):
+                            logs[path] = files.enter_context(path.open("rb"))
+                    time.sleep(0.05)
+            if run.returncode or not logs:
+                sys.exit(f"no log was measured; the run's exit code is {run.returncode}")
+            # Zeros fill the room that a log has reserved.
+            return sum(len(log.read().rstrip(b"\0")) for log in logs.values())
+
     def run_job(self, run: str, *flags: str) -> tuple[float, float]:
         """Returns the seconds on the clock, and those of all processors."""
-        shutil.rmtree(self.folder / run, ignore_errors=True)
-        command = [self.ringleader, "local", "job.yaml", "--dir", run, "--lanes", "1", *flags]
+        command = self.prepare_run(run, *flags)
         began, used = time.monotonic(), count_cpu()
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         if done.returncode:
@@ -76,7 +101,7 @@ class Logs:
         times = [self.run_job("run", *flags) for _ in range(self.repeats)]
         clock, cpu = map(min, zip(*times, strict=True))
         job = (self.folder / "run" / "job.json").stat().st_size
-        log, parts = (count_bytes(self.folder / "run" / f) for f in ("cluster", "store/parts"))
+        log, parts = self.measure_log(*flags), count_bytes(self.folder / "run/store/parts")
         print(f"| {title} | {clock:.1f} | {cpu:.1f} | {job:,} | {log:,} | {parts:,} |", flush=True)
 
 
@@ -86,9 +111,7 @@ def count_cpu() -> float:
 
 
 def count_bytes(folder: pathlib.Path) -> int:
-    """Leaves out zeros, with which a database fills the room that it has reserved."""
-    contents = (file.read_bytes() for file in folder.rglob("*") if file.is_file())
-    return sum(len(content) - content.count(0) for content in contents)
+    return sum(file.stat().st_size for file in folder.rglob("*") if file.is_file())
 
 
 def main() -> None:
@@ -96,7 +119,7 @@ def main() -> None:
     parser.add_argument("ringleader", type=os.path.abspath)
     parser.add_argument("--repeats", type=int, default=3)
     options = parser.parse_args()
-    print("| | seconds | CPU seconds | bytes of the job | of the coordinator | of the list |")
+    print("| | seconds | CPU seconds | bytes of the job | of Raft's log | of the list |")
     print("|---|---|---|---|---|---|")
     with tempfile.TemporaryDirectory() as top:
         for days in (1, 100):
