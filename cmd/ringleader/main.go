@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -43,6 +44,9 @@ func main() {
 func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), endingSignals()...)
 	defer stop()
+	// The workers that a command starts must not write to the file.
+	errorFile := os.Getenv(errorFileVariable)
+	_ = os.Unsetenv(errorFileVariable) // fails only for an invalid name
 	root := newRoot()
 	// No text of a user or of another machine may give orders to the terminal.
 	root.SetOut(&printable.Writer{To: os.Stdout})
@@ -52,7 +56,7 @@ func run(args []string) int {
 	if err == nil {
 		return exitcode.OK
 	}
-	reportError(err)
+	reportError(err, errorFile)
 	return exitCode(ctx, err)
 }
 
@@ -95,10 +99,20 @@ func addLogFormat(cmd *cobra.Command) {
 	}
 }
 
-// reportError writes the error that ends the program as one line.
-func reportError(err error) {
+// errorFileVariable names a file that gets the error as JSON, in the place of standard error.
+const errorFileVariable = "RINGLEADER_ERROR_FILE"
+
+// reportError writes the error that ends the program as one line. file may be empty.
+func reportError(err error, file string) {
 	// errors.Join puts each error on a line of its own.
 	text := strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; ")
+	if file != "" {
+		// A map of texts always has JSON.
+		document, _ := json.Marshal(map[string]string{"error": printable.Escape(text)})
+		if os.WriteFile(file, append(document, '\n'), 0o600) == nil {
+			return
+		}
+	}
 	if logFormat == logJSON {
 		slog.New(slog.NewJSONHandler(&printable.Writer{To: stderr}, nil)).Error(text)
 		return

@@ -15,7 +15,6 @@ from ringleader._errors import BY_EXIT_CODE, Error
 
 StrPath = str | os.PathLike[str]
 
-ERROR_LINE = re.compile(r"ringleader: (?!note: )(.*)")
 # A word that YAML reads as a text, also without quotes.
 PLAIN_WORD = re.compile(r"(?!(true|false|null)\Z)[a-z_][\w.+-]*", re.ASCII | re.IGNORECASE)
 
@@ -49,43 +48,48 @@ def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], *
     if operand is not None:
         arguments += ["--", os.fspath(operand)]
     # A file never fills up while this thread reads standard error.
-    with tempfile.TemporaryFile("w+", encoding="utf-8") as output:
+    with (
+        tempfile.TemporaryFile("w+", encoding="utf-8") as output,
+        tempfile.NamedTemporaryFile() as error,
+    ):
         with subprocess.Popen(
             arguments,
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.PIPE,
-            env=make_environment(env),
+            env=make_environment({**env, "RINGLEADER_ERROR_FILE": error.name}),
             encoding="utf-8",
             errors="replace",
         ) as process:
             assert process.stderr is not None
             try:
-                message = forward_progress(process.stderr)
+                forward_progress(process.stderr)
             except KeyboardInterrupt:
                 process.send_signal(signal.SIGINT)
-                message = forward_progress(process.stderr)
+                forward_progress(process.stderr)
                 process.wait()
-                raise KeyboardInterrupt(message) from None
+                raise KeyboardInterrupt(read_error(error.name)) from None
             except BaseException:
                 process.terminate()
                 raise
         if code := process.returncode:
+            message = read_error(error.name)
             kind = BY_EXIT_CODE.get(code, Error) if message else Error  # a crash has no message
             raise kind(message or f"ringleader {command} has ended with status {code}")
         output.seek(0)
         return output.read()
 
 
-def forward_progress(lines: Iterable[str]) -> str:
-    """Copies lines to sys.stderr, where a notebook shows them, and returns the error among them."""
-    message = ""
+def forward_progress(lines: Iterable[str]) -> None:
+    """Copies lines to sys.stderr, where a notebook shows them."""
     for line in lines:
-        if error := ERROR_LINE.match(line):
-            message = error[1]
-        else:
-            print(line, end="", file=sys.stderr, flush=True)
-    return message
+        print(line, end="", file=sys.stderr, flush=True)
+
+
+def read_error(file: str) -> str:
+    """Returns the error that the command has written to a file, or nothing."""
+    document = Path(file).read_bytes()
+    return str(json.loads(document)["error"]) if document else ""
 
 
 def format_flags(flags: Mapping[str, Any]) -> list[str]:
