@@ -68,7 +68,7 @@ def test_a_moving_average_grows_too() -> None:
 
 def test_a_table_must_not_shrink() -> None:
     source = Job(make_program(NEW, torch.optim.Adam), 6).train(1)
-    with pytest.raises(Refused, match=r"table users\.weight with 3 rows, and the source has 5"):
+    with pytest.raises(Refused, match=r"table users\.weight with 3 rows, .* has 5; .* may shrink$"):
         Job(make_program(OLD, torch.optim.Adam), 6, source)
 
 

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from ..runtime.errors import Refused
 from ..state.tensorfile import Stored
 from .carryover import Fork, refuse_fork
 
@@ -26,7 +27,7 @@ def find_grown(network: torch.nn.Module, stored: dict[str, Stored], fork: Fork) 
         (rows, *width), (old, *old_width) = network.get_parameter(name).shape, stored[name].shape
         if width == old_width and rows < old:
             cause = f"has the table {name} with {rows} rows, and the source has {old}"
-            raise refuse_fork("model", cause, f"at least {old} rows")
+            raise Refused(f"model {cause}; want at least {old} rows: no table may shrink", "model")
         if width == old_width and rows > old:
             grown[name] = old
             fork.notes.append(f"the table {name} grows from {old} to {rows} rows")
