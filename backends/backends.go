@@ -17,6 +17,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/program"
 )
 
 // storeURLs lists the forms of a store URL, for error texts.
@@ -46,7 +47,8 @@ type Opener struct {
 	// Allowed lists the paths and URLs below which stores and data sets must lie. Empty allows all.
 	Allowed []string
 	// Log gets what programs print. nil: standard error does.
-	Log *slog.Logger
+	Log   *slog.Logger
+	Debug *program.Debug // nil: programs have no terminal
 	// Relayed is a store that this machine reaches only through others, such as coordinators. It
 	// stands for the store at its URL, and its Close must do nothing. It may be nil.
 	Relayed checkpoints.Store

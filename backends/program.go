@@ -67,6 +67,9 @@ func (o Opener) pinProgram(ctx context.Context, spec *job.Spec) (_ model.Trainab
 	if spec.How.Evaluate.Every > 0 && !p.Evaluates && (data == nil || !p.Embeds) {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("how.evaluate.every %d: %s has no function evaluate; want 0", spec.How.Evaluate.Every, w.Program.File))
 	}
+	if w.Validates() && !p.Evaluates {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("what.validate: %s has no function evaluate; want one", w.Program.File))
+	}
 	if w.Program.Shuffle == "" && p.Statistics && !w.Program.Stream {
 		w.Program.Shuffle = job.ShuffleAll // neighbouring examples often have the same class
 	}
@@ -111,7 +114,7 @@ func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Opt
 		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
 		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize, Secrets: secrets,
-		Impatient: o.Impatient,
+		Impatient: o.Impatient, Debug: o.Debug,
 	}
 }
 

@@ -39,7 +39,7 @@ func (s Scalars) Words() []uint32 {
 	for _, v := range []uint64{math.Float64bits(s.Beta1Power), math.Float64bits(s.Beta2Power), s.Ledger, s.Users, s.Tokens} {
 		words = append(words, uint32(v), uint32(v>>32))
 	}
-	return append(words, s.Positions.words()...)
+	return append(words, wordsOf(string(s.Positions)+string(s.Validations))...)
 }
 
 // Match checks that the state belongs to a model with these parameters, by names and shapes; it

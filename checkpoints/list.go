@@ -199,6 +199,6 @@ var partName = regexp.MustCompile(`^(model|optimizer)-\d{5,}-of-\d{5,}\.safetens
 
 // IsFile reports whether a path is that of a checkpoint's own file in a checkpoint's directory.
 func IsFile(name string) bool {
-	fixed := []string{ManifestName, IndexName, JobName, TreeName, PositionsName, OutlineName, ConstantsName}
+	fixed := []string{ManifestName, IndexName, JobName, TreeName, PositionsName, ValidationsName, OutlineName, ConstantsName}
 	return IsDir(path.Dir(name)) && (slices.Contains(fixed, path.Base(name)) || partName.MatchString(path.Base(name)))
 }

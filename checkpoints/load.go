@@ -142,7 +142,10 @@ func (l *loader) readTensors(f FileInfo, r io.Reader) error {
 		return l.readTree(r)
 	}
 	if f.Name == PositionsName {
-		return l.readPositions(r)
+		return readScalar(r, &l.st.Scalars.Positions)
+	}
+	if f.Name == ValidationsName {
+		return readScalar(r, &l.st.Scalars.Validations)
 	}
 	model := strings.HasPrefix(f.Name, "model-")
 	if !model && !strings.HasPrefix(f.Name, "optimizer-") {

@@ -26,11 +26,14 @@ const (
 	inputsVersion = 3 // the manifest has Inputs
 	ownVersion    = 4 // the state is an OwnState
 	streamVersion = 5 // the state has Positions, or the manifest has Gathered
+	stopVersion   = 6 // the state has Validations
 )
 
 // versionOf returns the lowest version that can have these fields.
 func versionOf(inputs json.RawMessage, gathered bool, files []FileInfo) int {
 	switch {
+	case hasFile(files, ValidationsName):
+		return stopVersion
 	case gathered || hasFile(files, PositionsName):
 		return streamVersion
 	case hasFile(files, TreeName):
@@ -198,9 +201,9 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err := json.Unmarshal(b, &v); err != nil {
 		return nil, fmt.Errorf("decode manifest: %w: %w", ErrCorrupt, err)
 	}
-	if v.Version < ManifestVersion || v.Version > streamVersion {
+	if v.Version < ManifestVersion || v.Version > stopVersion {
 		return nil, fmt.Errorf("decode manifest: %w: %d, this program reads %d to %d; ringleader %q wrote it",
-			ErrVersion, v.Version, ManifestVersion, streamVersion, v.Volatile.Program)
+			ErrVersion, v.Version, ManifestVersion, stopVersion, v.Volatile.Program)
 	}
 	var j manifestJSON
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -259,7 +262,7 @@ func partNames(files []FileInfo) (names []string) {
 			names = append(names, name(i, n))
 		}
 	}
-	for _, name := range []string{TreeName, PositionsName} {
+	for _, name := range []string{TreeName, PositionsName, ValidationsName} {
 		if hasFile(files, name) {
 			names = append(names, name)
 		}

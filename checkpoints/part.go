@@ -25,6 +25,8 @@ const (
 	TreeName     = "state.json" // only with an OwnState
 	// only with Positions
 	PositionsName = "positions.json"
+	// only with Validations
+	ValidationsName = "validations.json"
 )
 
 // torchMetadata is the metadata of each file of tensors. PyTorch's loaders need it.
@@ -101,6 +103,9 @@ func planParts(st *State, spec []byte, maxPart int64) ([]*Part, error) {
 	}
 	if text := st.Scalars.Positions; text != "" {
 		parts = append(parts, textPart(PositionsName, []byte(text)))
+	}
+	if text := st.Scalars.Validations; text != "" {
+		parts = append(parts, textPart(ValidationsName, []byte(text)))
 	}
 	indexPart := textPart(IndexName, index)
 	indexPart.frozen = st.Frozen

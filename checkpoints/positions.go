@@ -81,16 +81,16 @@ func (p Positions) List() (list []Position, err error) {
 	return list, nil
 }
 
-// words returns the text as words of the digest.
-func (p Positions) words() []uint32 {
-	words := make([]uint32, (len(p)+3)/4)
-	copy(littleendian.Bytes(words), p)
+// wordsOf returns a text as words of the digest.
+func wordsOf(text string) []uint32 {
+	words := make([]uint32, (len(text)+3)/4)
+	copy(littleendian.Bytes(words), text)
 	return words
 }
 
-// readPositions reads the file PositionsName.
-func (l *loader) readPositions(r io.Reader) error {
+// readScalar reads a file with a text of Scalars.
+func readScalar[T ~string](r io.Reader, to *T) error {
 	text, err := io.ReadAll(r)
-	l.st.Scalars.Positions = Positions(text)
+	*to = T(text)
 	return err
 }

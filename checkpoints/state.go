@@ -55,4 +55,6 @@ type Scalars struct {
 	Users      uint64 // user visits trained so far
 	Tokens     uint64
 	Positions  Positions // empty unless the job reads a stream
+	// empty unless the job has what.stop, and has validated a step
+	Validations Validations
 }

@@ -143,7 +143,7 @@ const (
 	ownersVersion   = 3 // JobSubmitted.own_key
 	lockOutVersion  = 3 // TokenRevoked.whole_name
 	secretsVersion  = 4 // SecretChanged
-	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept
+	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
 	logVersion      = keepVersion
 )
 

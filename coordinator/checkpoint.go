@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -167,11 +168,20 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 			"worker %s has written files of %s and a manifest of %s",
 			cp.Step, sess.id, mine.StateDigest, cp.StateDigest))
 	}
+	if e := m.Evaluated; e != nil && e.JobId == j.Id && e.Step == cp.Step && !g.evaluated[e.Step] {
+		if err := l.onEvaluated(j, e); err != nil {
+			return err
+		}
+	}
+	// A job that fails by its evaluation has no final checkpoint, so a retry evaluates again.
+	why := state.BoundText(m.Evaluated.GetError())
+	fails := mine.Final && why != "" && requiresEvaluation(j)
 	committed := &logpb.CheckpointCommitted{
 		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j), Evaluating: l.listEvaluating(j),
+		Stopped: state.BoundText(m.Stopped), EvaluationError: why,
 		Checkpoint: &logpb.Checkpoint{
 			Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
-			Generation: m.Generation, Final: mine.Final,
+			Generation: m.Generation, Final: mine.Final && !fails,
 		},
 	}
 	r, refused, err := l.proposeCommand(&logpb.Command{
@@ -188,10 +198,18 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 		return l.noteOnce(j.Id, history.CheckpointNotCommitted(cp.Step, refused))
 	}
 	g.contradictions = 0
+	if fails {
+		return l.failJob(j.Id, m.Generation, history.FailedEvaluation(cp.Step, why))
+	}
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
 		l.sendToMembers(j, newCommitted(j.Id, c, l.listDeletable(r.Job, r.Retire)))
 	}
 	return nil
+}
+
+func requiresEvaluation(j *logpb.Job) bool {
+	spec, err := job.FromCanonical(j.Spec)
+	return err == nil && spec.How.Evaluate.Required
 }
 
 func newCommitted(job string, c *logpb.Checkpoint, retire []string) *rpcpb.AttachResponse {
@@ -241,6 +259,7 @@ func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	}
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
 		JobId: m.JobId, Step: m.Step, Text: state.BoundText(line.Text), Score: *m.Score, Detail: line.ToLog(), Metric: metric,
+		Extreme: true,
 	}}})
 }
 

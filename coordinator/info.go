@@ -80,6 +80,12 @@ func (l *leadership) summarizeJob(j *logpb.Job) *rpcpb.JobInfo {
 	if c := l.findBest(j); c != nil {
 		i.Best = describeCheckpoint(c)
 	}
+	// A resumed job may have a better checkpoint than all its own evaluations.
+	if c, s := i.Best, j.Extremes.GetHighest(); s != nil && (c == nil || s.Score > c.GetScore()) {
+		i.BestEvaluation = &rpcpb.Evaluation{Step: s.Step, Score: s.Score}
+	} else if c != nil {
+		i.BestEvaluation = &rpcpb.Evaluation{Step: c.Step, Score: c.GetScore()}
+	}
 	i.Steps = cmp.Or(j.Demand.Steps, i.Progress.GetSteps())
 	reason := p.explainState(j)
 	i.Reason, i.ReasonDetail = reason.Text, describeDetail(reason.Detail)

@@ -38,7 +38,7 @@ func demandOf(s *job.Spec) *logpb.Demand {
 		Priority: int32(s.How.Priority), MaxRestarts: int32(s.How.MaxRestarts),
 		Steps: s.What.KnownSteps(), StopAt: s.How.StopAt, HolderMs: time.Duration(s.How.Deadlines.Holder).Milliseconds(),
 		KeepCheckpoints: int32(s.How.Checkpoint.Keep), KeepEvery: s.How.Checkpoint.KeepEvery,
-		KeepBest: int32(s.How.Checkpoint.KeepBest),
+		KeepBest: int32(s.CountBest()),
 		Unpinned: s.What.DataDigest == "", Pausable: s.How.Preempt == job.PreemptPause,
 		Queue: s.How.Queue, TimeLimitMs: time.Duration(s.How.TimeLimit).Milliseconds(),
 		Where: s.How.Where.Map(), Program: s.What.HasProgram(), Builds: s.What.Program.Environment != "",

@@ -137,6 +137,7 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 				"and a coordinator is of an earlier version, in which people share their keys", n.Key, state.ErrExists)
 		}
 	}
+	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLogVersion(ctx, keepVersion) == nil)
 	if err := n.admitPlaces(ctx, c, &spec); err != nil {
 		return nil, nil, err
 	}

@@ -24,6 +24,27 @@ func NextExponents(next, now, seen []int8, room int) {
 	}
 }
 
+// NarrowWords returns the bits of a reduction's words, and their room for elements that are larger
+// than those of the step before. Both are 0 for a reduction without exponents. In words of 16 bits
+// the room costs precision: 4 bits are enough to make second passes rare, 2 bits are not
+// (docs/decisions/0009-exponents-of-the-step-before.md).
+func NarrowWords(reduction string) (wordBits, room int) {
+	switch reduction {
+	case "exact32":
+		return 32, 6
+	case "exact16":
+		return 16, 4
+	}
+	return 0, 0
+}
+
+// KeptBits returns the bits that a reduction keeps of the largest element of a block, or 0 if it
+// has no exponents.
+func KeptBits(reduction string, shards int) int {
+	wordBits, room := NarrowWords(reduction)
+	return max(0, Fraction(wordBits, shards)-room)
+}
+
 // ExponentWords returns the words of exponents for the digest, in two's complement.
 func ExponentWords(e []int8) []uint32 {
 	words := make([]uint32, len(e))

@@ -112,8 +112,12 @@ func listColumns(jobs []api.Job) []column {
 		if kind.Lowest || !alike && readKind(j).Lowest {
 			best.number = -best.number
 		}
+		state := j.State
+		if j.HasFailedEvaluation() {
+			state += " (evaluation failed)"
+		}
 		for i, c := range []cell{
-			textCell(cmp.Or(sweep.ChosenKey(j.Key), j.ID)), textCell(j.State), numberCell(float64(j.Step), formatCount(j.Step)),
+			textCell(cmp.Or(sweep.ChosenKey(j.Key), j.ID)), textCell(state), numberCell(float64(j.Step), formatCount(j.Step)),
 			loss, best,
 		} {
 			columns[i].cells = append(columns[i].cells, c)

@@ -29,13 +29,14 @@ func readKind(j api.Job) jobKind {
 		What struct {
 			Task    string
 			Program *struct{}
+			Stop    job.Best
 		}
 		How struct{ Checkpoint struct{ Best job.Best } }
 	}
 	kind := anyKind
 	switch {
 	case json.Unmarshal(j.Spec, &known) != nil || known.What.Program != nil:
-		best := known.How.Checkpoint.Best
+		best := cmp.Or(known.How.Checkpoint.Best, known.What.Stop)
 		kind.Score, kind.Lowest = cmp.Or(best.Min, best.Max, kind.Score), best.Min != ""
 		kind.metricCurve = curves.NameEvaluated(cmp.Or(best.Min, best.Max))
 	case known.What.Task == job.TaskRank:
@@ -68,11 +69,14 @@ func commonKind(jobs []api.Job) (common jobKind, alike bool) {
 	return common, true
 }
 
-// findBestValue returns the value of the metric at the job's best checkpoint, or NaN.
+// findBestValue returns the value of the metric in the job's best evaluation, or NaN.
 func findBestValue(j api.Job) float64 {
 	best := math.NaN()
 	if j.Best != nil && j.Best.Score != nil { // a list has no other checkpoint but the newest
 		best = *j.Best.Score
+	}
+	if e := j.BestEvaluation; e != nil {
+		best = e.Score
 	}
 	for _, c := range j.Checkpoints {
 		if c.Score != nil && cmp.Less(best, *c.Score) {
@@ -88,13 +92,17 @@ func (k jobKind) Value(score float64) float64 { return api.Metric{Lowest: k.Lowe
 // formatBest returns the best value of a job, with the name of its metric unless the jobs beside it
 // have the same.
 func formatBest(j api.Job, alike bool) string {
+	gone := ""
+	if j.LacksBest() {
+		gone = " (no checkpoint)"
+	}
 	switch best := findBestValue(j); {
 	case math.IsNaN(best):
 		return "–"
 	case alike:
-		return formatScore(best)
+		return formatScore(best) + gone
 	default:
-		return readKind(j).Score + " " + formatScore(best)
+		return readKind(j).Score + " " + formatScore(best) + gone
 	}
 }
 

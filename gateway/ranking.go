@@ -24,8 +24,11 @@ type RankedJob struct {
 	State  string            `json:"state"`
 	Step   int64             `json:"step"`
 	Loss   *float64          `json:"loss,omitempty"` // of the last step
-	Best   *float64          `json:"best,omitempty"` // the job's metric at its best checkpoint
+	Best   *float64          `json:"best,omitempty"` // the job's metric in its best evaluation
 	Values map[string]string `json:"values"`         // of the ranking's fields
+
+	LacksBest        bool `json:"lacks_best,omitempty"`        // that evaluation has no checkpoint
+	EvaluationFailed bool `json:"evaluation_failed,omitempty"` // the last evaluation has failed
 }
 
 // RankJobs ranks jobs, which must have their specs and checkpoints.
@@ -43,6 +46,7 @@ func RankJobs(jobs []api.Job) Ranking {
 	for place, i := range sortCells(by.cells, descending) {
 		j := jobs[i]
 		row := RankedJob{ID: j.ID, Key: j.Key, State: j.State, Step: j.Step, Best: keepFinite(findBestValue(j)), Values: map[string]string{}}
+		row.LacksBest, row.EvaluationFailed = j.LacksBest(), j.HasFailedEvaluation()
 		if !by.cells[i].missing {
 			row.Rank = place + 1
 		}

@@ -3,11 +3,13 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/ringleader-dev/ringleader/coordinator/client"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -34,7 +36,8 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 	if name == "" || place.IsAbsolute(name) {
 		return name, nil
 	}
-	id, dir := client.SplitName(name)
+	run, isBest := strings.CutSuffix(name, "/"+api.BestName)
+	id, dir := client.SplitName(run)
 	j, err := s.Get(ctx, id)
 	if status.Code(err) == codes.NotFound {
 		return "", refuseValue(field, name, "the id or key of a job, or "+sharedPlaces)
@@ -46,7 +49,12 @@ func (b *submission) findSource(ctx context.Context, s *session, field, name str
 		return "", fmt.Errorf("%s: %w", field, err)
 	}
 	defer store.Close()
-	if dir == "" {
+	if isBest {
+		if dir, err = api.DescribeJob(j).FindBest(); err != nil {
+			return "", refuseValue(field, name, "a job with a best checkpoint: "+err.Error())
+		}
+		dir = "/" + dir
+	} else if dir == "" {
 		source := &rpcpb.Source{Run: store.URL()}
 		source.Checkpoint, err = s.ChooseCheckpoint(ctx, b.key, source.Run, j.Id)
 		b.sources = append(b.sources, source)

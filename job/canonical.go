@@ -84,6 +84,6 @@ func (w What) Decisive() What {
 	p := w.Program
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock
-	w.Program.Sparse, w.Program.Joint, w.Program.Env = p.Sparse, p.Joint, p.Env
+	w.Program.Sparse, w.Program.Joint, w.Program.Env, w.Program.ForkRate = p.Sparse, p.Joint, p.Env, p.ForkRate
 	return w
 }

@@ -146,6 +146,12 @@ func parseTimeLimit(text string, v reflect.Value) error {
 
 // parseScalar converts text and sets v. The error says what is allowed.
 func parseScalar(text string, v reflect.Value) error {
+	if p, ok := v.Addr().Interface().(*Period); ok {
+		if p.parse(strings.ReplaceAll(text, "_", "")) != nil {
+			return errors.New("a number of steps, or epoch")
+		}
+		return nil
+	}
 	if d, ok := v.Addr().Interface().(*Duration); ok {
 		if d.UnmarshalText([]byte(text)) != nil {
 			return errors.New("a number and a unit, as in 500ms, 2s, 1m30s")

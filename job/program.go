@@ -27,6 +27,8 @@ type Program struct {
 	DropLast bool `yaml:"drop_last" json:"drop_last,omitzero"`
 	// sparse gradients stay sparse: a step costs as much as the rows of tables that it touches
 	Sparse bool `yaml:"sparse" json:"sparse,omitzero"`
+	// the rate of a fork with its own optimizer: ForkRateNew or ForkRateSource; empty: as observed
+	ForkRate string `yaml:"fork_rate" json:"fork_rate,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
 	// and the next four are not part of the digest.
 	Project string   `yaml:"project" json:"project,omitzero"`
@@ -70,6 +72,12 @@ const (
 	ShuffleAll    = "all"    // each batch is a random sample of the whole data set
 	ShuffleBlocks = "blocks" // blocks come in random order, and a few of them are mixed at a time
 	ShuffleNone   = "none"   // each step has the next examples
+)
+
+// Values of what.program.fork_rate.
+const (
+	ForkRateNew    = "new"    // that of the new job alone
+	ForkRateSource = "source" // that, times the factor that the source has learned
 )
 
 // StreamVersion is the highest what.program.stream_version that this program reads.
@@ -184,10 +192,18 @@ type Best struct {
 // checkFieldsOfPrograms checks the fields outside of what.program that only programs have.
 func (c *checker) checkFieldsOfPrograms(s *Spec) {
 	c.checkVariables(s)
+	c.checkValidation(s)
 	best := s.How.Checkpoint.Best
 	if s.What.HasOwnOptimizer() && !s.What.HasProgram() {
 		c.addError("what.optimizer.name", "is %q without what.program; want a program, or %s, %s, %s or %s",
 			OfProgram, AdamW, Adam, SGD, Lion)
+	}
+	switch rate := s.What.Program.ForkRate; {
+	case rate == "":
+	case rate != ForkRateNew && rate != ForkRateSource:
+		c.addError("what.program.fork_rate", "is %q; want %s or %s", clipText(rate), ForkRateNew, ForkRateSource)
+	case !s.What.HasOwnOptimizer():
+		c.addError("what.program.fork_rate", "is %s with a built-in optimizer, whose rate is the new job's; want no value", rate)
 	}
 	if s.How.Recompute && !s.What.HasProgram() {
 		c.addError("how.recompute", "is true without what.program; want false: it applies to a program's encode")

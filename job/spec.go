@@ -47,6 +47,10 @@ type What struct {
 	Ranker    Ranker    `yaml:"ranker" json:"ranker,omitzero"` // only for task rank
 	Optimizer Optimizer `yaml:"optimizer" json:"optimizer"`
 
+	// only for programs
+	Validation Validation `yaml:"validate" json:"validate,omitzero"`
+	Stop       Stop       `yaml:"stop" json:"stop,omitzero"`
+
 	// type of the operands of matrix products: float32 or bfloat16. Sums and state are float32.
 	Precision string `yaml:"precision" json:"precision"`
 	// how gradients are summed: exact64, exact32 or exact16, the bits of a parameter in a message
@@ -177,6 +181,8 @@ func (h *How) StoresStep(step int64) bool {
 // called after the last step in any case.
 type Evaluate struct {
 	Every int64 `yaml:"every" json:"every"` // steps; 0 = never
+	// the job fails if the evaluation of its last step does, after it has stored that step
+	Required bool `yaml:"required" json:"required,omitzero"`
 }
 
 // Verify says how often two workers compute every shard, to compare the results.

@@ -247,7 +247,7 @@ func (c *checker) checkHow(h *How, w *What) {
 		c.addError("how.verify.every", "is %d with what.mixed: allow; want 0, "+
 			"because workers whose results differ in the last bits cannot check each other", h.Verify.Every)
 	}
-	c.checkRetention(&h.Checkpoint, h.Evaluate.Every)
+	c.checkRetention(&h.Checkpoint, h.Evaluate.Every, w.Validates())
 	c.checkInt("how.workers.min", int64(h.Workers.Min), 1, maxShards)
 	c.checkInt("how.workers.max", int64(h.Workers.Max), 1, maxShards)
 	if h.Workers.Max > shards && shards > 0 {
@@ -296,14 +296,14 @@ func IsQueueName(name string) bool { return namePattern.MatchString(name) }
 
 // checkRetention makes sure that checkpoints exist at the steps at which they are kept or
 // evaluated.
-func (c *checker) checkRetention(k *Checkpoint, evaluate int64) {
+func (c *checker) checkRetention(k *Checkpoint, evaluate int64, validates bool) {
 	c.checkInt("how.checkpoint.every", k.Every, 0, maxSteps)
 	c.checkInt("how.checkpoint.keep", int64(k.Keep), 1, 1<<10)
 	c.checkInt("how.checkpoint.keep_every", k.KeepEvery, 0, maxSteps)
 	c.checkInt("how.checkpoint.keep_best", int64(k.KeepBest), 0, 1<<10)
 	if k.Interval != 0 { // the workers then store the steps that may be kept
 		c.checkDuration("how.checkpoint.interval", k.Interval, 24*time.Hour)
-		if k.KeepBest > 0 && evaluate == 0 {
+		if k.KeepBest > 0 && evaluate == 0 && !validates {
 			c.addError("how.checkpoint.keep_best", "is %d; want 0, or how.evaluate.every", k.KeepBest)
 		}
 		return
@@ -313,7 +313,7 @@ func (c *checker) checkRetention(k *Checkpoint, evaluate int64) {
 		c.addError("how.checkpoint.keep_every",
 			"is %d; want a multiple of how.checkpoint.every, which is %d", k.KeepEvery, k.Every)
 	}
-	if k.KeepBest > 0 && !multiple(evaluate) {
+	if k.KeepBest > 0 && !multiple(evaluate) && (evaluate > 0 || !validates) {
 		c.addError("how.checkpoint.keep_best",
 			"is %d; want how.evaluate.every, which is %d, to be a multiple of how.checkpoint.every, which is %d",
 			k.KeepBest, evaluate, k.Every)

@@ -77,6 +77,11 @@ func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Eva
 	case p.Evaluates:
 		call := p.folders.beginCall()
 		numbers, err := p.evaluateFile(ctx, model, call)
+		for attempt := 1; attempt < maxAttempts && mayRepeatValidation(ctx, err); attempt++ {
+			call.close()
+			call = p.folders.beginCall()
+			numbers, err = p.evaluateFile(ctx, model, call)
+		}
 		call.findWritten()
 		return s.endEvaluation(ctx, call, numbers, err)
 	case p.options.MeasureTowers != nil:
@@ -90,6 +95,13 @@ func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []
 	defer call.close()
 	p := s.program
 	e, err := s.judgeNumbers(numbers, err)
+	isFirst, isValidation := training.ValidationOf(ctx)
+	if isValidation && err == nil {
+		e.Numbers, err = p.checkValidation(numbers)
+	}
+	if isValidation && !isFirst {
+		return e, err
+	}
 	call.hideNames(p.options.redactor)
 	if err != nil {
 		call.dropFiles(errFailed, call.order...)

@@ -78,7 +78,7 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 			defer group.Close(nil)
 			for errs[r] == nil && tr.StateStep() < end {
 				work.KeepHashes = tr.StateStep()%3 == 2
-				_, errs[r] = tr.Step(t.Context(), group, work)
+				_, errs[r] = tr.validateAndStep(t, group, work)
 			}
 		})
 	}

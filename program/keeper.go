@@ -52,13 +52,7 @@ type published struct {
 	Notes    []string
 	Norm     float64         // see training.Kept.RowsNorm
 	Proof    json.RawMessage // of an update that is checked
-}
-
-// forkRequest says that the state which a process loads is that of another job.
-type forkRequest struct {
-	Step      ringleader.Step `json:"step"`
-	Reseeded  bool            `json:"reseeded"`
-	Beginning json.RawMessage `json:"beginning"` // see checkpoints.Outline; nil: unknown
+	Restart  bool            // a fork has left more in the process than its state
 }
 
 // updateRequest asks for an update.
@@ -66,10 +60,11 @@ type updateRequest struct {
 	Op          string            `json:"op"`
 	Step        uint64            `json:"step"`
 	Seed        uint64            `json:"seed"`
-	Shards      []json.RawMessage `json:"shards"` // the extras of the shards that have examples
-	Count       int64             `json:"count"`  // see training.Update
-	Check       bool              `json:"check"`  // the answer must have a proof
-	Want        json.RawMessage   `json:"want"`   // the proof of another process; nil: none
+	Shards      []json.RawMessage `json:"shards"`  // the extras of the shards that have examples
+	Count       int64             `json:"count"`   // see training.Update
+	Check       bool              `json:"check"`   // the answer must have a proof
+	Want        json.RawMessage   `json:"want"`    // the proof of another process; nil: none
+	Metrics     map[string]uint64 `json:"metrics"` // see packMetrics; nil: no validation
 	attachments                   // the buffers that joint_loss has written
 }
 
@@ -109,25 +104,11 @@ func (k *keeper) Restore(ctx context.Context, st *checkpoints.OwnState) (trainin
 	if err := k.source.program.recallTables(ctx, st); err != nil {
 		return training.Kept{}, asTrainingError(err)
 	}
-	return k.loadState(ctx, st, nil)
-}
-
-// Fork implements training.Forker.
-func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if err := k.source.program.recallTables(ctx, nil); err != nil { // a fork begins as at step 0
-		return training.Kept{}, asTrainingError(err)
-	}
-	request := &forkRequest{Step: f.State.Step, Reseeded: f.Reseeded}
-	if f.State.Frozen != nil {
-		request.Beginning = f.State.Frozen.Outline.Beginning
-	}
-	return k.loadState(ctx, f.State.Own, request)
+	return k.loadState(ctx, st)
 }
 
 // loadState is startProcess for a state of this process. The caller holds mu.
-func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState, fork *forkRequest) (training.Kept, error) {
+func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState) (training.Kept, error) {
 	var file *os.File
 	if st != nil {
 		var err error
@@ -136,7 +117,7 @@ func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState, fork *
 		}
 		defer file.Close()
 	}
-	err := k.startProcess(ctx, file, fork)
+	err := k.startProcess(ctx, file, nil)
 	return k.kept, asTrainingError(err)
 }
 
@@ -166,6 +147,9 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkReq
 	}
 	k.follow(answer)
 	k.holds.Store(true)
+	if answer.Restart {
+		return k.restartProcess(ctx)
+	}
 	return nil
 }
 
@@ -248,6 +232,7 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	defer k.mu.Unlock()
 	p := k.source.program
 	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
+	request.Metrics = packMetrics(u.Metrics)
 	p.forgetTables() // before the first replay, which then refuses an optimizer that needs them
 	if p.Joint {
 		request.attach([]string{k.source.joint.buffers})

@@ -21,12 +21,17 @@ func TestNotesOfPyTorch(t *testing.T) {
 	s := newStudio(t, pythontest.Torch(t))
 	const withModel = "plain = model\ndef model(config):\n    m = plain(config)\n    %\n    return m\n"
 	const withLoss = "inner = loss\ndef loss(model, batch):\n    return %\n"
+	const twoOptimizers = "optimizer = lambda model, config: [torch.optim.SGD(model[i].parameters(), 0.01) for i in (0, 2)]\n"
+	const turns = "inner = loss\nloss = lambda model, batch, step: inner(model, batch)\n"
 	fill := func(pattern, code string) string { return strings.Replace(pattern, "%", code, 1) }
 	softmax := "nn.functional.cross_entropy(model[0](batch) @ model[0](batch).T / 9 + 0 * model(batch), torch.arange(len(batch))"
 	for _, c := range []struct{ code, want string }{
 		{"", ""},
 		{"def update(model, parts, step):\n    if step % 2: parts[0].step()", "update leaves a gradient unused"},
 		{"def update(model, parts, step):\n    parts[0].step() if step % 2 else model.zero_grad()", ""},
+		{twoOptimizers + "def update(model, parts, step):\n    for o in parts[step % 2:]: o.step()", "update leaves a gradient unused"},
+		{twoOptimizers + turns + "def update(model, parts, step): parts[step % 2].step()", ""},
+		{twoOptimizers + turns + "def update(model, parts, step): parts[step % 2].step(); parts[step % 2].zero_grad()", "update leaves a gradient unused"},
 		{fill(withModel, "m.register_buffer('seen', torch.zeros(4))") + fill(withLoss, "inner(model, batch) + 0 * model.seen.add_(batch[0]).sum()"),
 			"gives the buffer seen another value in each shard"},
 		{fill(withModel, "m.register_buffer('calls', torch.zeros(1))") + fill(withLoss, "inner(model, batch) + 0 * model.calls.add_(1).sum()"), ""},

@@ -7,6 +7,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/internal/pyenv"
@@ -76,6 +78,7 @@ type Options struct {
 	Environments string // directory for What.Program.Environment; empty: the user's cache
 	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
 	EnvironmentsSize int64
+	Debug            *Debug // nil: the program has no terminal
 	// Continues has no effect: Advise accepts a lock file that is out of date for every run.
 	Continues bool
 
@@ -117,6 +120,8 @@ type Description struct {
 	Summed []Tensor               `json:"summed"`
 	// With what.program.sparse: the trained weights of the layers that have sparse=True.
 	Tables []string `json:"tables"`
+	// With what.validate: the numbers of evaluate by which its schedulers step.
+	Monitors []string `json:"monitors"`
 	// Embeddings has the weights of all nn.Embedding and nn.EmbeddingBag, which may grow.
 	Embeddings []string `json:"embeddings"`
 
@@ -196,7 +201,9 @@ const openLimit = time.Minute
 // program are an *Error: it also refuses a program whose gradients depend on more than their
 // arguments.
 func Open(ctx context.Context, o Options) (*Program, error) {
-	o.hideSecrets()
+	if o.hideSecrets(); o.Debug != nil {
+		o.Hang, o.Assemble, o.Origin = 0, 0, cmp.Or(o.Origin, o.Debug.Origin)
+	}
 	p := &Program{options: o}
 	err := p.setUpProject(ctx)
 	if err == nil && o.Data != nil {
@@ -254,13 +261,15 @@ func (p *Program) followDescription() {
 		p.options.record, p.options.isApart = p.stream.record, p.stream.record.Apart
 	}
 	p.sampler, p.constants.Read = NewSampler(p.options.What, p.Examples), p.readConstants
-	p.steps, p.sampler.heartbeat = p.sampler.Steps(), p.options.Heartbeat
+	p.steps, p.sampler.heartbeat, p.sampler.debug = p.sampler.Steps(), p.options.Heartbeat, p.options.Debug
 }
 
 // openProgram starts a process that opens the program. The first parameters are mapped memory.
 func openProgram(ctx context.Context, o *Options) (*process, Description, []byte, error) {
 	patient := *o
-	patient.Hang = max(o.Hang, openLimit)
+	if o.Debug == nil {
+		patient.Hang = max(o.Hang, openLimit)
+	}
 	opener, err := startPython(&patient)
 	if err != nil {
 		return nil, Description{}, nil, err
@@ -281,6 +290,11 @@ func openProgram(ctx context.Context, o *Options) (*process, Description, []byte
 // open opens the program, and inspects it in a copy of the process.
 func (p *process) open(ctx context.Context, o *Options) (d Description, first []byte, err error) {
 	p.patience = patience{slowOpen * o.Assemble, "assemble"}
+	if o.Debug != nil {
+		if err := p.startDebugging(ctx, o.Debug); err != nil {
+			return d, nil, err
+		}
+	}
 	w := &o.What.Program
 	request := map[string]any{
 		"op": "open", "file": w.File, "source": w.Source, "config": w.Config, "seed": seedOf(&o.What),
@@ -315,7 +329,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		Threads, Native []string
 		Sockets         int
 	}
-	request = map[string]any{"op": "model", "steps": sampler.Steps(), "steps_per_epoch": sampler.stepsOfEpoch()}
+	request = map[string]any{"op": "model", "steps": sampler.Steps(), "steps_per_epoch": sampler.stepsOfEpoch(), "validates": what.Validates()}
 	if err := p.call(ctx, request, &left); err != nil {
 		return d, nil, err
 	}
@@ -351,7 +365,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 	began := time.Now()
 	request = map[string]any{
 		"op": "inspect", "shards": shards, "advise": o.Advise, "imports": append([]string{}, o.imports...),
-		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard,
+		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard, "bits": exact.KeptBits(what.Reduction, what.Shards),
 		"statistics": w.Stream && d.stream.record.Statistics,
 	}
 	if err := lane.call(ctx, request, &d, file); err != nil {

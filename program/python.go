@@ -66,6 +66,9 @@ func startPython(o *Options) (*process, error) {
 	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
 	printed := &output{to: log, log: o.Log, now: time.Now, redactor: o.redactor}
 	cmd.Stdout, cmd.Stderr, p.printed = printed, printed, printed
+	if d := o.Debug; d != nil {
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = d.Input, d.Output, d.Output
+	}
 	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
 	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
 	access := o.access

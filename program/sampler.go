@@ -31,6 +31,7 @@ type Sampler struct {
 	blocks   blockOrder
 
 	heartbeat *atomic.Uint64 // advanced while an order is drawn; may be nil
+	debug     *Debug         // may be nil
 }
 
 // shardOrder is the order of a shard's examples in one epoch.
@@ -98,6 +99,13 @@ func (s *Sampler) isLowest(step ringleader.Step, shard ringleader.Shard) bool {
 // drawIndices returns the examples of a shard at a step. Several goroutines may call it. It fails
 // only if ctx ends: the order of a large data set takes seconds.
 func (s *Sampler) drawIndices(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
+	if s.debug != nil && s.debug.OneBatch {
+		return s.drawBatch(ctx, step, shard)
+	}
+	return s.drawOwn(ctx, step, shard)
+}
+
+func (s *Sampler) drawOwn(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
 	if s.what.Program.Stream {
 		return listRange(0, s.what.UsersPerShard), nil
 	}

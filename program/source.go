@@ -76,6 +76,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		SharedMemory:  true,
 		Outliers:      true,
 		EvaluatesLast: p.Evaluates,
+		ValidateEvery: p.countValidationSteps(),
 		Finish:        func() { p.noteDropped(true) },
 		FlushLog:      func() { p.printed.Load().flush() },
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",

@@ -99,9 +99,18 @@ func (tr *trainer) trainTo(t *testing.T, end ringleader.Step) (res engine.Result
 		work.Shards = append(work.Shards, ringleader.Shard(s))
 	}
 	for err == nil && tr.StateStep() < end {
-		res, err = tr.Step(t.Context(), tr.group, work)
+		res, err = tr.validateAndStep(t, tr.group, work)
 	}
 	return res, err
+}
+
+func (tr *trainer) validateAndStep(t *testing.T, group *allreduce.Group, work engine.Work) (engine.Result, error) {
+	if tr.IsValidationDue() {
+		if _, err := tr.Validate(t.Context(), group); err != nil {
+			return engine.Result{}, err
+		}
+	}
+	return tr.Step(t.Context(), group, work)
 }
 
 // finish trains to the end, and returns the last state.

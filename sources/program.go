@@ -23,8 +23,9 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
 		OpenStore: host.OpenStore, UseStore: host.UseStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
-		Secrets: host.Secrets, Job: string(host.Job),
+		Secrets: host.Secrets, Job: string(host.Job), Debug: o.Debug,
 	}
+	options.Checkpoint.Best = spec.Metric()
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)
 		if err != nil {

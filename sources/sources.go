@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/device/cuda"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -33,7 +34,8 @@ type Opener struct {
 	Environment   []string // for them, NAME=VALUE; they do not get variables with secrets
 	// Sandbox confines them, and has its own user in the place of ProgramUser; nil: unconfined.
 	Sandbox      *sandbox.Sandbox
-	Environments string // directory for their Python environments; empty: the user's cache
+	Environments string         // directory for their Python environments; empty: the user's cache
+	Debug        *program.Debug // nil: they have no terminal
 }
 
 // Open implements training.Open.

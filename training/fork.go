@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/job"
 )
 
 // Fork is the checkpoint of another job from which a job goes on.
@@ -14,6 +15,7 @@ type Fork struct {
 	State    *checkpoints.State // with its Frozen, which may be nil
 	Reseeded bool               // the other job had another what.seed
 	Digest   ringleader.Digest  // of State
+	Source   *job.What          // of the other job; nil: unknown
 }
 
 // HasMoreRows tells whether a shape is another one with a longer first axis.

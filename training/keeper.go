@@ -49,8 +49,10 @@ type Update struct {
 	Device device.Device
 	Grad   device.F32 // mean gradient, in memory of device.AllocShared; the keeper may change it
 	Extras []string   // Result.Extra, by shard
-	Last   bool       // the job ends with this step, by Model.HasEnded
+	Last   bool       // the job ends with this step, by Model.HasEnded, or may by what.stop
 	Count  int64      // by which Grad was divided, and by which the keeper divides rows
+	// Metrics are Evaluation.Numbers of the validation at Step; nil: it has none.
+	Metrics map[string]float64
 }
 
 // Kept describes the state that a Keeper has written.

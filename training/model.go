@@ -29,6 +29,8 @@ type Model struct {
 	Outliers bool
 	// EvaluatesLast says that the last step is evaluated also without how.evaluate.every.
 	EvaluatesLast bool
+	// ValidateEvery is what.validate.every in steps; 0: the job has no validations.
+	ValidateEvery ringleader.Step
 	// Finish, if it is not nil, is called on one worker after the last step and its evaluation. The
 	// job ends only when it has returned.
 	Finish func()

@@ -94,6 +94,9 @@ type Evaluation struct {
 	// Figures are points of further curves of the run, by name. Names that end in _low and _high
 	// are the ends of an interval.
 	Figures map[string]float64
+	// Numbers are all results of a validation under the source's own names, also those that are not
+	// finite. No log may show them.
+	Numbers map[string]float64
 }
 
 // Metric names the number of an evaluation that decides which state is best.
@@ -114,6 +117,20 @@ func WithStep(ctx context.Context, step ringleader.Step) context.Context {
 func StepOf(ctx context.Context) ringleader.Step {
 	step, _ := ctx.Value(stepKey{}).(ringleader.Step)
 	return step
+}
+
+type validationKey struct{}
+
+// WithValidation returns the context of an evaluation that all members make, and on which the
+// training depends. Only the first member keeps what it writes.
+func WithValidation(ctx context.Context, isFirst bool) context.Context {
+	return context.WithValue(ctx, validationKey{}, isFirst)
+}
+
+// ValidationOf returns what WithValidation has put in the context.
+func ValidationOf(ctx context.Context) (isFirst, isValidation bool) {
+	isFirst, isValidation = ctx.Value(validationKey{}).(bool)
+	return isFirst, isValidation
 }
 
 type rehearsalKey struct{}

@@ -35,8 +35,12 @@ func (g *generation) commitCheckpoint(ctx context.Context, kind saver.Kind) erro
 		return err
 	}
 	step := g.replica.StateStep()
+	if kind == saver.Best { // a step follows, so no saver may still need the state
+		g.replica.lastCheckpoint = time.Now()
+		return g.awaitCommit(ctx, step, g.size, g.saver.Commit(kind, step, digest, g.snapshotState))
+	}
 	if kind != saver.Final || g.evaluating.Load() == 0 {
-		return g.awaitCommit(ctx, step, g.saver.Commit(kind, step, digest, g.snapshotState))
+		return g.awaitCommit(ctx, step, 1, g.saver.Commit(kind, step, digest, g.snapshotState))
 	}
 	// The job ends with this checkpoint, and retention then chooses by all scores.
 	committed := make(chan struct{})
@@ -51,7 +55,7 @@ func (g *generation) commitCheckpoint(ctx context.Context, kind saver.Kind) erro
 		case <-g.ctx.Done():
 		}
 	})
-	return g.awaitCommit(ctx, step, committed)
+	return g.awaitCommit(ctx, step, 1, committed)
 }
 
 // snapshotState implements saver.Snapshot.
@@ -79,10 +83,11 @@ var (
 	errLeftUncommitted = errors.New("asked to leave before the checkpoint was committed")
 )
 
-// awaitCommit waits until the checkpoint is committed, the job is cancelled or the gang regroups.
-// There are no steps meanwhile, and so no trailers. Instead the members make small sums, so that
-// all leave at the same time, and a dead or hung member is noticed as in a step.
-func (g *generation) awaitCommit(ctx context.Context, step ringleader.Step, committed <-chan struct{}) error {
+// awaitCommit waits until so many members know that the checkpoint is committed, the job is
+// cancelled or the gang regroups. There are no steps meanwhile, and so no trailers. Instead the
+// members make small sums, so that all leave at the same time, and a dead or hung member is noticed
+// as in a step.
+func (g *generation) awaitCommit(ctx context.Context, step ringleader.Step, members int, committed <-chan struct{}) error {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
 	var lanes [roundLanes]int64
@@ -104,7 +109,7 @@ func (g *generation) awaitCommit(ctx context.Context, step ringleader.Step, comm
 			return err
 		}
 		switch {
-		case lanes[laneCommitted] > 0:
+		case lanes[laneCommitted] >= int64(members):
 			return nil // the leader tells the other members the same
 		case lanes[laneCancel] > 0:
 			return errCancelled

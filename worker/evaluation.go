@@ -15,7 +15,7 @@ func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
 	last := step >= g.lastStep()
-	due := every > 0 && step%every == 0
+	due := every > 0 && step%every == 0 && !r.IsValidationDue()
 	if last {
 		due = (every > 0 || r.source.Model().EvaluatesLast) && r.evaluated.Load() != int64(step)
 	}
@@ -32,7 +32,7 @@ func (g *generation) startEvaluation() error {
 		return nil
 	}
 	if g.evaluating.Load() > 0 && !last {
-		g.reportEvaluation(step, training.Evaluation{Text: "skipped: the one before it is still running", Score: math.NaN()})
+		g.reportEvaluation(step, training.Evaluation{Text: "skipped: the one before it is still running", Score: math.NaN()}, nil)
 		return nil
 	}
 	evaluate, err := r.BeginEvaluation(g.ctx)
@@ -44,9 +44,9 @@ func (g *generation) startEvaluation() error {
 		switch e, err := evaluate(g.ctx); {
 		case g.ctx.Err() != nil:
 		case err != nil:
-			g.reportEvaluation(step, training.Evaluation{Text: "failed: " + err.Error(), Score: math.NaN()})
+			g.reportEvaluation(step, training.Evaluation{Text: "failed: " + err.Error(), Score: math.NaN()}, err)
 		default:
-			g.reportEvaluation(step, e)
+			g.reportEvaluation(step, e, nil)
 			g.recordEvaluation(step, e)
 			r.evaluated.Store(int64(step))
 		}
@@ -66,10 +66,25 @@ func (g *generation) runEvaluator(do func()) {
 	})
 }
 
-func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation) {
+func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
 	m := &rpcpb.Evaluated{JobId: g.assign.JobId, Generation: g.assign.Generation, Step: int64(step), Text: e.Text}
 	if !math.IsNaN(e.Score) {
 		m.Score, m.Metric = &e.Score, &rpcpb.Metric{Name: e.Metric.Name, Lowest: e.Metric.Lowest, Guessed: e.Metric.Guessed}
 	}
+	if failure != nil {
+		m.Error = failure.Error()
+	}
+	g.replica.reported.Store(m)
 	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})
+}
+
+// addResults implements saver.Config.AddResults. Unlike other reports, that of a checkpoint is
+// repeated until a leader has it.
+func (g *generation) addResults(m *rpcpb.ManifestWritten) {
+	if e := g.replica.reported.Load(); e != nil && e.Step == m.Checkpoint.Step {
+		m.Evaluated = e
+	}
+	if why := g.stopped.Load(); why != nil && m.Checkpoint.Final {
+		m.Stopped = *why
+	}
 }

@@ -85,6 +85,8 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 		// No member knew that before, and the last checkpoint follows.
 	case tr.Raised(exact.FlagCheckpoint) && tr.Raised(exact.FlagRegroup):
 		g.saver.ReportSkipped(g.replica.StateStep(), saver.ErrRegroup)
+	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue():
+		g.owesCheckpoint = true
 	case tr.Raised(exact.FlagCheckpoint):
 		if err := g.saveCheckpoint(ctx); err != nil {
 			return false, err

@@ -29,11 +29,16 @@ func (g *generation) forkCheckpoint(
 	}
 	source, unreadable := job.FromCanonical(text) // Go programs may store any JSON
 	w := &g.spec.What
-	notes, err := g.replica.ForkState(ctx, training.Fork{
-		State: st, Digest: m.State, Reseeded: unreadable == nil && source.What.Seed != w.Seed,
-	})
+	f := training.Fork{State: st, Digest: m.State}
+	if unreadable == nil {
+		f.Source, f.Reseeded = &source.What, source.What.Seed != w.Seed
+	}
+	notes, err := g.replica.ForkState(ctx, f)
 	if err != nil {
 		return err
+	}
+	if f.Source != nil {
+		notes = append(notes, noteOrder(f.Source, w, int64(st.Step))...)
 	}
 	if step := int64(st.Step); !w.HasOwnOptimizer() && step > 0 {
 		rate := fmt.Sprintf("the fork begins at step %d with the rate %.6g",
@@ -47,4 +52,28 @@ func (g *generation) forkCheckpoint(
 		g.replica.note(note)
 	}
 	return nil
+}
+
+// noteOrder says if a fork does not go on where its source stood in data that is trained in order.
+func noteOrder(old, w *job.What, step int64) []string {
+	if w.Program.Shuffle != job.ShuffleNone || old.Program.Shuffle != job.ShuffleNone || w.Program.Stream || old.Program.Stream {
+		return nil
+	}
+	findNext := func(w *job.What) int64 {
+		size, examples := int64(w.Shards*w.UsersPerShard), int64(w.Program.Examples)
+		if !w.Program.DropLast {
+			examples += size - 1
+		}
+		return step % max(examples/size, 1) * size
+	}
+	was, now := findNext(old), findNext(w)
+	if was == now {
+		return nil
+	}
+	effect := fmt.Sprintf("skips the examples %d to %d", was, now-1)
+	if now < was {
+		effect = fmt.Sprintf("repeats the examples %d to %d", now, was-1)
+	}
+	return []string{fmt.Sprintf("the fork %s, because its place in the ordered data follows from step %d and its own sizes; "+
+		"to go on at example %d, keep the size of a step and of the data, or use --start-from", effect, step, was)}
 }

@@ -50,6 +50,9 @@ type generation struct {
 	evaluator   sync.Mutex   // makes one evaluation at a time
 	evaluations sync.WaitGroup
 	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
+
+	owesCheckpoint bool                   // one is due after the validation of this step
+	stopped        atomic.Pointer[string] // why a validation ends the job; nil: none does
 }
 
 func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringleader.Rank) *generation {
@@ -66,8 +69,8 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
-		Inputs:  func() json.RawMessage { return g.replica.source.Model().Inputs },
-		Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
+		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
+		AddResults: g.addResults, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 	})
 	return g
 }
@@ -137,7 +140,12 @@ func (g *generation) train(ctx context.Context) (err error) {
 		}
 	}
 	for g.replica.StateStep() < g.lastStep() {
-		report, err := g.step(ctx)
+		var report StepReport
+		if err = g.validateState(ctx); err == nil && g.stopped.Load() != nil {
+			break
+		} else if err == nil {
+			report, err = g.step(ctx)
+		}
 		if training.IsJobError(err) {
 			return g.keepState(ctx, err)
 		}
@@ -283,8 +291,11 @@ func (g *generation) keepState(ctx context.Context, err error) error {
 	return &training.JobError{Err: fmt.Errorf("%w; the state at step %d is kept", err, step)}
 }
 
-// lastStep returns the step after which the job ends: its last one, or how.stop_at.
+// lastStep returns the step after which the job ends: its last one, how.stop_at, or by what.stop.
 func (g *generation) lastStep() ringleader.Step {
+	if g.stopped.Load() != nil {
+		return g.replica.StateStep()
+	}
 	return g.replica.LastStep(ringleader.Step(g.spec.How.StopAt))
 }
 

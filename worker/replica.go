@@ -28,9 +28,10 @@ type replica struct {
 	what   job.What
 	source training.Source
 	*engine.Engine
-	note      func(text string) // see training.Host
-	loss      float64           // of this worker's newest step in which something has counted
-	evaluated atomic.Int64      // the step of this worker's newest evaluation
+	note      func(text string)               // see training.Host
+	loss      float64                         // of its newest step in which something has counted
+	evaluated atomic.Int64                    // the step of this worker's newest evaluation
+	reported  atomic.Pointer[rpcpb.Evaluated] // this worker's newest report of one; nil: none
 	// when this worker last began a checkpoint, or else made its first step
 	lastCheckpoint time.Time
 }

@@ -24,7 +24,8 @@ const (
 	checkpointBucket                                 // before a checkpoint
 	// and the next two numbers: of recomputed gradients
 	hashBucket
-	roundBucket = 1 << 31 // and all higher numbers: of awaitCommit
+	validatedBucket           // after a validation that has failed
+	roundBucket     = 1 << 31 // and all higher numbers: of awaitCommit
 )
 
 // joinRing connects this worker to both neighbours, and checks that all members begin with the same

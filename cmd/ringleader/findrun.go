@@ -113,6 +113,9 @@ const (
 // findRun finds the run with a name. That is a URL, a path, or the id or key of a job, which the
 // directory of a checkpoint may follow. A folder that is a run comes before a key.
 func (c *connection) findRun(ctx context.Context, name string) (foundRun, error) {
+	if parent, isBest := strings.CutSuffix(name, "/"+api.BestName); isBest {
+		return c.findBest(ctx, parent)
+	}
 	run := foundRun{url: name, opener: opener}
 	if name == "" || place.IsAbsolute(name) {
 		return run, nil
@@ -149,6 +152,35 @@ func (c *connection) findRun(ctx context.Context, name string) (foundRun, error)
 	warnOfNamesake(c.dialed, j, name)
 	run, err = c.reachStore(ctx, j)
 	run.url += dir
+	return run, err
+}
+
+// findBest is findRun for the best checkpoint of a run.
+func (c *connection) findBest(ctx context.Context, name string) (foundRun, error) {
+	run, err := c.findExistingRun(ctx, name)
+	if err != nil {
+		return run, err
+	}
+	if run.job != nil {
+		j := api.DescribeJob(run.job)
+		dir, err := j.FindBest()
+		if err != nil {
+			return run, exitcode.With(exitcode.Input, err)
+		}
+		if j.LacksBest() {
+			printNotes(stderr, []string{printable.Escape(formatBest(j))})
+		}
+		run.url = backends.JoinURL(run.url, dir)
+		return run, nil
+	}
+	store, _, err := run.opener.OpenRun(ctx, run.url)
+	if err != nil {
+		return run, err
+	}
+	defer store.Close()
+	dir, notes, err := backends.FindBest(ctx, store)
+	printNotes(stderr, notes)
+	run.url = backends.JoinURL(store.URL(), dir)
 	return run, err
 }
 

@@ -62,6 +62,7 @@ how:
 {{- if index .Functions "evaluate"}}
   evaluate:
     every: 100             # steps between calls of the program's evaluate
+    required: true         # the job fails if its last evaluation does
 {{- end}}
 {{- if not .Environment}}
   # python: python3        # interpreter with the program's packages

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -48,6 +49,9 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 			run, err := coordinators.findExistingRun(ctx, args[0])
 			if err != nil {
 				return err
+			}
+			if run.job != nil && api.DescribeJob(run.job).HasFailedEvaluation() {
+				printNotes(cmd.ErrOrStderr(), []string{printable.Escape("all outputs are of earlier steps: " + run.job.Reason)})
 			}
 			store, _, err := run.opener.OpenRun(ctx, run.url)
 			if err != nil {

@@ -129,6 +129,9 @@ func (w *waitFlags) newSweepDisplay(cmd *cobra.Command, jobs []*cluster.SweepJob
 			if best := formatBest(d); best != "" {
 				outcome += ", " + best
 			}
+			if d.ReasonDetail.Cause != "" {
+				outcome += ": " + d.Reason
+			}
 		} else if d.State != "running" {
 			outcome = ": " + d.Reason
 		}

@@ -90,9 +90,22 @@ func printRanking(w io.Writer, r gateway.Ranking, width int) error {
 	}
 	by := "loss of the last step"
 	if r.Metric != "" {
-		by = printable.Escape(r.Metric) + " of a checkpoint"
+		by = printable.Escape(r.Metric) + " of an evaluation"
 	}
 	_, err := fmt.Fprintf(w, "ranked by the %s %s\n", map[bool]string{false: "highest", true: "lowest"}[r.Lowest], by)
+	nameJobs := func(text string, matches func(gateway.RankedJob) bool) {
+		var ids []string
+		for _, j := range r.Jobs {
+			if matches(j) {
+				ids = append(ids, j.ID)
+			}
+		}
+		if len(ids) > 0 && err == nil {
+			_, err = fmt.Fprintf(w, "%s: %s\n", text, printable.Escape(strings.Join(ids, ", ")))
+		}
+	}
+	nameJobs("the best evaluation has no checkpoint (see how.checkpoint.keep_best)", func(j gateway.RankedJob) bool { return j.LacksBest })
+	nameJobs("the last evaluation has failed", func(j gateway.RankedJob) bool { return j.EvaluationFailed })
 	return err
 }
 

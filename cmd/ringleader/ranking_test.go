@@ -39,6 +39,6 @@ JOB    RANK  SCORE  LOSS  STATE      STEP  width
 job-1  1     0.9    0.3   succeeded  9     16
 job-2  2     0.8    0.2   succeeded  9     32
 job-0  -     -      -     queued     0     8
-ranked by the highest score of a checkpoint
+ranked by the highest score of an evaluation
 `)
 }

@@ -46,7 +46,7 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 	addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))
 	retireCheckpoints(j, cp, c.InUse, c.Evaluating)
 	r.Retire = listDeletable(j, c.InUse)
-	endByCheckpoint(j, at, cp, c.Pause)
+	endByCheckpoint(j, at, c)
 	return nil
 }
 
@@ -59,14 +59,15 @@ func checkpointAt(j *logpb.Job, step int64) (int, bool) {
 // endByCheckpoint ends the job with its final checkpoint. If the gang was asked to store its state
 // and to leave, the job is paused. If the gang was formed only to store its state, the job is
 // queued again.
-func endByCheckpoint(j *logpb.Job, at stamp, cp *logpb.Checkpoint, pause bool) {
+func endByCheckpoint(j *logpb.Job, at stamp, c *logpb.CheckpointCommitted) {
+	cp, pause := c.Checkpoint, c.Pause
 	asked := j.Wish == logpb.JobAction_JOB_ACTION_PAUSE
-	early := j.Demand.Steps > 0 && cp.Step < LastStep(j.Demand)
+	early := j.Demand.Steps > 0 && cp.Step < LastStep(j.Demand) && c.Stopped == ""
 	switch {
 	case asked && (pause || cp.Final && early):
 		changeState(j, at, logpb.JobState_JOB_STATE_PAUSED, history.Paused(cp.Step, j.WishReason))
 	case cp.Final:
-		changeState(j, at, logpb.JobState_JOB_STATE_SUCCEEDED, history.Succeeded(cp.Step))
+		changeState(j, at, logpb.JobState_JOB_STATE_SUCCEEDED, history.SucceededWith(cp.Step, c.Stopped, c.EvaluationError))
 	case pause && Current(j).StoreOnly && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED:
 		changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Stored(cp.Step, Current(j).YieldsTo))
 	}

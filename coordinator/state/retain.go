@@ -56,7 +56,7 @@ func listDeletable(j *logpb.Job, inUse []string) (directories []string) {
 // StepsToKeep returns which of the checkpoints, by increasing step, stay: the newest
 // keep_checkpoints good checkpoints and all between them, the checkpoints at multiples of
 // keep_every, and the keep_best checkpoints with the highest scores. The newest good checkpoint
-// therefore always stays.
+// therefore always stays. With keep_extremes, as many with the lowest scores stay.
 func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 	keep := map[int64]bool{}
 	good := 0
@@ -75,8 +75,10 @@ func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 		}
 	}
 	slices.SortStableFunc(scored, compareScores)
-	for _, c := range scored[:min(len(scored), int(max(0, d.KeepBest)))] {
-		keep[c.Step] = true
+	for i, c := range scored {
+		if n := int(d.KeepBest); i < n || d.KeepExtremes && i >= len(scored)-n {
+			keep[c.Step] = true
+		}
 	}
 	return keep
 }

@@ -36,6 +36,9 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	}
 	addEvent(j, at, lineOf(e.Detail, e.Text))
 	score := alignScores(j, e.Score, e.Metric)
+	if e.Extreme && j.Metric != nil {
+		recordExtremes(j, &logpb.Score{Step: e.Step, Score: score})
+	}
 	if i, found := checkpointAt(j, e.Step); found {
 		j.Checkpoints[i].Score = &score
 		return nil
@@ -44,6 +47,20 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	i, _ := scoreAt(j, e.Step)
 	j.Scores = lastN(slices.Insert(j.Scores, i, &logpb.Score{Step: e.Step, Score: score}), MaxScores)
 	return nil
+}
+
+// recordExtremes lets the newer one of equal scores win, as compareScores does.
+func recordExtremes(j *logpb.Job, s *logpb.Score) {
+	if j.Extremes == nil {
+		j.Extremes = &logpb.Extremes{}
+	}
+	x := j.Extremes
+	if x.Highest == nil || s.Score >= x.Highest.Score {
+		x.Highest = proto.CloneOf(s)
+	}
+	if x.Lowest == nil || s.Score <= x.Lowest.Score {
+		x.Lowest = proto.CloneOf(s)
+	}
 }
 
 // alignScores gives a new score and the job's other scores one direction, and returns the new one.
@@ -76,6 +93,12 @@ func changeScores(j *logpb.Job, change func(float64) float64) {
 	}
 	for _, s := range j.Scores {
 		s.Score = change(s.Score)
+	}
+	if x := j.Extremes; x != nil {
+		j.Extremes = nil
+		for _, s := range []*logpb.Score{x.Highest, x.Lowest} {
+			recordExtremes(j, &logpb.Score{Step: s.GetStep(), Score: change(s.GetScore())})
+		}
 	}
 }
 

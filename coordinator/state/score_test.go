@@ -1,7 +1,10 @@
 package state
 
 import (
+	"slices"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
@@ -42,6 +45,31 @@ func TestScoresHaveOneDirection(t *testing.T) {
 		kept := StepsToKeep(&logpb.Demand{KeepCheckpoints: 1, KeepBest: 1}, j.Checkpoints)
 		if best := BestCheckpoint(j).GetStep(); best != c.best || !kept[c.best] || kept[30-c.best] {
 			t.Errorf("%s: the best step is %d, and retention keeps %v; want %d", name, best, kept, c.best)
+		}
+	}
+}
+
+// TestExtremes: both ends of all scores outlast their checkpoints and a change of direction.
+// Entries of earlier versions record none, and keep the checkpoints that they did.
+func TestExtremes(t *testing.T) {
+	for _, isNew := range []bool{true, false} {
+		d := newDemand()
+		d.KeepCheckpoints, d.KeepBest, d.KeepExtremes = 1, 1, isNew
+		m := newCheckedState(t, registerCommand("w1"), submitCommand("a", "", d), generationCommand("a", 1, 0, "w1"))
+		for i, value := range []float64{-4, -1, -2, 3, 1} {
+			e := &logpb.JobEvaluated{JobId: "a", Step: int64(10 * (i + 1)), Score: value, Metric: &logpb.Metric{Name: "loss"}, Extreme: isNew}
+			if value > 0 {
+				e.Score, e.Metric.Lowest, e.Metric.Guessed = -value, true, true
+			}
+			m.mustApply(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: e}})
+			m.mustApply(commitCommand("a", 1, e.Step, "d", false, false))
+		}
+		want, extremes := []int64{30, 50}, (*logpb.Extremes)(nil)
+		if isNew {
+			want, extremes = []int64{10, 40, 50}, &logpb.Extremes{Highest: &logpb.Score{Step: 10, Score: 4}, Lowest: &logpb.Score{Step: 40, Score: -3}}
+		}
+		if got := m.view.Job("a").Extremes; !slices.Equal(keptSteps(m), want) || !proto.Equal(got, extremes) {
+			t.Errorf("steps %v and extremes %v; want %v and %v", keptSteps(m), got, want, extremes)
 		}
 	}
 }

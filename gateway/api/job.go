@@ -44,6 +44,8 @@ type Job struct {
 	Metric *Metric `json:"metric,omitempty"`
 	// Best is the checkpoint that keep_best keeps first. It is missing if none has a score.
 	Best *Checkpoint `json:"best,omitempty"`
+	// BestEvaluation is the best of all evaluations. It is missing for earlier versions.
+	BestEvaluation *Evaluation `json:"best_evaluation,omitempty"`
 	// Archived says that the job ended long ago. Its spec and history may be missing.
 	Archived bool `json:"archived,omitempty"`
 	Deleting bool `json:"deleting,omitempty"` // its files are being removed
@@ -58,6 +60,12 @@ func (j Job) Store() string {
 	_ = json.Unmarshal(j.Spec, &spec) // the coordinators have checked the spec
 	return spec.How.Store
 }
+
+// LacksBest reports whether the job's best evaluation has no checkpoint.
+func (j Job) LacksBest() bool { return j.BestEvaluation != nil && !j.BestEvaluation.Stored }
+
+// HasFailedEvaluation reports whether the job has ended with an evaluation that has failed.
+func (j Job) HasFailedEvaluation() bool { return j.ReasonDetail.Cause == history.CauseEvaluation }
 
 // Progress is the newest progress of a job.
 type Progress struct {
@@ -91,6 +99,14 @@ type Checkpoint struct {
 	Final       bool     `json:"final"`
 	Score       *float64 `json:"score,omitempty"` // of its evaluation; higher is better
 	Value       *float64 `json:"value,omitempty"` // of the job's metric
+}
+
+// Evaluation is the result of evaluating a step.
+type Evaluation struct {
+	Step   int64    `json:"step"`
+	Score  float64  `json:"score"`           // higher is better
+	Value  *float64 `json:"value,omitempty"` // of the job's metric
+	Stored bool     `json:"stored"`          // the job has the checkpoint of this step
 }
 
 // Metric is the number of a job's evaluations that decides which checkpoint is best.
@@ -160,6 +176,12 @@ func DescribeJob(j *rpcpb.JobInfo) Job {
 	}
 	if j.Best != nil {
 		o.Best = new(describeCheckpoint(j.Best, o.Metric))
+	}
+	if e := j.BestEvaluation; e != nil {
+		o.BestEvaluation = &Evaluation{Step: e.Step, Score: e.Score, Stored: j.Best != nil && j.Best.Step == e.Step}
+		if o.Metric != nil {
+			o.BestEvaluation.Value = new(o.Metric.Value(e.Score))
+		}
 	}
 	for _, c := range j.Checkpoints {
 		o.Checkpoints = append(o.Checkpoints, describeCheckpoint(c, o.Metric))

@@ -75,6 +75,8 @@ const (
 	CauseBuilds        = "builds"
 	CauseVersions      = "versions"
 	CauseData          = "data"
+	CauseEvaluation    = "evaluation"
+	CauseStopped       = "stopped"
 )
 
 // Detail has the fields of a Line, as logpb.Detail describes them.

@@ -171,3 +171,22 @@ func Finishing(last int64) Line {
 func Succeeded(step int64) Line {
 	return Line{Detail{Kind: KindSucceeded, Step: step}, fmt.Sprintf("finished at step %d", step)}
 }
+
+// SucceededWith is Succeeded for a job that may have stopped early, or whose last evaluation may
+// have failed. An empty text says that it has not.
+func SucceededWith(step int64, stopped, evaluationError string) Line {
+	l := Succeeded(step)
+	if stopped != "" {
+		l.Cause, l.Text = CauseStopped, l.Text+"; stopped early: "+stopped
+	}
+	if evaluationError != "" {
+		l.Cause, l.Text = CauseEvaluation, l.Text+"; the last evaluation has failed: "+evaluationError
+	}
+	return l
+}
+
+// FailedEvaluation is why a job with how.evaluate.required fails.
+func FailedEvaluation(step int64, why string) Line {
+	return Line{Detail{Kind: KindFailed, Cause: CauseEvaluation, Step: step},
+		fmt.Sprintf("step %d is stored, but its evaluation has failed, and how.evaluate.required is true: %s", step, why)}
+}

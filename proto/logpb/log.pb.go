@@ -825,15 +825,17 @@ type Demand struct {
 	StorePlace string `protobuf:"bytes,18,opt,name=store_place,json=storePlace,proto3" json:"store_place,omitempty"`
 	// A job of higher priority may get all workers of the gang, which then stores its state. Otherwise
 	// the gang keeps min members.
-	Pausable      bool              `protobuf:"varint,19,opt,name=pausable,proto3" json:"pausable,omitempty"`
-	TimeLimitMs   int64             `protobuf:"varint,20,opt,name=time_limit_ms,json=timeLimitMs,proto3" json:"time_limit_ms,omitempty"`                                         // of training, after which the job is paused; 0: none
-	Queue         string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
-	Where         map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
-	Program       bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
-	Builds        bool              `protobuf:"varint,24,opt,name=builds,proto3" json:"builds,omitempty"`                                                                        // the job has a what.program.environment, which each worker has to build
-	Fork          bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // the job may resume from a job with another "what"
-	Admission     *Admission        `protobuf:"bytes,50,opt,name=admission,proto3" json:"admission,omitempty"`                                                                   // absent if an earlier version has admitted the job, and in a local run
-	Secrets       []string          `protobuf:"bytes,60,rep,name=secrets,proto3" json:"secrets,omitempty"`                                                                       // the names in how.secrets
+	Pausable    bool              `protobuf:"varint,19,opt,name=pausable,proto3" json:"pausable,omitempty"`
+	TimeLimitMs int64             `protobuf:"varint,20,opt,name=time_limit_ms,json=timeLimitMs,proto3" json:"time_limit_ms,omitempty"`                                         // of training, after which the job is paused; 0: none
+	Queue       string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
+	Where       map[string]string `protobuf:"bytes,22,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // labels that the workers of the job must have
+	Program     bool              `protobuf:"varint,23,opt,name=program,proto3" json:"program,omitempty"`                                                                      // the job has a what.program. Earlier versions do not set the field
+	Builds      bool              `protobuf:"varint,24,opt,name=builds,proto3" json:"builds,omitempty"`                                                                        // the job has a what.program.environment, which each worker has to build
+	Fork        bool              `protobuf:"varint,30,opt,name=fork,proto3" json:"fork,omitempty"`                                                                            // the job may resume from a job with another "what"
+	Admission   *Admission        `protobuf:"bytes,50,opt,name=admission,proto3" json:"admission,omitempty"`                                                                   // absent if an earlier version has admitted the job, and in a local run
+	Secrets     []string          `protobuf:"bytes,60,rep,name=secrets,proto3" json:"secrets,omitempty"`                                                                       // the names in how.secrets
+	// The job does not say which direction of its metric is best, so keep_best keeps both ends.
+	KeepExtremes  bool `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1055,6 +1057,13 @@ func (x *Demand) GetSecrets() []string {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *Demand) GetKeepExtremes() bool {
+	if x != nil {
+		return x.KeepExtremes
+	}
+	return false
 }
 
 // DataPinned completes the spec of a job whose submitter could not read the data. The first worker
@@ -1581,9 +1590,12 @@ type CheckpointCommitted struct {
 	// deleted after a later commit.
 	InUse []string `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
 	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is known.
-	Evaluating    []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Evaluating []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
+	// What the reason of a job that succeeds with this checkpoint says too. Earlier versions set none.
+	Stopped         string `protobuf:"bytes,6,opt,name=stopped,proto3" json:"stopped,omitempty"`                                        // why the job ends before its last step
+	EvaluationError string `protobuf:"bytes,7,opt,name=evaluation_error,json=evaluationError,proto3" json:"evaluation_error,omitempty"` // of the last evaluation
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CheckpointCommitted) Reset() {
@@ -1649,6 +1661,20 @@ func (x *CheckpointCommitted) GetEvaluating() []int64 {
 		return x.Evaluating
 	}
 	return nil
+}
+
+func (x *CheckpointCommitted) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
+}
+
+func (x *CheckpointCommitted) GetEvaluationError() string {
+	if x != nil {
+		return x.EvaluationError
+	}
+	return ""
 }
 
 // CheckpointRefused marks a checkpoint that did not load. No generation resumes from it again.
@@ -2034,7 +2060,8 @@ type JobEvaluated struct {
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Score         float64                `protobuf:"fixed64,4,opt,name=score,proto3" json:"score,omitempty"`
 	Detail        *Detail                `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
-	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"` // set only after UpkeepBegan; earlier workers report none
+	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`    // set only after UpkeepBegan; earlier workers report none
+	Extreme       bool                   `protobuf:"varint,7,opt,name=extreme,proto3" json:"extreme,omitempty"` // the score counts for Job.extremes. Earlier versions do not set the field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2111,63 +2138,9 @@ func (x *JobEvaluated) GetMetric() *Metric {
 	return nil
 }
 
-// Metric says what the scores of a job are.
-type Metric struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Lowest        bool                   `protobuf:"varint,2,opt,name=lowest,proto3" json:"lowest,omitempty"`   // the lowest value is best, and a score is the negated value
-	Guessed       bool                   `protobuf:"varint,3,opt,name=guessed,proto3" json:"guessed,omitempty"` // lowest follows from the name and the sign of a value, not from the job file
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Metric) Reset() {
-	*x = Metric{}
-	mi := &file_logpb_log_proto_msgTypes[19]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Metric) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Metric) ProtoMessage() {}
-
-func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[19]
+func (x *JobEvaluated) GetExtreme() bool {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Metric.ProtoReflect.Descriptor instead.
-func (*Metric) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *Metric) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *Metric) GetLowest() bool {
-	if x != nil {
-		return x.Lowest
-	}
-	return false
-}
-
-func (x *Metric) GetGuessed() bool {
-	if x != nil {
-		return x.Guessed
+		return x.Extreme
 	}
 	return false
 }
@@ -2182,7 +2155,7 @@ type UpkeepBegan struct {
 
 func (x *UpkeepBegan) Reset() {
 	*x = UpkeepBegan{}
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2167,7 @@ func (x *UpkeepBegan) String() string {
 func (*UpkeepBegan) ProtoMessage() {}
 
 func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2180,7 @@ func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpkeepBegan.ProtoReflect.Descriptor instead.
 func (*UpkeepBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{20}
+	return file_logpb_log_proto_rawDescGZIP(), []int{19}
 }
 
 // UsageCounted adds the time of all gangs until now to the usage.
@@ -2219,7 +2192,7 @@ type UsageCounted struct {
 
 func (x *UsageCounted) Reset() {
 	*x = UsageCounted{}
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2204,7 @@ func (x *UsageCounted) String() string {
 func (*UsageCounted) ProtoMessage() {}
 
 func (x *UsageCounted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2217,7 @@ func (x *UsageCounted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageCounted.ProtoReflect.Descriptor instead.
 func (*UsageCounted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+	return file_logpb_log_proto_rawDescGZIP(), []int{20}
 }
 
 // JobsArchived archives ended jobs, whose records the leader has stored.
@@ -2257,7 +2230,7 @@ type JobsArchived struct {
 
 func (x *JobsArchived) Reset() {
 	*x = JobsArchived{}
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2242,7 @@ func (x *JobsArchived) String() string {
 func (*JobsArchived) ProtoMessage() {}
 
 func (x *JobsArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2255,7 @@ func (x *JobsArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsArchived.ProtoReflect.Descriptor instead.
 func (*JobsArchived) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+	return file_logpb_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JobsArchived) GetEndedMs() map[string]int64 {
@@ -2305,7 +2278,7 @@ type DeletionBegan struct {
 
 func (x *DeletionBegan) Reset() {
 	*x = DeletionBegan{}
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2290,7 @@ func (x *DeletionBegan) String() string {
 func (*DeletionBegan) ProtoMessage() {}
 
 func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2303,7 @@ func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionBegan.ProtoReflect.Descriptor instead.
 func (*DeletionBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+	return file_logpb_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeletionBegan) GetJobIds() []string {
@@ -2364,7 +2337,7 @@ type DeletionEnded struct {
 
 func (x *DeletionEnded) Reset() {
 	*x = DeletionEnded{}
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2349,7 @@ func (x *DeletionEnded) String() string {
 func (*DeletionEnded) ProtoMessage() {}
 
 func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2362,7 @@ func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionEnded.ProtoReflect.Descriptor instead.
 func (*DeletionEnded) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+	return file_logpb_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeletionEnded) GetJobIds() []string {
@@ -2413,7 +2386,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2398,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2411,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+	return file_logpb_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Usage) GetDay() string {
@@ -2490,7 +2463,7 @@ type StatesDiffered struct {
 
 func (x *StatesDiffered) Reset() {
 	*x = StatesDiffered{}
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2475,7 @@ func (x *StatesDiffered) String() string {
 func (*StatesDiffered) ProtoMessage() {}
 
 func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2488,7 @@ func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatesDiffered.ProtoReflect.Descriptor instead.
 func (*StatesDiffered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+	return file_logpb_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StatesDiffered) GetJobId() string {
@@ -2561,7 +2534,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2546,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2559,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+	return file_logpb_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TokenRevoked) GetSerial() string {
@@ -2648,7 +2621,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2633,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2646,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{28}
+	return file_logpb_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Snapshot) GetIndex() uint64 {
@@ -2770,21 +2743,22 @@ type Job struct {
 	Request *Request `protobuf:"bytes,24,opt,name=request,proto3" json:"request,omitempty"`
 	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
 	// the fields that may change.
-	ChangedSpec   []byte   `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
-	Changes       int32    `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged and RightsRenewed
-	WishReason    string   `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
-	Metric        *Metric  `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
-	Outcome       *Outcome `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
-	Deleting      bool     `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
-	Kept          bool     `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                              // the job does not expire
-	Restored      bool     `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                      // the record is from a backup, and the store may have later checkpoints
+	ChangedSpec   []byte    `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
+	Changes       int32     `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged and RightsRenewed
+	WishReason    string    `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
+	Metric        *Metric   `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
+	Outcome       *Outcome  `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
+	Deleting      bool      `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
+	Kept          bool      `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                              // the job does not expire
+	Restored      bool      `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                      // the record is from a backup, and the store may have later checkpoints
+	Extremes      *Extremes `protobuf:"bytes,70,opt,name=extremes,proto3" json:"extremes,omitempty"`                       // Invariant: only with a metric
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2770,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2783,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Job) GetId() string {
@@ -3036,6 +3010,13 @@ func (x *Job) GetRestored() bool {
 	return false
 }
 
+func (x *Job) GetExtremes() *Extremes {
+	if x != nil {
+		return x.Extremes
+	}
+	return nil
+}
+
 // Outcome is what the state keeps of the spec and the histories of an archived job.
 type Outcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3048,7 +3029,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3041,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3054,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Outcome) GetNewest() *Checkpoint {
@@ -3108,7 +3089,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3101,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3114,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -3167,7 +3148,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3160,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[32]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3173,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{32}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Worker) GetId() string {
@@ -3282,7 +3263,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3294,7 +3275,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[33]
+	mi := &file_logpb_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3307,7 +3288,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{33}
+	return file_logpb_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -3449,7 +3430,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3442,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[34]
+	mi := &file_logpb_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3455,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{34}
+	return file_logpb_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3524,7 +3505,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3517,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[35]
+	mi := &file_logpb_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3530,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{35}
+	return file_logpb_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Checkpoint) GetStep() int64 {
@@ -3636,7 +3617,7 @@ type Dispute struct {
 
 func (x *Dispute) Reset() {
 	*x = Dispute{}
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3629,7 @@ func (x *Dispute) String() string {
 func (*Dispute) ProtoMessage() {}
 
 func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[36]
+	mi := &file_logpb_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3642,7 @@ func (x *Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
 func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{36}
+	return file_logpb_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Dispute) GetGeneration() uint64 {
@@ -3699,59 +3680,6 @@ func (x *Dispute) GetText() string {
 	return ""
 }
 
-// Score is the result of an evaluation.
-type Score struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          int64                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
-	Score         float64                `protobuf:"fixed64,2,opt,name=score,proto3" json:"score,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Score) Reset() {
-	*x = Score{}
-	mi := &file_logpb_log_proto_msgTypes[37]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Score) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Score) ProtoMessage() {}
-
-func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[37]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Score.ProtoReflect.Descriptor instead.
-func (*Score) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{37}
-}
-
-func (x *Score) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Score) GetScore() float64 {
-	if x != nil {
-		return x.Score
-	}
-	return 0
-}
-
 // Retired is a checkpoint's directory that retention deletes. A worker may be told so twice.
 type Retired struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3763,7 +3691,7 @@ type Retired struct {
 
 func (x *Retired) Reset() {
 	*x = Retired{}
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3703,7 @@ func (x *Retired) String() string {
 func (*Retired) ProtoMessage() {}
 
 func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[38]
+	mi := &file_logpb_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3716,7 @@ func (x *Retired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retired.ProtoReflect.Descriptor instead.
 func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{38}
+	return file_logpb_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Retired) GetDirectory() string {
@@ -3822,7 +3750,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3834,7 +3762,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[39]
+	mi := &file_logpb_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3847,7 +3775,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{39}
+	return file_logpb_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Mark) GetGeneration() uint64 {
@@ -3919,7 +3847,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +3859,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[40]
+	mi := &file_logpb_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +3872,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{40}
+	return file_logpb_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -3991,7 +3919,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_logpb_log_proto_msgTypes[41]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +3931,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[41]
+	mi := &file_logpb_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +3944,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{41}
+	return file_logpb_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Detail) GetKind() string {
@@ -4072,7 +4000,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/secret.proto\"\x8e\x10\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\"\x8e\x10\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -4127,7 +4055,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
-	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xf0\x06\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\"\x95\a\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -4161,7 +4089,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06builds\x18\x18 \x01(\bR\x06builds\x12\x12\n" +
 	"\x04fork\x18\x1e \x01(\bR\x04fork\x12:\n" +
 	"\tadmission\x182 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmission\x12\x18\n" +
-	"\asecrets\x18< \x03(\tR\asecrets\x1a8\n" +
+	"\asecrets\x18< \x03(\tR\asecrets\x12#\n" +
+	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4211,7 +4140,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\v2\x1d.ringleader.log.v1.GenerationR\n" +
-	"generation\"\xb8\x01\n" +
+	"generation\"\xfd\x01\n" +
 	"\x13CheckpointCommitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
@@ -4221,7 +4150,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06in_use\x18\x04 \x03(\tR\x05inUse\x12\x1e\n" +
 	"\n" +
 	"evaluating\x18\x05 \x03(\x03R\n" +
-	"evaluating\"~\n" +
+	"evaluating\x12\x18\n" +
+	"\astopped\x18\x06 \x01(\tR\astopped\x12)\n" +
+	"\x10evaluation_error\x18\a \x01(\tR\x0fevaluationError\"~\n" +
 	"\x11CheckpointRefused\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4252,18 +4183,15 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\bJobNoted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x121\n" +
-	"\x06detail\x18\x03 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\xc9\x01\n" +
+	"\x06detail\x18\x03 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\xe3\x01\n" +
 	"\fJobEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05score\x18\x04 \x01(\x01R\x05score\x121\n" +
 	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\x121\n" +
-	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\"N\n" +
-	"\x06Metric\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
-	"\aguessed\x18\x03 \x01(\bR\aguessed\"\r\n" +
+	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\x12\x18\n" +
+	"\aextreme\x18\a \x01(\bR\aextreme\"\r\n" +
 	"\vUpkeepBegan\"\x0e\n" +
 	"\fUsageCounted\"\x93\x01\n" +
 	"\fJobsArchived\x12G\n" +
@@ -4307,7 +4235,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05usage\x18\x14 \x03(\v2\x18.ringleader.log.v1.UsageR\x05usage\x12\x1d\n" +
 	"\n" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
-	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xf3\t\n" +
+	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xac\n" +
+	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -4345,7 +4274,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\aoutcome\x18) \x01(\v2\x1a.ringleader.log.v1.OutcomeR\aoutcome\x12\x1a\n" +
 	"\bdeleting\x18* \x01(\bR\bdeleting\x12\x12\n" +
 	"\x04kept\x18+ \x01(\bR\x04kept\x12\x1a\n" +
-	"\brestored\x18, \x01(\bR\brestored\"\x8d\x01\n" +
+	"\brestored\x18, \x01(\bR\brestored\x127\n" +
+	"\bextremes\x18F \x01(\v2\x1b.ringleader.log.v1.ExtremesR\bextremes\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -4423,10 +4353,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x18\n" +
 	"\adigests\x18\x03 \x03(\tR\adigests\x12%\n" +
 	"\x0enumerics_class\x18\x04 \x01(\tR\rnumericsClass\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04text\"1\n" +
-	"\x05Score\x12\x12\n" +
-	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +
-	"\x05score\x18\x02 \x01(\x01R\x05score\"@\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\"@\n" +
 	"\aRetired\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x17\n" +
 	"\aby_step\x18\x02 \x01(\x03R\x06byStep\"\xca\x01\n" +
@@ -4487,7 +4414,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -4510,38 +4437,39 @@ var file_logpb_log_proto_goTypes = []any{
 	(*JobFailed)(nil),           // 18: ringleader.log.v1.JobFailed
 	(*JobNoted)(nil),            // 19: ringleader.log.v1.JobNoted
 	(*JobEvaluated)(nil),        // 20: ringleader.log.v1.JobEvaluated
-	(*Metric)(nil),              // 21: ringleader.log.v1.Metric
-	(*UpkeepBegan)(nil),         // 22: ringleader.log.v1.UpkeepBegan
-	(*UsageCounted)(nil),        // 23: ringleader.log.v1.UsageCounted
-	(*JobsArchived)(nil),        // 24: ringleader.log.v1.JobsArchived
-	(*DeletionBegan)(nil),       // 25: ringleader.log.v1.DeletionBegan
-	(*DeletionEnded)(nil),       // 26: ringleader.log.v1.DeletionEnded
-	(*Usage)(nil),               // 27: ringleader.log.v1.Usage
-	(*StatesDiffered)(nil),      // 28: ringleader.log.v1.StatesDiffered
-	(*TokenRevoked)(nil),        // 29: ringleader.log.v1.TokenRevoked
-	(*Snapshot)(nil),            // 30: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 31: ringleader.log.v1.Job
-	(*Outcome)(nil),             // 32: ringleader.log.v1.Outcome
-	(*Request)(nil),             // 33: ringleader.log.v1.Request
-	(*Worker)(nil),              // 34: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 35: ringleader.log.v1.Generation
-	(*Member)(nil),              // 36: ringleader.log.v1.Member
-	(*Checkpoint)(nil),          // 37: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),             // 38: ringleader.log.v1.Dispute
-	(*Score)(nil),               // 39: ringleader.log.v1.Score
-	(*Retired)(nil),             // 40: ringleader.log.v1.Retired
-	(*Mark)(nil),                // 41: ringleader.log.v1.Mark
-	(*Event)(nil),               // 42: ringleader.log.v1.Event
-	(*Detail)(nil),              // 43: ringleader.log.v1.Detail
-	nil,                         // 44: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 45: ringleader.log.v1.JobsArchived.EndedMsEntry
-	nil,                         // 46: ringleader.log.v1.Worker.LabelEntry
-	(*QueueChanged)(nil),        // 47: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 48: ringleader.log.v1.SecretChanged
-	(*RightsRenewed)(nil),       // 49: ringleader.log.v1.RightsRenewed
-	(*Admission)(nil),           // 50: ringleader.log.v1.Admission
-	(*Queue)(nil),               // 51: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 52: ringleader.log.v1.Secret
+	(*UpkeepBegan)(nil),         // 21: ringleader.log.v1.UpkeepBegan
+	(*UsageCounted)(nil),        // 22: ringleader.log.v1.UsageCounted
+	(*JobsArchived)(nil),        // 23: ringleader.log.v1.JobsArchived
+	(*DeletionBegan)(nil),       // 24: ringleader.log.v1.DeletionBegan
+	(*DeletionEnded)(nil),       // 25: ringleader.log.v1.DeletionEnded
+	(*Usage)(nil),               // 26: ringleader.log.v1.Usage
+	(*StatesDiffered)(nil),      // 27: ringleader.log.v1.StatesDiffered
+	(*TokenRevoked)(nil),        // 28: ringleader.log.v1.TokenRevoked
+	(*Snapshot)(nil),            // 29: ringleader.log.v1.Snapshot
+	(*Job)(nil),                 // 30: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 31: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 32: ringleader.log.v1.Request
+	(*Worker)(nil),              // 33: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 34: ringleader.log.v1.Generation
+	(*Member)(nil),              // 35: ringleader.log.v1.Member
+	(*Checkpoint)(nil),          // 36: ringleader.log.v1.Checkpoint
+	(*Dispute)(nil),             // 37: ringleader.log.v1.Dispute
+	(*Retired)(nil),             // 38: ringleader.log.v1.Retired
+	(*Mark)(nil),                // 39: ringleader.log.v1.Mark
+	(*Event)(nil),               // 40: ringleader.log.v1.Event
+	(*Detail)(nil),              // 41: ringleader.log.v1.Detail
+	nil,                         // 42: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 43: ringleader.log.v1.JobsArchived.EndedMsEntry
+	nil,                         // 44: ringleader.log.v1.Worker.LabelEntry
+	(*QueueChanged)(nil),        // 45: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 46: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 47: ringleader.log.v1.RightsRenewed
+	(*Admission)(nil),           // 48: ringleader.log.v1.Admission
+	(*Metric)(nil),              // 49: ringleader.log.v1.Metric
+	(*Queue)(nil),               // 50: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 51: ringleader.log.v1.Secret
+	(*Score)(nil),               // 52: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 53: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -4557,72 +4485,73 @@ var file_logpb_log_proto_depIdxs = []int32{
 	18, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
 	19, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
 	20, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
-	28, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
-	29, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
+	27, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
+	28, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	47, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
-	22, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
-	23, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
-	24, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
-	25, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
-	26, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	48, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	49, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	45, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	21, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
+	22, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
+	23, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
+	24, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
+	25, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
+	46, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	47, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
 	4,  // 27: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	37, // 28: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	44, // 29: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	50, // 30: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	36, // 28: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	42, // 29: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	48, // 30: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
 	4,  // 31: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
 	1,  // 32: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
 	4,  // 33: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	37, // 34: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	34, // 35: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	35, // 36: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	37, // 37: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	41, // 38: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	36, // 34: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	33, // 35: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	34, // 36: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	36, // 37: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	39, // 38: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
 	0,  // 39: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	43, // 40: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	43, // 41: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	43, // 42: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	43, // 43: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	21, // 44: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	45, // 45: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	31, // 46: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	38, // 47: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	31, // 48: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	34, // 49: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	29, // 50: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	51, // 51: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	27, // 52: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	52, // 53: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	41, // 40: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	41, // 41: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	41, // 42: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	41, // 43: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	49, // 44: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	43, // 45: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	30, // 46: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	37, // 47: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	30, // 48: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	33, // 49: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	28, // 50: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	50, // 51: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	26, // 52: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	51, // 53: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
 	4,  // 54: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
 	0,  // 55: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
 	1,  // 56: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	41, // 57: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	35, // 58: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	37, // 59: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	40, // 60: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	42, // 61: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	39, // 62: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	38, // 63: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	37, // 64: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	33, // 65: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	21, // 66: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	32, // 67: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	37, // 68: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	37, // 69: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	46, // 70: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	36, // 71: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	43, // 72: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	43, // 73: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	39, // 57: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	34, // 58: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	36, // 59: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	38, // 60: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	40, // 61: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	52, // 62: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	37, // 63: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	36, // 64: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	32, // 65: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	49, // 66: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	31, // 67: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	53, // 68: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	36, // 69: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	36, // 70: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	44, // 71: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	35, // 72: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	41, // 73: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	41, // 74: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4632,6 +4561,7 @@ func file_logpb_log_proto_init() {
 	}
 	file_logpb_admission_proto_init()
 	file_logpb_queue_proto_init()
+	file_logpb_score_proto_init()
 	file_logpb_secret_proto_init()
 	file_logpb_log_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_JobSubmitted)(nil),
@@ -4662,14 +4592,14 @@ func file_logpb_log_proto_init() {
 		(*Command_RightsRenewed)(nil),
 		(*Command_CheckpointsFound)(nil),
 	}
-	file_logpb_log_proto_msgTypes[35].OneofWrappers = []any{}
+	file_logpb_log_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   45,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

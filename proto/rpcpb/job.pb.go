@@ -172,12 +172,13 @@ type JobInfo struct {
 	Best         *CheckpointInfo        `protobuf:"bytes,41,opt,name=best,proto3" json:"best,omitempty"`                                     // the checkpoint that keep_best keeps first; absent without scores
 	// The coordinators keep only the job's outcome in memory. Spec and history come from its stored
 	// record, and are missing without one.
-	Archived      bool  `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
-	Deleting      bool  `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                    // the leader removes the job's files, and then the job
-	ExpiresMs     int64 `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // when the leader will delete the job; 0: it has not ended, or never
-	Kept          bool  `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                            // a person has exempted the job from expiry
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Archived       bool        `protobuf:"varint,42,opt,name=archived,proto3" json:"archived,omitempty"`
+	Deleting       bool        `protobuf:"varint,43,opt,name=deleting,proto3" json:"deleting,omitempty"`                                  // the leader removes the job's files, and then the job
+	ExpiresMs      int64       `protobuf:"varint,44,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`               // when the leader will delete the job; 0: it has not ended, or never
+	Kept           bool        `protobuf:"varint,45,opt,name=kept,proto3" json:"kept,omitempty"`                                          // a person has exempted the job from expiry
+	BestEvaluation *Evaluation `protobuf:"bytes,50,opt,name=best_evaluation,json=bestEvaluation,proto3" json:"best_evaluation,omitempty"` // of all, also if its checkpoint is gone; earlier versions send none
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobInfo) Reset() {
@@ -392,6 +393,66 @@ func (x *JobInfo) GetKept() bool {
 	return false
 }
 
+func (x *JobInfo) GetBestEvaluation() *Evaluation {
+	if x != nil {
+		return x.BestEvaluation
+	}
+	return nil
+}
+
+// Evaluation is the score of a step.
+type Evaluation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          int64                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	Score         float64                `protobuf:"fixed64,2,opt,name=score,proto3" json:"score,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evaluation) Reset() {
+	*x = Evaluation{}
+	mi := &file_rpcpb_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evaluation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evaluation) ProtoMessage() {}
+
+func (x *Evaluation) ProtoReflect() protoreflect.Message {
+	mi := &file_rpcpb_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evaluation.ProtoReflect.Descriptor instead.
+func (*Evaluation) Descriptor() ([]byte, []int) {
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Evaluation) GetStep() int64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *Evaluation) GetScore() float64 {
+	if x != nil {
+		return x.Score
+	}
+	return 0
+}
+
 // Metric says what the scores of a job are.
 type Metric struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -404,7 +465,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_rpcpb_job_proto_msgTypes[1]
+	mi := &file_rpcpb_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +477,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[1]
+	mi := &file_rpcpb_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +490,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{1}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Metric) GetName() string {
@@ -468,7 +529,7 @@ type GenerationInfo struct {
 
 func (x *GenerationInfo) Reset() {
 	*x = GenerationInfo{}
-	mi := &file_rpcpb_job_proto_msgTypes[2]
+	mi := &file_rpcpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +541,7 @@ func (x *GenerationInfo) String() string {
 func (*GenerationInfo) ProtoMessage() {}
 
 func (x *GenerationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[2]
+	mi := &file_rpcpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +554,7 @@ func (x *GenerationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationInfo.ProtoReflect.Descriptor instead.
 func (*GenerationInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{2}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GenerationInfo) GetNumber() uint64 {
@@ -553,7 +614,7 @@ type CheckpointInfo struct {
 
 func (x *CheckpointInfo) Reset() {
 	*x = CheckpointInfo{}
-	mi := &file_rpcpb_job_proto_msgTypes[3]
+	mi := &file_rpcpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +626,7 @@ func (x *CheckpointInfo) String() string {
 func (*CheckpointInfo) ProtoMessage() {}
 
 func (x *CheckpointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[3]
+	mi := &file_rpcpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +639,7 @@ func (x *CheckpointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointInfo.ProtoReflect.Descriptor instead.
 func (*CheckpointInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{3}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CheckpointInfo) GetStep() int64 {
@@ -643,7 +704,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_rpcpb_job_proto_msgTypes[4]
+	mi := &file_rpcpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +716,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[4]
+	mi := &file_rpcpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +729,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{4}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Event) GetTimeMs() int64 {
@@ -716,7 +777,7 @@ type Detail struct {
 
 func (x *Detail) Reset() {
 	*x = Detail{}
-	mi := &file_rpcpb_job_proto_msgTypes[5]
+	mi := &file_rpcpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +789,7 @@ func (x *Detail) String() string {
 func (*Detail) ProtoMessage() {}
 
 func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[5]
+	mi := &file_rpcpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +802,7 @@ func (x *Detail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detail.ProtoReflect.Descriptor instead.
 func (*Detail) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{5}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Detail) GetKind() string {
@@ -822,7 +883,7 @@ type SubmitJobRequest struct {
 
 func (x *SubmitJobRequest) Reset() {
 	*x = SubmitJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[6]
+	mi := &file_rpcpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +895,7 @@ func (x *SubmitJobRequest) String() string {
 func (*SubmitJobRequest) ProtoMessage() {}
 
 func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[6]
+	mi := &file_rpcpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +908,7 @@ func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobRequest.ProtoReflect.Descriptor instead.
 func (*SubmitJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{6}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SubmitJobRequest) GetKey() string {
@@ -945,7 +1006,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1018,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[7]
+	mi := &file_rpcpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1031,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{7}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Source) GetRun() string {
@@ -997,7 +1058,7 @@ type SubmitJobResponse struct {
 
 func (x *SubmitJobResponse) Reset() {
 	*x = SubmitJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1070,7 @@ func (x *SubmitJobResponse) String() string {
 func (*SubmitJobResponse) ProtoMessage() {}
 
 func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[8]
+	mi := &file_rpcpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1083,7 @@ func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
 func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{8}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SubmitJobResponse) GetJob() *JobInfo {
@@ -1053,7 +1114,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1126,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[9]
+	mi := &file_rpcpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1139,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{9}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsRequest) GetLimit() int32 {
@@ -1131,7 +1192,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1204,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[10]
+	mi := &file_rpcpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1217,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{10}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobFilter) GetName() string {
@@ -1206,7 +1267,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1279,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[11]
+	mi := &file_rpcpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1292,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{11}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobInfo {
@@ -1272,7 +1333,7 @@ type JobCount struct {
 
 func (x *JobCount) Reset() {
 	*x = JobCount{}
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1345,7 @@ func (x *JobCount) String() string {
 func (*JobCount) ProtoMessage() {}
 
 func (x *JobCount) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[12]
+	mi := &file_rpcpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1358,7 @@ func (x *JobCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCount.ProtoReflect.Descriptor instead.
 func (*JobCount) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{12}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobCount) GetState() JobState {
@@ -1325,7 +1386,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1398,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[13]
+	mi := &file_rpcpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1411,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{13}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -1377,7 +1438,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1450,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[14]
+	mi := &file_rpcpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1463,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{14}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetJobResponse) GetJob() *JobInfo {
@@ -1432,7 +1493,7 @@ type CurvePoint struct {
 
 func (x *CurvePoint) Reset() {
 	*x = CurvePoint{}
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1505,7 @@ func (x *CurvePoint) String() string {
 func (*CurvePoint) ProtoMessage() {}
 
 func (x *CurvePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[15]
+	mi := &file_rpcpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1518,7 @@ func (x *CurvePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CurvePoint.ProtoReflect.Descriptor instead.
 func (*CurvePoint) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{15}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CurvePoint) GetStep() int64 {
@@ -1498,7 +1559,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1571,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[16]
+	mi := &file_rpcpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1584,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{16}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1549,7 +1610,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1622,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[17]
+	mi := &file_rpcpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1635,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{17}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchJobResponse) GetJob() *JobInfo {
@@ -1594,7 +1655,7 @@ type ControlJobRequest struct {
 
 func (x *ControlJobRequest) Reset() {
 	*x = ControlJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1667,7 @@ func (x *ControlJobRequest) String() string {
 func (*ControlJobRequest) ProtoMessage() {}
 
 func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[18]
+	mi := &file_rpcpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1680,7 @@ func (x *ControlJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobRequest.ProtoReflect.Descriptor instead.
 func (*ControlJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{18}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ControlJobRequest) GetId() string {
@@ -1645,7 +1706,7 @@ type ControlJobResponse struct {
 
 func (x *ControlJobResponse) Reset() {
 	*x = ControlJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1718,7 @@ func (x *ControlJobResponse) String() string {
 func (*ControlJobResponse) ProtoMessage() {}
 
 func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[19]
+	mi := &file_rpcpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1731,7 @@ func (x *ControlJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlJobResponse.ProtoReflect.Descriptor instead.
 func (*ControlJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{19}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ControlJobResponse) GetJob() *JobInfo {
@@ -1691,7 +1752,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1764,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[20]
+	mi := &file_rpcpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1777,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{20}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeJobRequest) GetId() string {
@@ -1742,7 +1803,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1815,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[21]
+	mi := &file_rpcpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1828,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{21}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeJobResponse) GetJob() *JobInfo {
@@ -1792,7 +1853,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1865,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[22]
+	mi := &file_rpcpb_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1878,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{22}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Queue) GetName() string {
@@ -1875,7 +1936,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +1948,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[23]
+	mi := &file_rpcpb_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +1961,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{23}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Quota) GetDevice() string {
@@ -1941,7 +2002,7 @@ type ChangeQueueRequest struct {
 
 func (x *ChangeQueueRequest) Reset() {
 	*x = ChangeQueueRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2014,7 @@ func (x *ChangeQueueRequest) String() string {
 func (*ChangeQueueRequest) ProtoMessage() {}
 
 func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[24]
+	mi := &file_rpcpb_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2027,7 @@ func (x *ChangeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ChangeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{24}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeQueueRequest) GetQueue() *Queue {
@@ -1991,7 +2052,7 @@ type ChangeQueueResponse struct {
 
 func (x *ChangeQueueResponse) Reset() {
 	*x = ChangeQueueResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2003,7 +2064,7 @@ func (x *ChangeQueueResponse) String() string {
 func (*ChangeQueueResponse) ProtoMessage() {}
 
 func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[25]
+	mi := &file_rpcpb_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2016,7 +2077,7 @@ func (x *ChangeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ChangeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{25}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
 }
 
 type ListQueuesRequest struct {
@@ -2027,7 +2088,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2100,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[26]
+	mi := &file_rpcpb_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2113,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{26}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
 }
 
 type ListQueuesResponse struct {
@@ -2064,7 +2125,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2137,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[27]
+	mi := &file_rpcpb_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2150,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{27}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2108,7 +2169,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2181,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[28]
+	mi := &file_rpcpb_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2194,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{28}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2152,7 +2213,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2225,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[29]
+	mi := &file_rpcpb_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2238,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryJobResponse) GetJob() *JobInfo {
@@ -2208,7 +2269,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_rpcpb_job_proto_msgTypes[30]
+	mi := &file_rpcpb_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2281,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_job_proto_msgTypes[30]
+	mi := &file_rpcpb_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2294,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_rpcpb_job_proto_rawDescGZIP(), []int{30}
+	return file_rpcpb_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Progress) GetJobId() string {
@@ -2324,7 +2385,7 @@ var File_rpcpb_job_proto protoreflect.FileDescriptor
 
 const file_rpcpb_job_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\x9c\a\n" +
+	"\x0frpcpb/job.proto\x12\x11ringleader.rpc.v1\"\xe4\a\n" +
 	"\aJobInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -2355,7 +2416,12 @@ const file_rpcpb_job_proto_rawDesc = "" +
 	"\bdeleting\x18+ \x01(\bR\bdeleting\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18, \x01(\x03R\texpiresMs\x12\x12\n" +
-	"\x04kept\x18- \x01(\bR\x04kept\"N\n" +
+	"\x04kept\x18- \x01(\bR\x04kept\x12F\n" +
+	"\x0fbest_evaluation\x182 \x01(\v2\x1d.ringleader.rpc.v1.EvaluationR\x0ebestEvaluation\"6\n" +
+	"\n" +
+	"Evaluation\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x14\n" +
+	"\x05score\x18\x02 \x01(\x01R\x05score\"N\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\bR\x06lowest\x12\x18\n" +
@@ -2538,76 +2604,78 @@ func file_rpcpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_rpcpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_rpcpb_job_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.rpc.v1.JobState
 	(JobAction)(0),              // 1: ringleader.rpc.v1.JobAction
 	(*JobInfo)(nil),             // 2: ringleader.rpc.v1.JobInfo
-	(*Metric)(nil),              // 3: ringleader.rpc.v1.Metric
-	(*GenerationInfo)(nil),      // 4: ringleader.rpc.v1.GenerationInfo
-	(*CheckpointInfo)(nil),      // 5: ringleader.rpc.v1.CheckpointInfo
-	(*Event)(nil),               // 6: ringleader.rpc.v1.Event
-	(*Detail)(nil),              // 7: ringleader.rpc.v1.Detail
-	(*SubmitJobRequest)(nil),    // 8: ringleader.rpc.v1.SubmitJobRequest
-	(*Source)(nil),              // 9: ringleader.rpc.v1.Source
-	(*SubmitJobResponse)(nil),   // 10: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsRequest)(nil),     // 11: ringleader.rpc.v1.ListJobsRequest
-	(*JobFilter)(nil),           // 12: ringleader.rpc.v1.JobFilter
-	(*ListJobsResponse)(nil),    // 13: ringleader.rpc.v1.ListJobsResponse
-	(*JobCount)(nil),            // 14: ringleader.rpc.v1.JobCount
-	(*GetJobRequest)(nil),       // 15: ringleader.rpc.v1.GetJobRequest
-	(*GetJobResponse)(nil),      // 16: ringleader.rpc.v1.GetJobResponse
-	(*CurvePoint)(nil),          // 17: ringleader.rpc.v1.CurvePoint
-	(*WatchJobRequest)(nil),     // 18: ringleader.rpc.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),    // 19: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobRequest)(nil),   // 20: ringleader.rpc.v1.ControlJobRequest
-	(*ControlJobResponse)(nil),  // 21: ringleader.rpc.v1.ControlJobResponse
-	(*ChangeJobRequest)(nil),    // 22: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),   // 23: ringleader.rpc.v1.ChangeJobResponse
-	(*Queue)(nil),               // 24: ringleader.rpc.v1.Queue
-	(*Quota)(nil),               // 25: ringleader.rpc.v1.Quota
-	(*ChangeQueueRequest)(nil),  // 26: ringleader.rpc.v1.ChangeQueueRequest
-	(*ChangeQueueResponse)(nil), // 27: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesRequest)(nil),   // 28: ringleader.rpc.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 29: ringleader.rpc.v1.ListQueuesResponse
-	(*RetryJobRequest)(nil),     // 30: ringleader.rpc.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),    // 31: ringleader.rpc.v1.RetryJobResponse
-	(*Progress)(nil),            // 32: ringleader.rpc.v1.Progress
+	(*Evaluation)(nil),          // 3: ringleader.rpc.v1.Evaluation
+	(*Metric)(nil),              // 4: ringleader.rpc.v1.Metric
+	(*GenerationInfo)(nil),      // 5: ringleader.rpc.v1.GenerationInfo
+	(*CheckpointInfo)(nil),      // 6: ringleader.rpc.v1.CheckpointInfo
+	(*Event)(nil),               // 7: ringleader.rpc.v1.Event
+	(*Detail)(nil),              // 8: ringleader.rpc.v1.Detail
+	(*SubmitJobRequest)(nil),    // 9: ringleader.rpc.v1.SubmitJobRequest
+	(*Source)(nil),              // 10: ringleader.rpc.v1.Source
+	(*SubmitJobResponse)(nil),   // 11: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsRequest)(nil),     // 12: ringleader.rpc.v1.ListJobsRequest
+	(*JobFilter)(nil),           // 13: ringleader.rpc.v1.JobFilter
+	(*ListJobsResponse)(nil),    // 14: ringleader.rpc.v1.ListJobsResponse
+	(*JobCount)(nil),            // 15: ringleader.rpc.v1.JobCount
+	(*GetJobRequest)(nil),       // 16: ringleader.rpc.v1.GetJobRequest
+	(*GetJobResponse)(nil),      // 17: ringleader.rpc.v1.GetJobResponse
+	(*CurvePoint)(nil),          // 18: ringleader.rpc.v1.CurvePoint
+	(*WatchJobRequest)(nil),     // 19: ringleader.rpc.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),    // 20: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobRequest)(nil),   // 21: ringleader.rpc.v1.ControlJobRequest
+	(*ControlJobResponse)(nil),  // 22: ringleader.rpc.v1.ControlJobResponse
+	(*ChangeJobRequest)(nil),    // 23: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),   // 24: ringleader.rpc.v1.ChangeJobResponse
+	(*Queue)(nil),               // 25: ringleader.rpc.v1.Queue
+	(*Quota)(nil),               // 26: ringleader.rpc.v1.Quota
+	(*ChangeQueueRequest)(nil),  // 27: ringleader.rpc.v1.ChangeQueueRequest
+	(*ChangeQueueResponse)(nil), // 28: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesRequest)(nil),   // 29: ringleader.rpc.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 30: ringleader.rpc.v1.ListQueuesResponse
+	(*RetryJobRequest)(nil),     // 31: ringleader.rpc.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),    // 32: ringleader.rpc.v1.RetryJobResponse
+	(*Progress)(nil),            // 33: ringleader.rpc.v1.Progress
 }
 var file_rpcpb_job_proto_depIdxs = []int32{
 	0,  // 0: ringleader.rpc.v1.JobInfo.state:type_name -> ringleader.rpc.v1.JobState
-	32, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
-	4,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
-	5,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	6,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
-	7,  // 5: ringleader.rpc.v1.JobInfo.reason_detail:type_name -> ringleader.rpc.v1.Detail
-	3,  // 6: ringleader.rpc.v1.JobInfo.metric:type_name -> ringleader.rpc.v1.Metric
-	5,  // 7: ringleader.rpc.v1.JobInfo.best:type_name -> ringleader.rpc.v1.CheckpointInfo
-	7,  // 8: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
-	7,  // 9: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
-	5,  // 10: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
-	9,  // 11: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
-	2,  // 12: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	0,  // 13: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
-	12, // 14: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
-	2,  // 15: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
-	14, // 16: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
-	0,  // 17: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
-	2,  // 18: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	17, // 19: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
-	2,  // 20: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	1,  // 21: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
-	2,  // 22: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	2,  // 23: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	25, // 24: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
-	24, // 25: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
-	24, // 26: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
-	2,  // 27: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	33, // 1: ringleader.rpc.v1.JobInfo.progress:type_name -> ringleader.rpc.v1.Progress
+	5,  // 2: ringleader.rpc.v1.JobInfo.generations:type_name -> ringleader.rpc.v1.GenerationInfo
+	6,  // 3: ringleader.rpc.v1.JobInfo.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	7,  // 4: ringleader.rpc.v1.JobInfo.events:type_name -> ringleader.rpc.v1.Event
+	8,  // 5: ringleader.rpc.v1.JobInfo.reason_detail:type_name -> ringleader.rpc.v1.Detail
+	4,  // 6: ringleader.rpc.v1.JobInfo.metric:type_name -> ringleader.rpc.v1.Metric
+	6,  // 7: ringleader.rpc.v1.JobInfo.best:type_name -> ringleader.rpc.v1.CheckpointInfo
+	3,  // 8: ringleader.rpc.v1.JobInfo.best_evaluation:type_name -> ringleader.rpc.v1.Evaluation
+	8,  // 9: ringleader.rpc.v1.GenerationInfo.causes:type_name -> ringleader.rpc.v1.Detail
+	8,  // 10: ringleader.rpc.v1.Event.detail:type_name -> ringleader.rpc.v1.Detail
+	6,  // 11: ringleader.rpc.v1.SubmitJobRequest.earlier:type_name -> ringleader.rpc.v1.CheckpointInfo
+	10, // 12: ringleader.rpc.v1.SubmitJobRequest.sources:type_name -> ringleader.rpc.v1.Source
+	2,  // 13: ringleader.rpc.v1.SubmitJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	0,  // 14: ringleader.rpc.v1.ListJobsRequest.states:type_name -> ringleader.rpc.v1.JobState
+	13, // 15: ringleader.rpc.v1.ListJobsRequest.filter:type_name -> ringleader.rpc.v1.JobFilter
+	2,  // 16: ringleader.rpc.v1.ListJobsResponse.jobs:type_name -> ringleader.rpc.v1.JobInfo
+	15, // 17: ringleader.rpc.v1.ListJobsResponse.counts:type_name -> ringleader.rpc.v1.JobCount
+	0,  // 18: ringleader.rpc.v1.JobCount.state:type_name -> ringleader.rpc.v1.JobState
+	2,  // 19: ringleader.rpc.v1.GetJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	18, // 20: ringleader.rpc.v1.GetJobResponse.curve:type_name -> ringleader.rpc.v1.CurvePoint
+	2,  // 21: ringleader.rpc.v1.WatchJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	1,  // 22: ringleader.rpc.v1.ControlJobRequest.action:type_name -> ringleader.rpc.v1.JobAction
+	2,  // 23: ringleader.rpc.v1.ControlJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	2,  // 24: ringleader.rpc.v1.ChangeJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	26, // 25: ringleader.rpc.v1.Queue.quotas:type_name -> ringleader.rpc.v1.Quota
+	25, // 26: ringleader.rpc.v1.ChangeQueueRequest.queue:type_name -> ringleader.rpc.v1.Queue
+	25, // 27: ringleader.rpc.v1.ListQueuesResponse.queues:type_name -> ringleader.rpc.v1.Queue
+	2,  // 28: ringleader.rpc.v1.RetryJobResponse.job:type_name -> ringleader.rpc.v1.JobInfo
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_job_proto_init() }
@@ -2615,14 +2683,14 @@ func file_rpcpb_job_proto_init() {
 	if File_rpcpb_job_proto != nil {
 		return
 	}
-	file_rpcpb_job_proto_msgTypes[3].OneofWrappers = []any{}
+	file_rpcpb_job_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_job_proto_rawDesc), len(file_rpcpb_job_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1998,10 +1998,13 @@ func (x *PartsWritten) GetPause() bool {
 // ManifestWritten means that rank 0 has completed and verified a checkpoint. The leader then
 // commits the checkpoint to the log.
 type ManifestWritten struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Checkpoint    *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Checkpoint *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// Earlier versions send neither of these.
+	Evaluated     *Evaluated `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // of this step, in case that its own message was lost
+	Stopped       string     `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`     // why the job ends before its last step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2055,6 +2058,20 @@ func (x *ManifestWritten) GetCheckpoint() *CheckpointInfo {
 		return x.Checkpoint
 	}
 	return nil
+}
+
+func (x *ManifestWritten) GetEvaluated() *Evaluated {
+	if x != nil {
+		return x.Evaluated
+	}
+	return nil
+}
+
+func (x *ManifestWritten) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
 }
 
 // CheckpointFailed means that this member could not write its files. The gang skips the checkpoint,
@@ -2275,6 +2292,7 @@ type Evaluated struct {
 	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	Score         *float64               `protobuf:"fixed64,5,opt,name=score,proto3,oneof" json:"score,omitempty"` // higher is better; absent if the evaluation was skipped or failed
 	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`       // of the score; earlier versions send none
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`         // of an evaluation that has failed; earlier versions send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2349,6 +2367,13 @@ func (x *Evaluated) GetMetric() *Metric {
 		return x.Metric
 	}
 	return nil
+}
+
+func (x *Evaluated) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
 }
 
 // Noted is something that the user should know about a job which a worker trains or prepares.
@@ -3817,7 +3842,8 @@ type StateHeader struct {
 	// follow in the place of words.
 	PackedBytes   uint64 `protobuf:"varint,9,opt,name=packed_bytes,json=packedBytes,proto3" json:"packed_bytes,omitempty"`
 	Exponents     uint64 `protobuf:"varint,10,opt,name=exponents,proto3" json:"exponents,omitempty"`
-	Positions     string `protobuf:"bytes,11,opt,name=positions,proto3" json:"positions,omitempty"` // of the shards in a stream, as checkpoints.Positions; empty: no stream
+	Positions     string `protobuf:"bytes,11,opt,name=positions,proto3" json:"positions,omitempty"`     // of the shards in a stream, as checkpoints.Positions; empty: no stream
+	Validations   string `protobuf:"bytes,12,opt,name=validations,proto3" json:"validations,omitempty"` // as checkpoints.Validations
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3925,6 +3951,13 @@ func (x *StateHeader) GetExponents() uint64 {
 func (x *StateHeader) GetPositions() string {
 	if x != nil {
 		return x.Positions
+	}
+	return ""
+}
+
+func (x *StateHeader) GetValidations() string {
+	if x != nil {
+		return x.Validations
 	}
 	return ""
 }
@@ -4093,7 +4126,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fstate_digest\x18\x04 \x01(\tR\vstateDigest\x121\n" +
 	"\x05files\x18\x05 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\x12\x14\n" +
 	"\x05final\x18\x06 \x01(\bR\x05final\x12\x14\n" +
-	"\x05pause\x18\a \x01(\bR\x05pause\"\x8b\x01\n" +
+	"\x05pause\x18\a \x01(\bR\x05pause\"\xe1\x01\n" +
 	"\x0fManifestWritten\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4101,7 +4134,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"generation\x12A\n" +
 	"\n" +
 	"checkpoint\x18\x03 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\n" +
-	"checkpoint\"\x89\x01\n" +
+	"checkpoint\x12:\n" +
+	"\tevaluated\x18\x04 \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\x12\x18\n" +
+	"\astopped\x18\x05 \x01(\tR\astopped\"\x89\x01\n" +
 	"\x10CheckpointFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4123,7 +4158,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12C\n" +
-	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xc2\x01\n" +
+	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xd8\x01\n" +
 	"\tEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4132,7 +4167,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x19\n" +
 	"\x05score\x18\x05 \x01(\x01H\x00R\x05score\x88\x01\x01\x121\n" +
-	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metricB\b\n" +
+	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05errorB\b\n" +
 	"\x06_score\"2\n" +
 	"\x05Noted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
@@ -4265,7 +4301,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\"X\n" +
 	"\x12FetchStateResponse\x126\n" +
-	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xc0\x02\n" +
+	"\x06header\x18\x03 \x01(\v2\x1e.ringleader.rpc.v1.StateHeaderR\x06headerJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"\xe2\x02\n" +
 	"\vStateHeader\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1f\n" +
@@ -4282,7 +4318,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fpacked_bytes\x18\t \x01(\x04R\vpackedBytes\x12\x1c\n" +
 	"\texponents\x18\n" +
 	" \x01(\x04R\texponents\x12\x1c\n" +
-	"\tpositions\x18\v \x01(\tR\tpositions*t\n" +
+	"\tpositions\x18\v \x01(\tR\tpositions\x12 \n" +
+	"\vvalidations\x18\f \x01(\tR\vvalidations*t\n" +
 	"\n" +
 	"LeftReason\x12\x1b\n" +
 	"\x17LEFT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -4440,69 +4477,70 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	6,  // 23: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
 	25, // 24: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
 	54, // 25: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	54, // 26: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	55, // 27: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	38, // 28: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	39, // 29: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	41, // 30: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	42, // 31: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	43, // 32: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	45, // 33: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	44, // 34: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	23, // 35: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	37, // 36: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	36, // 37: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	56, // 38: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	57, // 39: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	40, // 40: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	56, // 41: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	57, // 42: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	1,  // 43: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	25, // 44: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	50, // 45: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	58, // 46: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	59, // 47: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	60, // 48: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	61, // 49: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	62, // 50: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	63, // 51: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	64, // 52: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	65, // 53: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	66, // 54: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 55: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	16, // 56: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	18, // 57: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	7,  // 58: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	9,  // 59: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	12, // 60: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	14, // 61: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	20, // 62: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	46, // 63: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	48, // 64: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	67, // 65: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	68, // 66: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	69, // 67: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	70, // 68: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	71, // 69: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	72, // 70: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	73, // 71: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	74, // 72: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	75, // 73: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 74: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	17, // 75: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	19, // 76: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	8,  // 77: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	10, // 78: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	13, // 79: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	15, // 80: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	35, // 81: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	47, // 82: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	49, // 83: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	65, // [65:84] is the sub-list for method output_type
-	46, // [46:65] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	31, // 26: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	54, // 27: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	55, // 28: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
+	38, // 29: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	39, // 30: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	41, // 31: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	42, // 32: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	43, // 33: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	45, // 34: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	44, // 35: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	23, // 36: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	37, // 37: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	36, // 38: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	56, // 39: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	57, // 40: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	40, // 41: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	56, // 42: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	57, // 43: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	1,  // 44: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	25, // 45: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	50, // 46: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	58, // 47: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	59, // 48: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	60, // 49: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	61, // 50: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	62, // 51: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	63, // 52: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	64, // 53: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	65, // 54: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	66, // 55: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 56: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	16, // 57: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	18, // 58: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	7,  // 59: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	9,  // 60: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	12, // 61: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	14, // 62: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	20, // 63: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	46, // 64: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	48, // 65: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	67, // 66: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	68, // 67: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	69, // 68: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	70, // 69: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	71, // 70: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	72, // 71: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	73, // 72: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	74, // 73: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	75, // 74: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 75: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	17, // 76: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	19, // 77: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	8,  // 78: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	10, // 79: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	13, // 80: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	15, // 81: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	35, // 82: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	47, // 83: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	49, // 84: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	66, // [66:85] is the sub-list for method output_type
+	47, // [47:66] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }

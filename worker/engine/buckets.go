@@ -26,6 +26,9 @@ const (
 	jointBucket   = positionsBucket - 1
 )
 
+// validationBucket and the next number are those of a validation.
+const validationBucket = positionsBucket - 7
+
 // BucketElements returns how many of a gradient's n elements are summed over members at a time, if
 // an element travels as wordBytes bytes. Buckets are small enough that the first travel while the
 // last are computed, and large enough (2 MiB) to use the whole bandwidth. Buckets are whole blocks

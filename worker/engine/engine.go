@@ -63,6 +63,7 @@ type Engine struct {
 	sought      []checkpoints.Position     // of the state, in this pass
 	parcels     []parcel                   // of this pass: the extras by shard, then the rows
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
+	validated   *Validated                 // the newest; nil: none
 }
 
 // Config describes an engine.

@@ -33,26 +33,13 @@ type exponents struct {
 	outliers *outliers // nil if the model has none
 }
 
-// The room for elements that are larger than those of the step before, in bits. In words of 16 bits
-// the room costs precision: 4 bits are enough to make second passes rare, 2 bits are not
-// (docs/decisions/0009-exponents-of-the-step-before.md).
-const (
-	room32 = 6
-	room16 = 4
-)
-
 // openExponents reserves memory for exponents; it returns nil if the reduction has none.
 func (e *Engine) openExponents() (*exponents, error) {
-	x := &exponents{}
-	wordBits := 0
-	switch e.what.Reduction {
-	case "exact32":
-		x.room, wordBits = room32, 32
-	case "exact16":
-		x.room, wordBits = room16, 16
-	default:
+	wordBits, room := exact.NarrowWords(e.what.Reduction)
+	if wordBits == 0 {
 		return nil, nil
 	}
+	x := &exponents{room: room}
 	if e.model.Outliers {
 		x.outliers = newOutliers(exact.Fraction(wordBits, e.terms()), e.dev.Lanes())
 	}

@@ -17,13 +17,14 @@ import (
 // settings to this job. It returns notes about what differs from the source. A source that cannot
 // be continued is a *training.JobError; other errors may come from the source's store.
 func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
+	forked := *f.State
+	forked.Scalars.Validations = "" // the patience begins anew
 	if choose := e.model.ForkPositions; choose != nil {
-		forked := *f.State
 		if forked.Scalars.Positions, err = choose(f); err != nil {
 			return nil, err
 		}
-		f.State = &forked
 	}
+	f.State = &forked
 	st := f.State
 	switch {
 	case e.kept != nil && st.Own != nil:

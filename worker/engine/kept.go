@@ -6,7 +6,6 @@ import (
 	"math"
 	"runtime/debug"
 	"slices"
-	"time"
 	"weak"
 
 	"github.com/ringleader-dev/ringleader"
@@ -61,8 +60,11 @@ func (e *Engine) updateKept(tr *exact.Trailer) (norm float64, err error) {
 	if err := e.syncLanes(); err != nil {
 		return norm, fmt.Errorf("update: %w", err)
 	}
-	written, err := e.kept.keeper.Update(context.Background(),
-		training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras, Count: count, Last: e.endsWithPass()})
+	u := training.Update{Step: e.step, Device: e.dev, Grad: grad, Extras: e.extras, Count: count, Last: e.endsWithPass() || e.mayStopAfterPass()}
+	if v := e.findValidated(); v != nil {
+		u.Metrics = v.Numbers
+	}
+	written, err := e.kept.keeper.Update(context.Background(), u)
 	if err == nil {
 		norm = math.Hypot(norm, written.RowsNorm)
 		e.finishStep(tr)
@@ -191,19 +193,9 @@ func (e *Engine) dumpKept() error {
 
 // digestState returns the digest of a state on the host. It advances the heartbeat, because a large
 // state takes longer than the hang deadline.
-func (e *Engine) digestState(st *checkpoints.State) ringleader.Digest {
-	done := make(chan ringleader.Digest)
-	go func() { done <- st.Digest() }()
-	for tick := time.Tick(50 * time.Millisecond); ; {
-		select {
-		case digest := <-done:
-			return digest
-		case <-tick:
-			if e.heartbeat != nil {
-				e.heartbeat.Add(1)
-			}
-		}
-	}
+func (e *Engine) digestState(st *checkpoints.State) (digest ringleader.Digest) {
+	e.beatDuring(func() { digest = st.Digest() })
+	return digest
 }
 
 // LearningRate returns the rate of the last update. A training.Keeper may not know it. Only the

@@ -117,9 +117,9 @@ func boundOf(reduction string, largest, sum float64) float64 {
 	case "exact64":
 		return testShards*0x1p-49 + last
 	case "exact32":
-		return narrow(32, room32)
+		return narrow(32, 6)
 	default:
-		return narrow(16, room16)
+		return narrow(16, 4)
 	}
 }
 

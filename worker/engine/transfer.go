@@ -33,7 +33,7 @@ func (e *Engine) describeState(digest ringleader.Digest) *rpcpb.StateHeader {
 	s := e.scalars
 	return &rpcpb.StateHeader{Step: int64(e.step), Digest: digest.String(), Parameters: uint64(e.size),
 		Beta1Power: s.Beta1Power, Beta2Power: s.Beta2Power, Ledger: s.Ledger, Users: s.Users, Tokens: s.Tokens,
-		Positions: string(s.Positions)}
+		Positions: string(s.Positions), Validations: string(s.Validations)}
 }
 
 func (e *Engine) checkStep(step ringleader.Step) error {
@@ -155,6 +155,6 @@ func checkHeader(h *rpcpb.StateHeader, step ringleader.Step, digest ringleader.D
 func scalarsOf(h *rpcpb.StateHeader) checkpoints.Scalars {
 	return checkpoints.Scalars{
 		Beta1Power: h.Beta1Power, Beta2Power: h.Beta2Power, Ledger: h.Ledger, Users: h.Users, Tokens: h.Tokens,
-		Positions: checkpoints.Positions(h.Positions),
+		Positions: checkpoints.Positions(h.Positions), Validations: checkpoints.Validations(h.Validations),
 	}
 }

@@ -43,6 +43,9 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.validates(e.step) && e.findValidated() == nil {
+		return 0, fmt.Errorf("update step %d: its validation is missing", e.step)
+	}
 	if e.kept != nil {
 		return e.updateKept(tr)
 	}
@@ -75,6 +78,7 @@ func (e *Engine) finishStep(tr *exact.Trailer) {
 	e.scalars.Users += uint64(tr.Users())
 	e.scalars.Tokens += uint64(tr.Tokens())
 	e.scalars.Positions = e.nextPositions()
+	e.scalars.Validations = e.nextValidations()
 	e.exponents.finishStep()
 	e.step++
 }

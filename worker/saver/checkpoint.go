@@ -20,6 +20,7 @@ type Kind string
 const (
 	Periodic Kind = "periodic" // may be skipped
 	Pause    Kind = "pause"    // the job waits for the checkpoint
+	Best     Kind = "best"     // the gang waits for the checkpoint, and then goes on
 	Final    Kind = "final"    // the job ends with the checkpoint
 )
 
@@ -204,8 +205,11 @@ func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cp.manifestWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: &rpcpb.ManifestWritten{
-		JobId: m.JobId, Generation: m.Generation, Checkpoint: info}}}
+	written := &rpcpb.ManifestWritten{JobId: m.JobId, Generation: m.Generation, Checkpoint: info}
+	if s.cfg.AddResults != nil {
+		s.cfg.AddResults(written)
+	}
+	cp.manifestWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: written}}
 	s.cfg.Gang.Tell(cp.manifestWritten)
 	return nil
 }

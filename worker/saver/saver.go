@@ -49,9 +49,11 @@ type Config struct {
 	// Complete stores what a checkpoint needs besides its own files. Rank 0 calls it before it
 	// writes these. It may be nil.
 	Complete func(ctx context.Context, store checkpoints.Store) error
-	Cleaner  *Cleaner
-	Log      *slog.Logger
-	Observer Observer // nil: nothing observes the saver
+	// AddResults completes rank 0's report of a checkpoint. It returns at once, and may be nil.
+	AddResults func(*rpcpb.ManifestWritten)
+	Cleaner    *Cleaner
+	Log        *slog.Logger
+	Observer   Observer // nil: nothing observes the saver
 }
 
 // Observer follows a saver. Its methods return at once.
@@ -163,9 +165,9 @@ func (s *Saver) Save(st *checkpoints.State, digest ringleader.Digest) {
 type Snapshot func(spare *checkpoints.State) (*checkpoints.State, error)
 
 // Commit queues a checkpoint that must be stored, and returns a channel that is closed when the
-// checkpoint is committed. The saver tries until it succeeds or is closed. A generation has at most
-// one such checkpoint, and makes no step after it. So the saver takes the snapshot when the
-// checkpoints before it have ended, in their memory.
+// checkpoint is committed. The saver tries until it succeeds or is closed. A generation makes no
+// step until then. So the saver takes the snapshot when the checkpoints before it have ended, in
+// their memory.
 func (s *Saver) Commit(
 	kind Kind, step ringleader.Step, digest ringleader.Digest, snapshot Snapshot,
 ) (committed <-chan struct{}) {

@@ -29,7 +29,10 @@ class Job:
     def __init__(
         self, program: dict[str, Any], steps: int, source: Job | None = None, **how: Any
     ) -> None:
-        """how: fork=False resumes; recorded=False has the checkpoint of an earlier version."""
+        """how: fork=False resumes; recorded=False has the checkpoint of an earlier version.
+
+        config and rate are those of what.program.
+        """
         self.functions, self.step = make_functions(program, steps), source.step if source else 0
         self.rates: list[list[float]] = []  # of each group, at each step of this job
         seed_libraries(how.get("seed", 0))
@@ -38,7 +41,8 @@ class Job:
         else:
             from ringleader_lane.torch.recipe import TorchRecipe
 
-            self.recipe = TorchRecipe(self.functions, {}, "cpu")
+            self.recipe = TorchRecipe(self.functions, how.get("config", {}), "cpu")
+        self.program = program
         options: KeeperOptions = {"job": "", "constants": {}, "fork": None}
         if source and how.get("fork", True):
             beginning = json.loads(json.dumps(source.keeper.beginning))
@@ -46,10 +50,29 @@ class Job:
                 "step": self.step,
                 "reseeded": "seed" in how,
                 "beginning": beginning if how.get("recorded", True) else None,
+                "dry_runs": None
+                if "init" in program
+                else [self.run_dry(source, old) for old in (True, False)],
+                "same_program": program is source.program,
+                "rate": how.get("rate", ""),
             }
+            seed_libraries(how.get("seed", 0))
         state = source.store() if source else State({}, {})
         self.keeper: Any = open_keeper(self.recipe, options, None, state)
         self.notes = "\n".join(self.keeper.take_notes())
+
+    def run_dry(self, source: Job, with_old_settings: bool) -> Any:
+        from ringleader_lane.fork.dryrun import make_dry_run
+
+        old = {
+            "config": source.recipe.config,
+            "steps": source.functions.steps,
+            "steps_per_epoch": 4,
+        }
+        request: Any = {"step": self.step, "source": old if with_old_settings else None}
+        network = self.program["model"](self.recipe.config)
+        run = make_dry_run(self.functions, network, self.recipe.config, source.store(), request)
+        return json.loads(json.dumps(run))
 
     def store(self) -> State:
         tensors, tree = self.keeper.collect_state(whole=True)

@@ -66,6 +66,7 @@ def test_new_job_decides_what_is_frozen(freezes: bool) -> None:
     ("optimizer", "cause"),
     [
         (optax.adabelief(0.1), "ScaleByBeliefState where the source has a ScaleByAdamState"),
+        (optax.adamax(0.1), "power of 1 in .*nu.*, and the source to that of 2"),
         (optax.chain(optax.clip(1), optax.adam(0.1)), "another form"),
     ],
 )
@@ -73,3 +74,10 @@ def test_other_transformation_is_refused(optimizer: Any, cause: str) -> None:
     source = Job(make_program(lambda n: optax.adam(0.1)), 4).train(4)
     with pytest.raises(Refused, match=f"{cause}.*--start-from"):
         Job(make_program(lambda n: optimizer), 8, source)
+
+
+def test_other_settings_are_no_other_transformation() -> None:
+    source = Job(make_program(lambda n: optax.adam(0.1)), 4).train(4)
+    assert (
+        Job(make_program(lambda n: optax.adam(0.3, 0.5, 0.6, 1e-3)), 8, source).train(8).step == 8
+    )

@@ -214,7 +214,7 @@ def test_fork_keeps_a_decay_by_hand(rate: float) -> None:
     ]
     fork = Job(programs[1], 20, Job(programs[0], 12).train(10)).train(20)
     assert fork.rates == run_loop(programs[1], 20)[10:]
-    assert "multiplies the new rate by 0.25" in fork.notes
+    assert f"with the rate {rate / 4:.6g};" in fork.notes
 
 
 def test_fork_finds_a_scheduler_inside_of_a_part() -> None:
@@ -278,7 +278,19 @@ def step_in_phases(model: Any, parts: list[Any], step: int, steps: int) -> None:
         ),
     ],
 )
-def test_unknown_schedule_is_refused(schedule: Schedule, update: Any, cause: str) -> None:
+def test_unknown_schedule_is_refused_without_a_dry_run(
+    schedule: Schedule, update: Any, cause: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     program = {**make_program(schedule), "update": update}
+    wanted = inspect.signature(update).parameters
+
+    def call(model: Any, parts: Any, step: int) -> None:
+        update(
+            model, parts, **{k: v for k, v in {"step": step, "steps": 40}.items() if k in wanted}
+        )
+
+    fork = Job(program, 40, Job(program, 12).train(10)).train(40)
+    assert fork.rates == run_loop({**program, "update": call}, 40)[10:]
+    monkeypatch.setattr("ringleader_lane.fork.dryrun.MAX_WORK", 0)
     with pytest.raises(Refused, match=f"{cause}.*--start-from"):
         Job(program, 40, Job(program, 12).train(10))

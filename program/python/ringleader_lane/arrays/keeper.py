@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import os
 import sys
@@ -10,7 +11,7 @@ from typing import Any
 import numpy
 
 from ..checks.hidden import Survey
-from ..fork.arrays import carry_leaves, check_classes, list_classes
+from ..fork.arrays import carry_leaves, check_classes, check_degrees, list_classes, measure_degrees
 from ..fork.carryover import Fork, refuse_fork
 from ..runtime.channel import map_memory
 from ..runtime.errors import Refused
@@ -64,7 +65,15 @@ class ArrayKeeper(Keeper):
         self.arrays = self.place(self.recipe.read_parameters(self.arrays, state))
 
     def describe_beginning(self) -> Beginning:
-        return {"classes": dict(list_classes(self.state))}
+        return {"classes": dict(list_classes(self.state)), "degrees": self.measure_degrees()}
+
+    def measure_degrees(self) -> dict[str, int]:
+        def fill(value: float) -> Any:
+            shapes = self.recipe.shapes.items()
+            return self.fill_trained({n: numpy.full([1] * len(s), value, "f4") for n, s in shapes})
+
+        with contextlib.redirect_stdout(None):  # a second optimizer, since this one may count calls
+            return measure_degrees(self.functions.call("optimizer", self.recipe.config), fill)
 
     def carry_over(self, state: State, fork: Fork) -> None:
         shapes = self.recipe.shapes
@@ -76,6 +85,7 @@ class ArrayKeeper(Keeper):
         new = (name for name in shapes if name not in state.tensors)
         fork.note("the source lacks {}; the fork begins with the first values", new)
         check_classes(self.state, fork)
+        check_degrees(self.measure_degrees(), fork)
         self.restore_model(state)
         first, now = self.decode_optimizer(state)
         names = {*shapes, *state.tensors}

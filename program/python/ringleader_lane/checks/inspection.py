@@ -73,7 +73,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)
-        answer["notes"] = list_notes(program, shards, results) if shards else []
+        answer["notes"] = list_notes(program, request, shards, results) if shards else []
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     answer["imports"].update(program.modules.loose)
     if request["advise"] or request["sample"]:
@@ -137,6 +137,7 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     )
     model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
     answer["outline"] = {"beginning": keeper.beginning}
+    answer["monitors"] = keeper.list_monitors()
     answer["summed"] = summed = keeper.describe()["summed"]
     answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]
     answer["model"] = [describe_tensor(name, t) for name, t in keeper.list_model().items()]

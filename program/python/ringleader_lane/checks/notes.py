@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import json
 import os
 import sys
-from collections.abc import Iterator
 from typing import Any, cast
 
 from ..runtime.errors import describe_hidden, find_function
-from ..runtime.messages import ShardAnswer, ShardRequest
+from ..runtime.messages import InspectRequest, ShardAnswer, ShardRequest
 from ..runtime.program import Program
+from .onebatch import compare_with_batch, explain_difference
+from .rounding import explain_rounding, list_rounded
+from .trial import probe_program
 
 
 def list_notes(
-    program: Program, shards: list[ShardRequest], results: list[ShardAnswer]
+    program: Program,
+    request: InspectRequest,
+    shards: list[ShardRequest],
+    results: list[ShardAnswer],
 ) -> list[str]:
-    """Returns sentences for the user. results are those of the first shards."""
+    """Returns sentences for the user. results are those of shards, or of a step's joint loss."""
     file, function = program.file, program.network.function
+    rounded = list_rounded(program, request["shards"], request["bits"]) if request["bits"] else []
     notes = [
         f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
         "because the name may be that of a credential; name it in how.secrets, "
@@ -27,11 +32,15 @@ def list_notes(
         for name in sorted(program.withheld)
     ]
     racing: set[str] = set()
-    for step in list_probed_steps(program):
-        probed: list[ShardRequest] = [{**shard, "step": step} for shard in shards]
+    steps = list_probed_steps(program)
+    for step in steps:
         with probe_program():
-            racing.update(list_racing_buffers(program, probed))
-            program.network.note_dropped(functools.partial(program.call_network, probed[0]))
+            racing.update(list_racing_buffers(program, [{**s, "step": step} for s in shards]))
+    difference = compare_with_batch(program, request["shards"][0])
+    for step in steps:  # from here on, buffers keep what loss writes
+        with probe_program():
+            probed: ShardRequest = {**shards[0], "step": step}
+            program.network.note_dropped(functools.partial(program.call_network, probed))
     notes += [
         f"{find_function(file, function)}: {function} gives the buffer {name} another value in each "
         "shard, and a step keeps only that of the first shard; to learn from all examples, want a "
@@ -48,12 +57,20 @@ def list_notes(
                 f"{find_function(file, name)}: the job does not call {name}; "
                 "for the program's own update, set what.optimizer.name to program"
             )
+    if rounded:
+        notes.append(f"{find_function(file, function)}: {explain_rounding(rounded)}")
+    differing = difference.tensors if difference and not difference.is_mean else []
+    if differing and program.shards > 1:
+        at, text = explain_difference(program, differing)
+        notes.append(f"{find_function(file, at)}: {text}")
+    # encode is compared with one batch, and joint_loss is not.
+    is_open = difference is None or bool(differing) != program.is_joint
     if not any(result["count"] for result in results):
         notes.append(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
             "shards; a step in which nothing counts has no loss"
         )
-    elif is_mean(program, shards[0]):
+    elif (difference and difference.is_mean) or (is_open and is_mean(program, shards[0])):
         notes.append(
             f"{find_function(file, function)}: {function} seems to return the mean over the "
             "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"
@@ -64,21 +81,8 @@ def list_notes(
 def list_probed_steps(program: Program) -> list[int]:
     """A function that gets the step may do more after a warm-up."""
     functions = program.functions
-    follows_step = {"step", "epoch"}.intersection(
-        functions.wanted.get(program.network.function, ())
-    )
+    follows_step = functions.follows_step(program.network.function)
     return [0, functions.steps - 1] if follows_step and functions.steps > 1 else [0]
-
-
-@contextlib.contextmanager
-def probe_program() -> Iterator[None]:
-    """Surrounds calls that no step makes. An error proves nothing: a batch may have to be full."""
-    with contextlib.ExitStack() as block:
-        block.enter_context(contextlib.suppress(Exception))
-        block.enter_context(contextlib.redirect_stdout(None))
-        if "torch._dynamo" in sys.modules:  # other shapes would be compiled again
-            block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
-        yield
 
 
 def list_racing_buffers(program: Program, shards: list[ShardRequest]) -> list[str]:
@@ -97,6 +101,7 @@ def list_racing_buffers(program: Program, shards: list[ShardRequest]) -> list[st
 def is_mean(program: Program, shard: ShardRequest) -> bool:
     """Tells whether the losses of two halves of a shard add up to twice that of the whole.
 
+    Unlike compare_with_batch, this works with random numbers, and for joint_loss.
     A softmax over the batch falls with the batch's size, so its halves add up to less. Its mean
     shows in a half that comes twice, which would at least double a sum.
     """

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+import contextlib
+import math
+import sys
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
-from ..arrays.pytrees import split_node
+import numpy
+
+from ..arrays.pytrees import name_leaves, split_node
 from .carryover import Fork, refuse_fork
 
 
@@ -50,6 +55,39 @@ def carry_leaves(
         label = f"_{name}" if "hyperparams." in name and now[name] != first[name] else name
         carried[name] = fork.merge(now[name], first[name], new[name], label)
     return carried
+
+
+def measure_degrees(optimizer: Any, fill: Callable[[float], Any]) -> dict[str, int]:
+    """Returns the power of the gradient with which each leaf of the state grows in a first step.
+
+    Adam and Adamax have one class of state, with the degrees 2 and 1. No setting changes a degree.
+    fill returns a small tree of parameters that all have one value.
+    """
+
+    def step_twice() -> list[Any]:
+        state = optimizer.init(fill(0))
+        return [optimizer.update(fill(size), state, fill(0))[1] for size in (2**-12, 2**-11)]
+
+    if type(optimizer).__module__.startswith("optax"):
+        step_twice = sys.modules["jax"].jit(step_twice)
+    degrees = {}
+    with contextlib.suppress(Exception):  # it may need the true shapes
+        once, twice = (name_leaves(state, "optimizer") for state in step_twice())
+        for name, x in once.items():
+            if "float" in str(getattr(x, "dtype", "")) and x.size:
+                a, b = (abs(float(numpy.asarray(y).flat[0])) for y in (x, twice[name]))
+                # A constant, such as Adagrad's first sum, or a clip would give a fraction or 0.
+                power = math.log2(b / a) if 0 < a < b < math.inf else 0
+                if round(power) and abs(power - round(power)) < 0.01:
+                    degrees[name] = round(power)
+    return degrees
+
+
+def check_degrees(own: dict[str, int], fork: Fork) -> None:
+    old = fork.beginning.get("degrees", {}) if fork.beginning else {}
+    for name in (name for name in own if old.get(name, own[name]) != own[name]):
+        cause = f"keeps the gradient to the power of {own[name]} in {name}, and the source to that of {old[name]}"
+        raise refuse_fork("optimizer", cause, "the same transformation")
 
 
 def check_classes(state: Any, fork: Fork) -> None:

@@ -28,6 +28,8 @@ class Fork:
         self.steps_per_epoch = steps_per_epoch  # of the new job
         self.step, self.reseeded = request["step"], request["reseeded"]
         self.beginning = request["beginning"]  # None: the checkpoint does not record it
+        self.dry_runs = request.get("dry_runs") or [{}, {}]
+        self.is_same_program, self.rate = request.get("same_program", False), request.get("rate")
         self.notes: list[str] = []
         self.changed: list[str] = []  # settings, with their values
         self.factors: list[str] = []  # by which training has moved rates
@@ -46,7 +48,8 @@ class Fork:
         text = (
             "the fork multiplies the new rate by {}, as update or a metric had done in the source"
         )
-        self.note(f"{text}, until update sets another", dict.fromkeys(self.factors))
+        text += ", until update sets another; what.program.fork_rate: new drops the factor"
+        self.note(text, dict.fromkeys(self.factors))
         return self.notes
 
     def merge(self, now: Any, old: Any, new: Any, name: str = "") -> Any:

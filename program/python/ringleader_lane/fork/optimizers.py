@@ -23,8 +23,9 @@ from ..torch.states import (
 )
 from .carryover import Fork, has_arrays, is_same, refuse_fork, show
 from .growth import Table, grow_copies
-from .ratewriters import may_write_rates
-from .schedules import Replay, Scheduler, count_steps, takes_no_argument
+from .observed import Observed
+from .schedules import Replay, Scheduler, count_steps, is_schedule, takes_no_argument
+from .tables import describe_tables, take_tables
 
 # Settings of PyTorch's optimizers that need a further tensor in the state of each parameter.
 NEEDS = {"amsgrad": "max_exp_avg_sq", "centered": "grad_avg"}
@@ -50,10 +51,9 @@ class Learned(NamedTuple):
 class Carrier:
     """Makes the states that the parts of a forked job load."""
 
-    def __init__(self, parts: Parts, source: Source, fork: Fork, update: Any) -> None:
-        """update is the new program's function, or None."""
-        self.parts, self.source, self.fork, self.update = parts, source, fork, update
-        self.has_update = update is not None
+    def __init__(self, parts: Parts, source: Source, fork: Fork, has_update: bool) -> None:
+        self.parts, self.source, self.fork, self.has_update = parts, source, fork, has_update
+        self.observed = Observed(fork)
         self.described = parts.describe()
         self.parameters = dict(parts.network.named_parameters())
         self.partners = self.pair_parts()  # for the name of a part, that of the source's part
@@ -83,7 +83,26 @@ class Carrier:
         old = (self.partners.get(path[0]), *path[1:])
         return look_up(self.source.first, old), look_up(self.source.now, old)
 
-    def load_parts(self) -> None:
+    def list_newcomers(self) -> list[str]:
+        """Returns the parts with arrays that the source lacks, such as an average of the weights."""
+        known = {*self.partners, *(path[0] for path in (*self.optimizers, *self.list_followers()))}
+        parts = self.parts.parts.items()
+        return [name for name, part in parts if name not in known and has_arrays(part.state_dict())]
+
+    def list_followers(self) -> list[Path]:
+        """Returns the schedulers whose state may follow from the steps."""
+        found = []
+        for path, live in self.objects.items():
+            holds = any(hasattr(x, "param_groups") for x in list_held(live))
+            is_plain = holds and hasattr(live, "step") and not hasattr(live, "param_groups")
+            is_plain = is_plain and not self.list_inner(path) and not has_arrays(live.state_dict())
+            if isinstance(live, LRScheduler) or is_plain:
+                found += [] if isinstance(live, ReduceLROnPlateau) else [path]
+        return found
+
+    def load_parts(self, rebuilt: dict[str, Any]) -> None:
+        """rebuilt has the states of the newcomers."""
+        self.carried.update({(name,): state for name, state in rebuilt.items()})
         for name in (name for name in self.dropped if name not in self.source.groups):
             if any(is_optimizer_state(state) for _, state in walk_states(self.source.now[name])):
                 cause = f"returns no {self.source.classes[name]}, which has the source's optimizer"
@@ -121,6 +140,10 @@ class Carrier:
         first, now, new = self.read_versions(path)
         if now is None:
             return new
+        if len(path) == 1:
+            partner = self.partners[path[0]]
+            own = describe_tables(self.parts.network, {partner: new})
+            now = take_tables(partner, now, new, own, self.fork)
         tables = {(rows, *self.parameters[n].shape) for n, rows in self.source.grown.items()}
         return self.fork.merge(grow_copies(now, new, tables) if tables else now, first, new)
 
@@ -147,7 +170,10 @@ class Carrier:
     def carry_optimizer(self, path: Path, schedulers: dict[Path, Scheduler]) -> dict[str, Any]:
         optimizer, (first, now) = self.objects[path], self.find_old(path)
         names = self.name_parameters(optimizer)
-        old_groups = self.carry_schedulers(optimizer, schedulers, first, now)
+        if path in self.observed.new_groups:
+            old_groups = self.follow_dry_runs(path, first, now)
+        else:
+            old_groups = self.carry_schedulers(optimizer, schedulers, first, now)
         new: dict[str, Any] = optimizer.state_dict()
         groups = [leave_out_parameters(group) for group in new["param_groups"]]
         if now is not None:
@@ -177,6 +203,19 @@ class Carrier:
             self.note_rate(now, groups)
         return {**new, "state": state, "param_groups": groups}
 
+    def follow_dry_runs(self, path: Path, first: Any, now: Any) -> list[Group]:
+        """Is carry_schedulers for a program whose update was observed."""
+        observed = self.observed
+        for live, group in zip(
+            self.objects[path].param_groups, observed.new_groups[path], strict=True
+        ):
+            live.update(group)
+        for p in (p for p in observed.new_states if p not in self.carried):
+            self.carried[p] = observed.carry_state(p, self.find_old(p)[1])
+        if now is None:
+            return []
+        return observed.find_old_groups(path, first["param_groups"], now["param_groups"])
+
     def carry_schedulers(
         self, optimizer: Any, schedulers: dict[Path, Scheduler], first: Any, now: Any
     ) -> list[Group]:
@@ -198,12 +237,18 @@ class Carrier:
         is_unchanged = old is not None and is_same(old.states, new.states)
         for (path, s), state in zip(stepped.items(), new.states, strict=True):
             self.carried[path] = s.now if is_unchanged else extend_rates(state, s)
-        # The source's rate counts as learned only if the new job too can move it beside a schedule.
-        others = (type(x) for path, x in self.objects.items() if path not in stepped)
-        may_move = not self.dropped and (
-            len(stepped) < len(schedulers)
-            or may_write_rates([self.update, type(self.parts.network), *others])
+        # The source's rate counts as learned only if the new job too may move it beside a schedule.
+        failure = self.fork.dry_runs[1].get("failure")
+        lost = (self.source.first[name] for name in self.dropped)
+        may_move = bool(failure or len(stepped) < len(schedulers)) and not any(
+            map(is_schedule, lost)
         )
+        may_move = self.fork.rate == "source" or (may_move and not self.fork.rate)
+        if failure and not self.fork.rate:
+            self.fork.notes.append(
+                f"the fork cannot repeat update for the steps before it, because {failure}; if the "
+                "program sets rates itself, choose with what.program.fork_rate: source or new"
+            )
         if old is not None and may_move:
             return old.groups
         pairs = zip(fresh.groups, new.groups, strict=True)
@@ -310,7 +355,8 @@ class Carrier:
     def note_rate(self, now: Any, groups: list[Group]) -> None:
         now = now or next(filter(is_optimizer_state, self.source.now.values()), None)
         if now and "lr" in groups[0] and "lr" in now["param_groups"][0]:
-            before, after = show(now["param_groups"][0]["lr"]), show(groups[0]["lr"])
+            rate = groups[0]["lr"] if self.observed.rate is None else self.observed.rate
+            before, after = show(now["param_groups"][0]["lr"]), show(rate)
             text = f"the fork begins at step {self.fork.step} with the rate {after}"
             self.fork.notes.append(f"{text}; its source had {before}")
 

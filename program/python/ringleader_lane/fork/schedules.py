@@ -72,6 +72,11 @@ def count_steps(now: Any, first: Any) -> int | None:
     return counts.pop() if len(counts) == 1 and min(counts) > 0 else None
 
 
+def is_schedule(state: Any) -> bool:
+    """Tells the state of one of PyTorch's schedulers, unless it follows a metric."""
+    return isinstance(state, dict) and "_last_lr" in state and "best" not in state
+
+
 def list_keys(state: Any) -> Any:
     """Tells the classes of two schedulers apart by their states."""
     if not isinstance(state, dict):

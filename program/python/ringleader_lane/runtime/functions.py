@@ -19,7 +19,7 @@ CALLED = (
 )
 
 OF_EPOCHS = ("epoch", "steps_per_epoch")
-OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs")
+OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs", "metrics")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -43,6 +43,8 @@ class Functions:
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
         self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.outputs = ""  # the folder for the files of the next call of evaluate
+        self.validates = False  # the job has what.validate
+        self.metrics: dict[str, float] | None = None  # of the validation before the next update
         self.wanted: dict[str, list[str]] = {}  # by function
 
     def has(self, name: str) -> bool:
@@ -65,10 +67,15 @@ class Functions:
         names = (name for name in ("optimizer", "update") if self.has(name))
         return any("steps" in list_optional(n, getattr(self.module, n), 1) for n in names)
 
+    def follows_step(self, name: str) -> bool:
+        """Tells whether a function of the loss gets the step or the epoch."""
+        wanted = list_optional(name, getattr(self.module, name), 2) if self.has(name) else []
+        return "step" in wanted or "epoch" in wanted
+
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.module, name), os.getpid()
         if name not in self.wanted:
-            self.wanted[name] = list_optional(name, function, len(arguments))
+            self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         answer = function(*arguments, **{n: self.offer(n, name) for n in self.wanted[name]})
         if os.getpid() != process:
             os._exit(0)  # a copy that the program has made of itself
@@ -87,6 +94,12 @@ class Functions:
                 "want what.steps beside what.epochs, as the length of the schedule",
                 function,
             )
+        if name == "metrics" and not self.validates:
+            raise Refused(
+                "update has the parameter metrics, and the job has no validations; "
+                "want what.validate.every",
+                function,
+            )
         if name == "epoch":
             return self.step // self.steps_per_epoch
         if name == "outputs":
@@ -100,17 +113,21 @@ class Functions:
         return jax.random.fold_in(jax.random.key(self.seed & 0x7FFFFFFF), self.seed >> 31)
 
 
-def list_optional(name: str, function: Callable[..., Any], positional: int) -> list[str]:
+def list_optional(
+    name: str, function: Callable[..., Any], positional: int, validates: bool = False
+) -> list[str]:
     """Returns the optional parameters that a function has after its first ones."""
     try:
         parameters = list(inspect.signature(function).parameters.values())[positional:]
     except ValueError:  # a compiled function may have no signature
         return []
+    given = (*DESPITE_DEFAULT.get(name, ()), "metrics" if validates else "")
     return [
         p.name
         for p in parameters
         if p.name in OPTIONAL
-        and (p.default is p.empty or p.name in DESPITE_DEFAULT.get(name, ()))
+        and (p.default is p.empty or p.name in given)
+        and (p.name != "metrics" or name == "update")
         and (p.name != "key" or "jax" in sys.modules)
         and (p.name != "outputs" or name == "evaluate")
     ]

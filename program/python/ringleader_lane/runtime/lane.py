@@ -16,12 +16,15 @@ from ..state.keeper import Keeper, read_state
 from ..state.keepers import open_keeper
 from ..state.tensorfile import write_file
 from ..step.shards import Shards
+from .debugging import skip_breakpoints
 from .errors import Refused, describe_error
 from .memory import map_parameters, release_memory
 from .messages import (
     BindRequest,
     ConstantsRequest,
     Description,
+    DryRun,
+    DryRunRequest,
     DumpRequest,
     Empty,
     Encoded,
@@ -67,7 +70,8 @@ class Lane:
         self.shards = Shards(program)
 
     def inspect(self, request: InspectRequest, first_values: int) -> Description:
-        return inspect_program(self.program, request, first_values)
+        with skip_breakpoints():
+            return inspect_program(self.program, request, first_values)
 
     def constants(self, request: ConstantsRequest, file: int) -> Empty:
         """Writes the first values of some tensors that are not trained."""
@@ -133,7 +137,22 @@ class Lane:
         self.keeper = open_keeper(self.recipe, request, memory, state)
         self.program.watch_compiler()
         release_memory()  # of the copies that loading a state makes
-        return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
+        notes = self.keeper.take_notes()
+        return {**self.keeper.describe(), "notes": notes, "restart": self.keeper.must_restart}
+
+    def dry_run(self, request: DryRunRequest, state: int) -> DryRun:
+        """Spoils this process."""
+        program = self.program
+        if program.functions.has_arrays():  # the rates of Optax follow from its counters
+            return {}
+        from ..fork.dryrun import make_dry_run
+
+        program.begin_call(0, program.seed)
+        network = cast("TorchRecipe", self.recipe).network
+        with skip_breakpoints():
+            return make_dry_run(
+                program.functions, network, program.config, read_state(state), request
+            )
 
     def rows(self, request: RowsRequest) -> Published:
         return {"hash": cast("RowKeeper", self.keeper).take_rows(request)}

@@ -34,6 +34,13 @@ class Notice(TypedDict, total=False):
 # The process that opens the program.
 
 
+class DebugRequest(TypedDict):
+    """See Debug in debug.go."""
+
+    breakpoints: bool
+    on_error: bool
+
+
 class _OpenOptions(TypedDict, total=False):
     stream: StreamRequest
     data: str  # the digest of a data set of Ringleader
@@ -59,7 +66,11 @@ class Opened(TypedDict):
     joint: bool  # the program has encode and joint_loss
 
 
-class ModelRequest(TypedDict):
+class _ModelOptions(TypedDict, total=False):
+    validates: bool  # the job has what.validate
+
+
+class ModelRequest(_ModelOptions):
     steps: int  # of the job
     steps_per_epoch: int  # 0 for a stream
 
@@ -217,6 +228,7 @@ class InspectRequest(TypedDict):
     sample: int  # examples to hash; 0: as many as the limits allow
     batch: int  # examples of a shard
     statistics: bool  # without shards: the job before has trained running statistics
+    bits: int  # that the sum keeps of the largest element of a block; 0: it has no blocks
     imports: list[str]  # packages to hash, unless the answer has all of them for advise
 
 
@@ -237,6 +249,8 @@ class Beginning(TypedDict, total=False):
     extra: Any  # without its arrays
     constants: dict[str, str]  # SHA-256 of the small tensors that are not trained
     classes: dict[str, str]  # of the nodes in the state of an Optax transformation, by place
+    degrees: dict[str, int]  # of the leaves of that state; see fork/arrays.py
+    arrays: dict[str, str]  # SHA-256 of the arrays of PyTorch's parts; see fork/tables.py
 
 
 class RawTensor(TypedDict):
@@ -284,6 +298,7 @@ class Description(TypedDict, total=False):
     model: list[Constant]
     summed: list[Tensor]
     tables: list[str]
+    monitors: list[str]
     notes: list[str]
     sample: str
     files: list[str]
@@ -297,7 +312,33 @@ class ConstantsRequest(TypedDict):
 # The process that holds the state of a program with its own optimizer.
 
 
-class ForkRequest(TypedDict):
+class SourceSettings(TypedDict):
+    config: Any
+    steps: int
+    steps_per_epoch: int
+
+
+class DryRunRequest(TypedDict):
+    step: int  # of the fork
+    source: SourceSettings | None  # None: the settings of this job
+
+
+class DryRun(TypedDict, total=False):
+    """See fork/dryrun.py. It is empty if the program needs none."""
+
+    failure: str  # why it has no other field
+    found: Any  # groups and schedulers' states by path, as an encoded tree
+    learns: bool  # update has looked at a metric or at the values of tensors
+    rate: float  # of the next step, if update sets it before the optimizer steps
+
+
+class _ForkOptions(TypedDict, total=False):
+    dry_runs: list[DryRun] | None  # with the source's settings, and with the new ones
+    same_program: bool  # the source has the same code and config
+    rate: str  # what.program.fork_rate
+
+
+class ForkRequest(_ForkOptions):
     """Says that a state is that of another job. See training.Fork."""
 
     step: int
@@ -307,7 +348,7 @@ class ForkRequest(TypedDict):
 
 class KeeperOptions(TypedDict):
     fork: ForkRequest | None
-    job: str  # its digest
+    job: str  # its digest; empty in the inspection
     constants: dict[str, str]  # SHA-256 of large frozen tensors
 
 
@@ -342,6 +383,7 @@ class UpdateRequest(TypedDict):
     count: int  # by which the rows are divided
     check: bool
     want: Proof | None
+    metrics: dict[str, int] | None  # bits of float64; None: the step has no validation
     attached: list[bytearray]  # the buffers that joint_loss has written
 
 
@@ -355,6 +397,7 @@ class Published(TypedDict, total=False):
     notes: list[str]  # for the job's history
     norm: float  # of the tables' mean gradient
     proof: Proof
+    restart: bool  # a fork has called optimizer twice, so a new process must take over
 
 
 class DumpRequest(TypedDict):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import struct
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -36,6 +37,13 @@ def read_metrics(answer: Any) -> dict[str, float]:
         names = list_some([name for name, _ in left])
         print(f"evaluate returned {names}; only numbers and lists of up to {MAX_PARTS} are kept")
     return metrics
+
+
+def unpack_metrics(bits: dict[str, int] | None) -> dict[str, float] | None:
+    """Undoes packMetrics of the worker."""
+    if bits is None:
+        return None
+    return {name: struct.unpack("<d", struct.pack("<Q", x))[0] for name, x in bits.items()}
 
 
 def flatten(name: str, value: Any, depth: int) -> Iterator[tuple[int, str, Any]]:

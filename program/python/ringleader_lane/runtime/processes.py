@@ -18,6 +18,7 @@ from ..data.streamparts import find_parts
 from ..data.streams import Stream
 from .channel import Channel
 from .copies import Heritage
+from .debugging import examine_error, take_terminal
 from .errors import (
     DO_NOT_EXIT,
     USE_LESS_MEMORY,
@@ -27,7 +28,17 @@ from .errors import (
     is_local,
     print_trace,
 )
-from .messages import Empty, Ended, Failure, LeftOpen, ModelRequest, Opened, OpenRequest, ProcessId
+from .messages import (
+    DebugRequest,
+    Empty,
+    Ended,
+    Failure,
+    LeftOpen,
+    ModelRequest,
+    Opened,
+    OpenRequest,
+    ProcessId,
+)
 from .program import Program
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
@@ -56,6 +67,10 @@ class Opener:
         self.program: Program
         self.file = ""
         self.lanes: set[int] = set()
+
+    def debug(self, request: DebugRequest) -> Empty:
+        take_terminal(request["breakpoints"], request["on_error"])
+        return {}
 
     def open(self, request: OpenRequest, *files: int) -> Opened:
         self.file = request["file"]
@@ -203,9 +218,9 @@ def serve(channel: Channel, find_method: Callable[[str], Method], file: Callable
         except BaseException as error:  # SystemExit too
             if os.getpid() != own:
                 end_copy(error, file())
-            away = is_away(error, opening=request["op"] == "open")
-            reply = Failure(error=describe_error(error, file()), local=is_local(error), away=away)
-            print_trace(error, file())
+            shown = examine_error(error, file())
+            away = is_away(shown, opening=request["op"] == "open")
+            reply = Failure(error=describe_error(shown, file()), local=is_local(shown), away=away)
             broken = breaks_gpu(error)
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer

@@ -22,6 +22,7 @@ from ..runtime.messages import (
     ShardExtra,
     UpdateRequest,
 )
+from ..runtime.metrics import unpack_metrics
 from .tensorfile import OPTIMIZER, Stored, read_file, write_file
 from .trees import decode_tree, encode_tree, put_number
 
@@ -89,6 +90,7 @@ class Keeper(abc.ABC):
         self.job, self.constants = options["job"], options["constants"]
         self.function = "update" if functions.has("update") else "optimizer"  # to blame
         self.fork = options["fork"]
+        self.must_restart = False  # see Published
         self.notes: list[str] = []  # that the worker has not got yet
         self.settings: Settings = {}  # that the lanes need beside the tensors
 
@@ -154,6 +156,10 @@ class Keeper(abc.ABC):
     def undo_modes(self) -> None:  # noqa: B027  only PyTorch has modes
         """Ends the eval mode of a model that was evaluated in this process."""
 
+    def list_monitors(self) -> list[str]:
+        """Returns the numbers of a validation by which the job steps schedulers."""
+        return []
+
     def hash_tables(self) -> list[int]:
         """Hashes what read_hashes leaves out."""
         return []
@@ -166,7 +172,7 @@ class Keeper(abc.ABC):
     def begin(self, state: State) -> None:
         """Ends the start of a process whose optimizer is new: loads the state, and publishes it."""
         self.first = encode_tree(self.read_optimizer(), OPTIMIZER[:-1], put_number)
-        self.beginning = self.describe_beginning()
+        self.beginning: Beginning = {} if self.job else self.describe_beginning()
         if state.tree and self.fork:
             fork = Fork(self.fork, self.functions.steps_per_epoch)
             self.carry_over(state, fork)
@@ -211,6 +217,7 @@ class Keeper(abc.ABC):
     def update(self, request: UpdateRequest) -> Published:
         """Applies the mean gradient. With check, the answer has a proof for a replay."""
         self.take_gradient(request["shards"])
+        self.functions.metrics = unpack_metrics(request["metrics"])
         before, settings = self.survey_program().found, self.settings
         loaded = self.survey_optimizer().found if request["check"] else {}
         rate = self.apply_gradient()

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+from torch.optim.lr_scheduler import ReduceLROnPlateau
+
 from ..runtime.errors import Refused
 
-# Entries that have no state. Those without an effect here serve Lightning's logs and metrics.
+# Entries that have no state. Those without an effect here serve Lightning's logs.
 BESIDE_SCHEDULER = ("interval", "frequency", "monitor", "strict", "name", "reduce_on_plateau")
 
 
@@ -57,7 +59,19 @@ def read_intervals(returned: Any) -> dict[int, Interval]:
     return intervals
 
 
-def note_missing_interval(returned: Any, intervals: dict[int, Interval]) -> list[tuple[str, str]]:
+def read_monitors(returned: Any) -> dict[int, str]:
+    """Returns the names of the metrics that schedulers take, by the ids of the schedulers."""
+    monitors = {}
+    for config in (m for m in list_mappings(returned) if isinstance(m.get("monitor"), str)):
+        scheduler = config.get("scheduler", config.get("lr_scheduler"))
+        if isinstance(scheduler, Mapping):
+            scheduler = scheduler.get("scheduler")
+        if config.get("reduce_on_plateau") or isinstance(scheduler, ReduceLROnPlateau):
+            monitors[id(scheduler)] = config["monitor"]
+    return monitors
+
+
+def note_missing_interval(returned: Any, timed: set[int]) -> list[tuple[str, str]]:
     """Names a scheduler in one of Lightning's forms, which would step once an epoch there."""
     found = [m.get("lr_scheduler") for m in list_mappings(returned)]
     if isinstance(returned, tuple) and [type(part) for part in returned] == [list, list]:
@@ -70,5 +84,5 @@ def note_missing_interval(returned: Any, intervals: dict[int, Interval]) -> list
             'each step; for Lightning\'s default, return {"scheduler": ..., "interval": "epoch"}',
         )
         for s in schedulers
-        if hasattr(s, "optimizer") and id(s) not in intervals
+        if hasattr(s, "optimizer") and id(s) not in timed
     ]

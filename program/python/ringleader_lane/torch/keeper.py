@@ -15,6 +15,7 @@ from ..fork.carryover import Fork
 from ..fork.growth import find_grown
 from ..fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
 from ..fork.optimizers import Carrier, Source
+from ..fork.tables import describe_tables
 from ..runtime.channel import map_memory
 from ..runtime.errors import Refused, find_function
 from ..runtime.messages import (
@@ -80,9 +81,12 @@ class TorchKeeper(Keeper):
         returned = self.functions.call("optimizer", self.network, recipe.config)
         self.parts = Parts(returned, self.network)
         if not self.functions.has("update"):
-            recipe.notes += note_missing_interval(returned, self.parts.intervals)
+            recipe.notes += note_missing_interval(
+                returned, {*self.parts.intervals, *self.parts.monitors}
+            )
         self.summed = {n for n, p in self.network.named_parameters() if p.requires_grad}
         self.accumulation = Accumulation()
+        self.takes_turns = any(map(self.functions.follows_step, ("loss", "encode", "joint_loss")))
         self.begin(state)
         recipe.release_first()
 
@@ -96,7 +100,8 @@ class TorchKeeper(Keeper):
         apply_settings(self.network, settings)
 
     def describe_beginning(self) -> Beginning:
-        return describe_beginning(self.network, self.recipe.first)
+        arrays = describe_tables(self.network, self.parts.read_state())
+        return {**describe_beginning(self.network, self.recipe.first), "arrays": arrays}
 
     def carry_over(self, state: State, fork: Fork) -> None:
         grown = find_grown(self.network, state.tensors, fork)
@@ -109,8 +114,18 @@ class TorchKeeper(Keeper):
         settings = carry_settings(now, new, old, self.network, fork)
         settings["stored"] = [*self.stored, *tensors]
         self.restore_model(State(tensors, {"settings": settings}))
-        update = self.functions.module.update if has_update else None
-        Carrier(self.parts, source, fork, update).load_parts()
+        carrier, rebuilt = Carrier(self.parts, source, fork, has_update), {}
+        if newcomers := carrier.list_newcomers():  # the others must not see the source's weights
+            again = Parts(
+                self.functions.call("optimizer", self.network, self.recipe.config), self.network
+            )
+            rebuilt, self.must_restart = (
+                {name: again.parts[name].state_dict() for name in newcomers},
+                True,
+            )
+            classes = (type(again.parts[name]).__name__ for name in newcomers)
+            fork.note("the fork builds its new {} from the source's weights", classes)
+        carrier.load_parts(rebuilt)
 
     def make_table(self, stored: dict[str, Stored] | None = None) -> TensorTable:
         return TensorTable(self.device, stored)
@@ -255,6 +270,8 @@ class TorchKeeper(Keeper):
             buffer.copy_(read(shards[0]))
 
     def apply_gradient(self) -> float | None:
+        if not self.functions.has("update"):
+            self.parts.follow_metrics(self.functions.metrics)
         rate = self.parts.read_rate()
         made_dense = set() if self.recipe.rows else self.sparse_layers
         with explain_dense(self.function, made_dense):
@@ -262,7 +279,7 @@ class TorchKeeper(Keeper):
                 with self.accumulation.watch_update():
                     self.recipe.call_function("update", self.parts.returned)
             else:
-                self.parts.step(self.functions.step, self.functions.steps_per_epoch)
+                self.parts.step(self.functions)
         # The next shard overwrites the gradient, of which the optimizer may have kept a view.
         vector = self.recipe.gradient.vector
         begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes
@@ -279,15 +296,18 @@ class TorchKeeper(Keeper):
             t = self.tensors[name]
             if t.isnan().any() or (name in self.summed and t.isinf().any()):
                 raise self.refuse_value(function, name)
-        summed = (self.tensors[name] for name in (*self.touched, *self.rows))
+        summed = {name: self.tensors[name] for name in (*self.touched, *self.rows)}
         if function == "update" and self.accumulation.is_left(
-            summed, self.touched.keys() & self.changed
+            summed, self.touched.keys() & self.changed, self.takes_turns
         ):
             self.notes.append(f"{find_function(self.file, function)}: {self.accumulation.NOTE}")
         known = self.parts.list_known()
         for name in self.touched.keys() - self.changed if known is not None else ():
             if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():
                 raise refuse_unknown(name)
+
+    def list_monitors(self) -> list[str]:
+        return [] if self.functions.has("update") else list(self.parts.monitors.values())
 
     def undo_modes(self) -> None:
         apply_settings(self.network, self.settings)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from types import ModuleType
 from typing import Any
 
@@ -12,7 +12,7 @@ import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from ..checks.hidden import Survey
-from .tensors import list_tensors
+from .tensors import Tensors, list_tensors
 
 
 class ArrayFinder(Survey):
@@ -127,17 +127,31 @@ class Accumulation:
     )
 
     def __init__(self) -> None:
-        self.has_stepped = False
+        self.stepped: list[Any] = []  # the optimizers of the last update
 
     @contextlib.contextmanager
     def watch_update(self) -> Iterator[None]:
-        self.has_stepped = False
-        with register_optimizer_step_pre_hook(lambda *_: setattr(self, "has_stepped", True)):
+        self.stepped = []
+        with register_optimizer_step_pre_hook(lambda optimizer, *_: self.stepped.append(optimizer)):
             yield
 
-    def is_left(self, parameters: Iterable[torch.Tensor], changed: set[str]) -> bool:
-        """changed are those of the parameters that the update has written to."""
-        if self.has_stepped or changed:
-            return False
-        gradients = (p.grad for p in parameters if p.grad is not None)
-        return any((g.coalesce().values() if g.is_sparse else g).any() for g in gradients)
+    def is_left(self, parameters: Tensors, changed: set[str], takes_turns: bool) -> bool:
+        """parameters have had a gradient, and the update has written to those in changed.
+
+        takes_turns: the loss knows the step, as that of a GAN does. It may leave a gradient to a
+        network whose turn it is not, unless update clears only the others, as a loop that adds does.
+        """
+        left = {name: p for name, p in parameters.items() if name not in changed}
+        if left:
+            used = {id(p) for o in self.stepped for g in o.param_groups for p in g["params"]}
+            left = {name: p for name, p in left.items() if id(p) not in used}
+        if takes_turns and (self.stepped or changed):
+            others = (p for name, p in parameters.items() if name not in left)
+            if not left or any(map(has_gradient, others)):
+                return False
+        return any(map(has_gradient, left.values()))
+
+
+def has_gradient(p: torch.Tensor) -> bool:
+    g = p.grad
+    return g is not None and bool((g.coalesce().values() if g.is_sparse else g).any())

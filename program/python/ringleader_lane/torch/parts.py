@@ -9,10 +9,11 @@ import numpy
 import torch
 
 from ..runtime.errors import Refused, is_local
+from ..runtime.functions import Functions
 from ..state.keeper import ArrayTable, Place
 from ..state.tensorfile import Stored, load_array, store_array
 from ..state.trees import refuse_value
-from .intervals import is_setting, read_intervals
+from .intervals import is_setting, read_intervals, read_monitors
 from .tensors import can_store, dense_strides, load_tensor, store_tensor
 
 # Attributes of torch.optim.Optimizer that state_dict has under other names, or that only serve a
@@ -29,8 +30,15 @@ class Parts:
         self.optimizers = {n: p for n, p in self.parts.items() if hasattr(p, "param_groups")}
         self.has_scheduler = any(hasattr(part, "optimizer") for part in self.parts.values())
         self.intervals = read_intervals(returned)
+        self.monitors = read_monitors(returned)
 
-    def step(self, step: int, steps_per_epoch: int) -> None:
+    def follow_metrics(self, metrics: dict[str, float] | None) -> None:
+        """Steps the schedulers that have a monitor, if the step has had a validation."""
+        for part in self.parts.values():
+            if metrics and id(part) in self.monitors:
+                part.step(metrics[self.monitors[id(part)]])
+
+    def step(self, functions: Functions) -> None:
         """Is the update of a program that has no function update."""
         stepping = [part for part in self.parts.values() if hasattr(part, "step")]
         if not stepping:
@@ -39,15 +47,19 @@ class Parts:
             )
         for part in stepping:
             interval = self.intervals.get(id(part))
-            if interval and not interval.is_due(step, steps_per_epoch):
+            if id(part) in self.monitors and functions.validates:
+                continue
+            if interval and not interval.is_due(functions.step, functions.steps_per_epoch):
                 continue
             try:
                 part.step()
             except Exception as error:
+                advice = "a function update can call it in another way"
+                if isinstance(part, torch.optim.lr_scheduler.ReduceLROnPlateau):
+                    advice += ', or return {"scheduler": ..., "monitor": NAME} and set what.validate.every'
                 raise Refused(
                     f"optimizer returned a {type(part).__name__} whose step() raises "
-                    f"{type(error).__name__}: {' '.join(str(error).split())}; "
-                    "a function update can call it in another way",
+                    f"{type(error).__name__}: {' '.join(str(error).split())}; {advice}",
                     "optimizer",
                     local=is_local(error),
                 ) from error

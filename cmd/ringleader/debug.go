@@ -1,0 +1,97 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/cmd/ringleader/internal/debugging"
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/program"
+)
+
+// comparedSteps is the default of --steps with --compare.
+const comparedSteps = 5
+
+// debugFlags are the flags of debug.
+type debugFlags struct {
+	jobFile, resume string
+	set             []string
+	steps           int64
+	pdb, compare    bool
+}
+
+func newDebug() *cobra.Command {
+	var d debugFlags
+	cmd := &cobra.Command{
+		Use:   "debug",
+		Short: "Run a program on the terminal, with pdb, or compare it with a plain loop",
+		Long: `
+FILE is the job file. The program gets the job's examples and seeds, one shard after
+the other, and computes the job's bits. breakpoint() works, no deadline applies, and
+nothing is stored.
+
+--compare trains the steps twice more, with all examples of a step as one batch, in two
+orders. It lists how far each tensor is from the job's, from the other order's, and
+from its first value.`,
+		Example: "  ringleader debug job.yaml --steps 3\n  ringleader debug job.yaml --resume run --pdb\n" +
+			"  ringleader debug job.yaml --compare",
+		RunE: func(cmd *cobra.Command, _ []string) error { return d.debugJob(cmd) },
+	}
+	f := cmd.Flags()
+	addSetFlag(cmd, &d.set)
+	f.StringVar(&d.resume, "resume", "", "RUN: begin at this run's checkpoint; a changed job goes on as a fork")
+	f.Int64Var(&d.steps, "steps", 0, fmt.Sprintf("N: train at most this many steps (default: all, or %d with --compare)", comparedSteps))
+	f.BoolVar(&d.pdb, "pdb", false, "open pdb where the program raises an exception")
+	f.BoolVar(&d.compare, "compare", false, "compare the weights with those of a plain loop")
+	addArgumentFlag(cmd, &d.jobFile, "FILE", "job")
+	return cmd
+}
+
+func (d *debugFlags) debugJob(cmd *cobra.Command) error {
+	if d.steps < 0 {
+		return exitcode.With(exitcode.Usage, fmt.Errorf("--steps %d: allowed: at least 1", d.steps))
+	}
+	if spec, _, err := backends.ReadJob(d.jobFile, d.set); err != nil {
+		return err
+	} else if !spec.What.HasProgram() {
+		return exitcode.With(exitcode.Input, fmt.Errorf("job file %s: what.program is missing; want a job with a program", d.jobFile))
+	}
+	// pdb may be killed at its prompt, where the terminal has other modes.
+	if modes, err := unix.IoctlGetTermios(0, unix.TCGETS); err == nil {
+		defer func() { _ = unix.IoctlSetTermios(0, unix.TCSETS, modes) }()
+	}
+	ctx := cmd.Context()
+	s := debugging.Session{
+		Opener: opener, Steps: ringleader.Step(d.steps), Out: cmd.OutOrStdout(), Notes: cmd.ErrOrStderr(),
+		Debug: program.Debug{Input: os.Stdin, Output: os.Stderr, OnError: d.pdb},
+	}
+	opening, quiet := opener, s.Debug
+	opening.Resumed, opening.Debug = d.resume, &quiet
+	spec, m, err := opening.LoadJob(ctx, d.jobFile, d.set)
+	if err != nil {
+		return err
+	}
+	printNotes(s.Notes, m.Notes())
+	if d.resume != "" {
+		end, err := s.BeginAt(ctx, d.resume)
+		if err != nil {
+			return fmt.Errorf("--resume %s: %w", d.resume, err)
+		}
+		defer end()
+	}
+	if s.Cache, err = os.MkdirTemp("", "ringleader-debug"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(s.Cache)
+	if s.Job, s.Debug.Breakpoints = spec, true; !d.compare {
+		return s.Run(ctx)
+	}
+	s.Steps = cmp.Or(s.Steps, comparedSteps)
+	return s.Compare(ctx)
+}

@@ -1,0 +1,26 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// BestName stands for the directory of a run's best checkpoint, as in RUN/step-best.
+const BestName = "step-best"
+
+// FindBest returns the directory of the best checkpoint. The job must name its metric.
+func (j Job) FindBest() (string, error) {
+	spec, err := job.FromCanonical(j.Spec)
+	switch {
+	case err != nil:
+	case spec.GuessesBest():
+		err = job.ErrNoMetric
+	case j.Best == nil:
+		err = errors.New("none has an evaluation")
+	default:
+		return j.Best.Directory, nil
+	}
+	return "", fmt.Errorf("find the best checkpoint of job %s: %w", j.ID, err)
+}

@@ -1,0 +1,48 @@
+package program
+
+import (
+	"context"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+
+	"github.com/ringleader-dev/ringleader"
+)
+
+// Debug runs a program for a person at a terminal. It has no deadlines then, and what it prints
+// passes no redactor.
+type Debug struct {
+	Input       *os.File // of the program and of pdb
+	Output      io.Writer
+	Breakpoints bool // breakpoint() stops, except in the checks of the opening
+	OnError     bool // an exception opens pdb
+	// With OneBatch, the first shard has the examples of the whole step, as in a plain loop. With
+	// Reversed it has those of the last shard first. A stream allows neither.
+	OneBatch, Reversed bool
+	Origin             *Origin // of a stream that goes on; no store has a record of its parts
+}
+
+// startDebugging gives the terminal to a new process, which ends with ctx also while pdb waits.
+func (p *process) startDebugging(ctx context.Context, d *Debug) error {
+	context.AfterFunc(ctx, func() { p.kill(syscall.SIGKILL) })
+	return p.call(ctx, map[string]any{"op": "debug", "breakpoints": d.Breakpoints, "on_error": d.OnError}, nil)
+}
+
+// drawBatch returns the examples of a shard with Debug.OneBatch.
+func (s *Sampler) drawBatch(ctx context.Context, step ringleader.Step, shard ringleader.Shard) ([]int, error) {
+	if shard > 0 {
+		return nil, nil
+	}
+	shards := make([][]int, s.what.Shards)
+	for i := range shards {
+		var err error
+		if shards[i], err = s.drawOwn(ctx, step, ringleader.Shard(i)); err != nil {
+			return nil, err
+		}
+	}
+	if s.debug.Reversed {
+		slices.Reverse(shards)
+	}
+	return slices.Concat(shards...), nil
+}

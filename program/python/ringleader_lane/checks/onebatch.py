@@ -1,0 +1,111 @@
+"""Compares what a job makes of two shards with the gradient of their examples as one batch.
+
+For loss, the two shards have the same examples, so that negatives from the batch make no difference.
+No batch here is larger than a shard, which may be all that fits into memory.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import Any, NamedTuple
+
+import numpy
+
+from ..runtime.errors import list_some
+from ..runtime.messages import ShardRequest
+from ..runtime.program import Program
+from .trial import Trial, Trials, probe_program
+
+MAX_EXAMPLES = 4  # of each of the two shards
+TOLERANCE, COARSE_TOLERANCE = 1e-3, 5e-2  # of a tensor's norm
+FLOOR = 1e-3  # of the whole gradient's norm: a smaller tensor may have nothing but rounding errors
+MAX_CONSTANT = 100  # elements that may stay the same by chance when the count doubles
+
+
+class Difference(NamedTuple):
+    tensors: list[str]  # none: the shards give the gradient of one batch
+    is_mean: bool  # the loss does not grow with the batch, and its count does
+
+
+def measure(x: Any) -> float:
+    return float(numpy.linalg.norm(x))
+
+
+def list_differing(a: Trial, b: Trial, scale: float) -> list[str]:
+    """Returns the tensors in which a, times a scale, is not b."""
+    tolerance = COARSE_TOLERANCE if a.is_coarse else TOLERANCE
+    norms = {name: measure(x) for name, x in b.gradients.items()}
+    floor = FLOOR * math.hypot(*norms.values())
+    if not math.isfinite(floor):
+        raise ArithmeticError("the gradient is not finite")
+    return [
+        name
+        for name in {**a.gradients, **b.gradients}
+        if measure(scale * a.gradients.get(name, 0) - b.gradients.get(name, 0))
+        > tolerance * max(norms.get(name, 0), floor)
+    ]
+
+
+def list_constant(once: Trial, twice: Trial) -> list[str]:
+    """Finds a small penalty, which is all that the unused rows of a table get."""
+    return [
+        name
+        for name, x in once.gradients.items()
+        if numpy.count_nonzero((x == twice.gradients.get(name)) & (x != 0)) > MAX_CONSTANT
+    ]
+
+
+def compare_pieces(trials: Trials, first: list[int], second: list[int]) -> Difference | None:
+    is_joint = trials.program.is_joint
+    shards = trials.compute([first], [second]) if is_joint else trials.compute([first])
+    if shards.is_random or not shards.divisor:
+        return None
+    batch = trials.compute([first, second if is_joint else first])
+    if batch.is_random or not any(x.any() for x in batch.gradients.values()):
+        return None
+    tensors = list_differing(shards, batch, batch.divisor / shards.divisor)
+    if is_joint or batch.divisor == shards.divisor:
+        return Difference(tensors, False)
+    is_mean = bool(tensors) and not list_differing(shards, batch, 1)
+    return Difference(tensors or list_constant(shards, batch), is_mean)
+
+
+def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | None:
+    """Returns None if that cannot be told, as for a loss with random numbers of its own."""
+    indices, trials = shard["indices"], Trials(program, shard)
+    is_compiled = (
+        trials.has_arrays and "jax" in sys.modules
+    )  # for the whole shard, but no other size
+    n = min(len(indices) // 2, len(indices) if is_compiled else MAX_EXAMPLES)
+    first, second = indices[:n], indices[n : 2 * n]
+    if not n:
+        return None
+    with probe_program(), trials.expose_faults():
+        found = compare_pieces(trials, first, second)
+        if not found or not found.tensors:
+            return found
+        # One rounding at the kink of a ReLU may make a difference, but not with other examples too.
+        rest = indices[2 * n : 4 * n] if program.is_joint and len(indices) >= 4 * n else []
+        again = compare_pieces(trials, rest[:n] or second, rest[n:] or first)
+        if again:
+            tensors = [name for name in found.tensors if name in again.tensors]
+            return Difference(tensors, found.is_mean and again.is_mean)
+    return None
+
+
+def explain_difference(program: Program, tensors: list[str]) -> tuple[str, str]:
+    """Returns a function, and a note about it."""
+    if program.is_joint:
+        return "encode", (
+            f"encode gives {list_some(tensors)} another gradient for two shards than for their examples "
+            "as one batch; shards are joined along the first dimension, so want the examples there, "
+            "each view as a tensor of its own, and labels and statistics of the batch made in joint_loss"
+        )
+    function = program.network.function
+    return function, (
+        f"{function} gives {list_some(tensors)} another gradient for two shards than for their examples "
+        f"as one batch; a penalty beside the sum counts once for each of the {program.shards} shards: unless "
+        "you have divided it by them, multiply it by the count, or move it to the optimizer; a term that "
+        "compares examples sees only its shard, and all of them in joint_loss"
+    )

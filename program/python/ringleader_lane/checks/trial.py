@@ -1,0 +1,114 @@
+"""Gradients of examples that no step has in this form. They reach neither the worker nor a state."""
+
+from __future__ import annotations
+
+import contextlib
+import pickle
+import random
+import sys
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+import numpy
+
+from ..data.columns import Columns, join_columns
+from ..runtime.functions import Loss, read_number
+from ..runtime.messages import ShardRequest
+
+if TYPE_CHECKING:
+    from ..arrays.program import ArrayProgram
+    from ..runtime.program import Program
+
+
+class Trial(NamedTuple):
+    gradients: dict[str, Any]  # flat arrays of NumPy; a parameter without a gradient has none
+    divisor: float  # the count
+    is_coarse: bool  # numbers of less than 32 bits may have been used
+    is_random: bool  # collate or the loss has drawn random numbers
+
+
+@contextlib.contextmanager
+def probe_program() -> Iterator[None]:
+    """Surrounds calls that no step makes. An error proves nothing: a batch may have to be full."""
+    with contextlib.ExitStack() as block:
+        block.enter_context(contextlib.suppress(Exception))
+        block.enter_context(contextlib.redirect_stdout(None))
+        if "torch._dynamo" in sys.modules:  # other shapes would be compiled again
+            block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
+        yield
+
+
+def read_generators() -> bytes:
+    states = [random.getstate(), numpy.random.get_state()]
+    if torch := sys.modules.get("torch"):
+        on_gpu = [torch.cuda.get_rng_state()] if torch.cuda.is_initialized() else []
+        states += (state.cpu().numpy() for state in (torch.get_rng_state(), *on_gpu))
+    return pickle.dumps(states)
+
+
+class Trials:
+    """Computes gradients of some examples of one shard."""
+
+    def __init__(self, program: Program, shard: ShardRequest) -> None:
+        self.program, self.shard = program, shard
+        self.has_arrays = program.functions.has_arrays()
+
+    def read_examples(self, pieces: list[list[int]]) -> list[Any] | Columns:
+        """Equal pieces get equal examples, also from a data set that augments them."""
+        read: list[Any] = []
+        for indices in pieces:
+            self.program.begin_call(self.shard["step"], self.shard["seed"] ^ 1)
+            read.append(self.program.data.read_shard({**self.shard, "indices": indices}).values)
+        if isinstance(read[0], Columns):
+            return join_columns(read)
+        return [example for piece in read for example in piece]
+
+    def compute(self, *batches: list[list[int]]) -> Trial:
+        """Each batch is a list of pieces. Only a program with encode takes several batches."""
+        program, examples = self.program, list(map(self.read_examples, batches))
+        count = sum(map(len, examples))
+        program.begin_call(self.shard["step"], self.shard["seed"])
+        generators = read_generators()
+        loss, gradients, is_coarse = self.differentiate(list(map(program.collate, examples)))
+        has_key = "key" in program.functions.wanted.get(program.network.function, ())
+        return Trial(
+            gradients,
+            count if loss.divisor is None else read_number(loss.divisor, "the count", "loss"),
+            is_coarse,
+            has_key or read_generators() != generators,
+        )
+
+    def differentiate(self, batches: list[Any]) -> tuple[Loss, dict[str, Any], bool]:
+        if not self.has_arrays:
+            from ..torch.trial import differentiate
+
+            return differentiate(cast(Any, self.program.network), batches)
+        network = cast("ArrayProgram", self.program.network)
+        loss, tree = network.call(batches[0])
+        named = network.name_gradients(tree).items()
+        # A compiled function does not show its types.
+        return loss, {n: numpy.array(x, "f4").ravel() for n, x in named}, "jax" in sys.modules
+
+    @contextlib.contextmanager
+    def expose_faults(self) -> Iterator[None]:
+        """Turns off what rightly depends on the batch, and fills parameters that are all 0."""
+        if not self.has_arrays:
+            from ..torch.trial import expose_faults
+
+            with expose_faults(cast(Any, self.program.network).network):
+                yield
+            return
+        from ..arrays.pytrees import map_leaves
+
+        network, draw = cast("ArrayProgram", self.program.network), numpy.random.default_rng(0)
+
+        def fill(name: str, leaf: Any) -> Any:
+            if name not in network.shapes or numpy.any(numpy.asarray(leaf)):
+                return leaf
+            return draw.normal(0, 0.1, network.shapes[name]).astype("float32")
+
+        tree, network.parameters = network.parameters, map_leaves(network.parameters, fill)
+        try:
+            yield
+        finally:
+            network.parameters = tree

@@ -1,0 +1,91 @@
+"""What checks/trial.py needs of PyTorch."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+
+from ..runtime.functions import Loss
+from ..step.encoded import ROOT, flatten, unflatten
+from .model import TorchModel
+from .tensors import CPU, Tensors, move_batch, replace_tensor
+
+MAX_BUFFER = 1 << 20  # elements; a job lets no shard write a larger one cheaply, so few do
+
+
+class TypeWatch(torch.overrides.TorchFunctionMode):
+    """Sees whether an operator returns floats of less than 32 bits."""
+
+    is_coarse = False
+
+    def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
+        result = func(*args, **(kwargs or {}))
+        if isinstance(result, torch.Tensor) and result.is_floating_point():
+            self.is_coarse |= result.element_size() < 4
+        return result
+
+
+def compute_loss(model: TorchModel, batches: list[Any]) -> Loss:
+    """Joins the encoded batches as a job joins its shards, but in one graph."""
+    if not model.functions.has_joint_loss():
+        return model.call(batches[0])[0]
+    parts: list[Tensors] = [{} for _ in batches]
+    with model.make_tensors():
+        for batch, leaves in zip(batches, parts, strict=True):
+            moved = batch if model.device == CPU else move_batch(batch, model.device)
+            form = flatten(model.call_function("encode", moved), ROOT, leaves)
+        whole = {path: torch.cat([leaves[path] for leaves in parts]) for path in parts[0]}
+        return model.check_loss(model.call_function("joint_loss", unflatten(form, whole)))
+
+
+@contextlib.contextmanager
+def lend_model(network: torch.nn.Module) -> Iterator[None]:
+    """Gives the model its gradients and buffers back afterwards."""
+    gradients = [(p, p.grad) for p in network.parameters()]
+    buffers = {n: t for n, t in network.named_buffers() if t.layout == torch.strided}
+    values = {n: t.clone() for n, t in buffers.items() if t.numel() <= MAX_BUFFER}
+    network.zero_grad()
+    try:
+        yield
+    finally:
+        for p, gradient in gradients:
+            p.grad = gradient
+        for name, value in values.items():
+            replace_tensor(network, name, buffers[name])
+            buffers[name].data.copy_(value)
+
+
+def differentiate(model: TorchModel, batches: list[Any]) -> tuple[Loss, dict[str, Any], bool]:
+    """Returns the loss, the dense gradients, and whether they may be coarse."""
+    with lend_model(model.network):
+        with TypeWatch() as watch:
+            loss = compute_loss(model, batches)
+        with model.make_tensors():
+            torch.autograd.backward(loss.total)
+        found = {name: p.grad for name, p in model.parameters.items() if p.grad is not None}
+    dense = {n: g.detach().cpu().reshape(-1).numpy() for n, g in found.items() if not g.is_sparse}
+    # The rows that occur do not depend on how often they do.
+    rows = {n: g.coalesce().values().cpu().ravel().numpy() for n, g in found.items() if g.is_sparse}
+    # A GPU may round the factors of a product to 10 bits.
+    return loss, {**dense, **rows}, watch.is_coarse or model.device != CPU
+
+
+@contextlib.contextmanager
+def expose_faults(network: torch.nn.Module) -> Iterator[None]:
+    modes = [(layer, layer.training) for layer in network.modules()]
+    trained = (p.data for p in network.parameters() if p.requires_grad and p.numel())
+    zeros = [t for t in trained if not t[(0,) * t.ndim] and not t.any()]
+    draw = torch.Generator().manual_seed(0)
+    for t in zeros:
+        t.copy_(torch.randn(t.shape, generator=draw) / 10)
+    try:
+        network.eval()
+        yield
+    finally:
+        for layer, mode in modes:
+            layer.training = mode
+        for t in zeros:
+            t.zero_()

@@ -1,0 +1,222 @@
+"""The opening names a port whose shards give another gradient than one batch, and no other."""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from typing import Any
+
+import pytest
+
+from ringleader_lane.checks.inspection import inspect_program
+from ringleader_lane.runtime.program import Program
+
+torch = pytest.importorskip("torch")
+
+NETWORK = """
+import numpy as np, torch
+from torch import nn
+from torch.nn import functional as F
+from torch.utils.checkpoint import checkpoint
+
+class Net(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.table, self.norm, self.drop = nn.Embedding(500, 8), nn.BatchNorm1d(8), nn.Dropout()
+        self.first, self.last = nn.Linear(8, 8), nn.Linear(8, 8)
+        nn.init.zeros_(self.last.weight)
+
+    def forward(self, x):
+        return self.last(self.drop(self.norm(self.first(x)).relu()))
+
+def dataset(config):
+    return torch.randn(64, 8)
+
+def model(config):
+    return Net()
+
+def optimizer(model, config):
+    return torch.optim.SGD(model.parameters(), lr=0.1)
+
+def errors(m, x):
+    return (m(x) - x).square().sum(1)
+
+def look_up(m, x):
+    return m.table((x[:, 0].abs() * 9).long())
+
+def match(a, b, labels=None):
+    return F.cross_entropy(a @ b.T, torch.arange(len(a)) if labels is None else labels, reduction="sum")
+
+def in_bfloat16(m, x):
+    with torch.autocast("cpu", torch.bfloat16):
+        return errors(m, x).float().sum()
+
+class Augmented(list):
+    def __getitem__(self, i):
+        return super().__getitem__(i) + torch.randn(8)
+"""
+
+ARRAYS = """
+import numpy as np
+def dataset(config): return np.random.default_rng(0).normal(size=(64, 8)).astype("f4")
+def init(config): return {"w": np.zeros(300, "f4"), "v": np.ones(300, "f4")}
+def descend(p, x, penalty=0.0, scale=1.0):
+    error, g = x @ p["w"][:8] - 1, penalty * p["w"]
+    g[:8] += scale * error @ x
+    return scale * (error**2).sum() / 2, {"w": g, "v": p["v"] * len(x)}
+"""
+
+DIFFERS, MEAN, ROUNDS = "another gradient for two shards", "return the mean", "rounds most"
+
+
+@pytest.fixture(autouse=True)
+def hide_jax(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Other tests have used it."""
+    monkeypatch.delitem(sys.modules, "jax", raising=False)
+
+
+def loss(body: str, more: str = "") -> str:
+    return f"{NETWORK}loss = lambda m, x: {body}\n{more}"
+
+
+def joint(encoded: str, body: str) -> str:
+    return f"{NETWORK}encode = lambda m, x: {encoded}\njoint_loss = lambda m, e: {body}"
+
+
+def arrays(body: str) -> str:
+    return f"{ARRAYS}gradient = lambda p, x: {body}"
+
+
+WRONG = {
+    "a mean": (loss("errors(m, x).mean()"), MEAN),
+    "a mean with its count": (loss("(errors(m, x).mean(), len(x))"), MEAN),
+    "a mean with noise": (loss("errors(m, x + torch.randn_like(x) / 9).mean()"), MEAN),
+    "a sum with the count 1": (loss("(errors(m, x).sum(), 1)"), DIFFERS),
+    "a mean beside a sum": (loss("errors(m, x).sum() + m.first(x).abs().mean()"), DIFFERS),
+    "a penalty": (loss("errors(m, x).sum() + m.first.weight.square().sum()"), DIFFERS),
+    "a penalty on zeros": (loss("errors(m, x).sum() + m.last.weight.square().sum()"), DIFFERS),
+    "a penalty in bfloat16": (loss("in_bfloat16(m, x) + m.first.weight.square().sum()"), DIFFERS),
+    "a small penalty on a table": (
+        loss("errors(m, x + look_up(m, x)).sum() + 1e-6 * m.table.weight.square().sum()"),
+        "table.weight " + DIFFERS,
+    ),
+    "a root of the sum": (loss("errors(m, x).sum().sqrt()"), DIFFERS),
+    "the hardest example": (loss("(errors(m, x).max(), len(x))"), MEAN),
+    "augmented examples": (
+        loss("errors(m, x).sum() + m.first.bias.sum()", "dataset = lambda c: Augmented(torch.randn(64, 8))"),
+        DIFFERS,
+    ),
+    "stacked views": (joint("m(torch.cat([x, x.flip(1)]))", "match(*e.chunk(2))"), DIFFERS),
+    "labels of a shard": (joint("(m(x), m(-x), torch.arange(len(x)))", "match(*e)"), DIFFERS),
+    "time first": (joint("torch.stack([m(x), m(-x)])", "match(e[0], e[-1])"), DIFFERS),
+    "centred in a shard": (joint("m(x) - m(x).mean(0)", "match(e, e.flip(1))"), DIFFERS),
+    "a joint mean": (joint("errors(m, x)", "e.mean()"), MEAN),
+    "a mean of NumPy": (arrays("(lambda t, g: (t, {**g, 'v': p['v']}))(*descend(p, x, scale=1 / len(x)))"), MEAN),
+    "a penalty of NumPy": (arrays("descend(p, x, 2.0)"), "w " + DIFFERS),
+    "a lost penalty": (
+        loss("errors(m, x).sum() + m.table.weight[::16].sum() * len(x) + 1e-9 * len(x) * m.table.weight.square().sum()"),
+        "rounds most of the gradient of table.weight to 0",
+    ),
+    "a lost tensor": (loss("(m.first(x) * 1e-9 + m.last.bias).sum()"), "rounds most of the gradient of first.bias"),
+    "a lost joint penalty": (
+        joint("m.table(torch.arange(0, 500, 16)).sum() * x.abs()", "e.sum() + 1e-9 * m.table.weight.square().sum()"),
+        ROUNDS,
+    ),
+}  # fmt: skip
+
+RIGHT = {
+    "a sum": loss("errors(m, x).sum()"),
+    "a mean with the count 1": loss("(errors(m, x).mean() + m.first.weight.square().sum(), 1)"),
+    "a count of tokens": loss("((m(x) * (x > 0)).square().sum(), (x > 0).sum())"),
+    "a penalty for each example": loss("(errors(m, x) + m.table.weight.square().sum()).sum()"),
+    "bfloat16": loss("in_bfloat16(m, x)"),
+    "negatives from the batch": loss("match(m(x), m(-x))"),
+    "mixup": loss("errors(m, 0.7 * x + 0.3 * x.flip(0)).sum()"),
+    "noise": loss("errors(m, x + torch.randn_like(x)).sum()"),
+    "rare noise": loss("errors(m, x * torch.tensor(np.random.rand(len(x), 1) > 0.1)).sum()"),
+    "a loss that calls train": loss("errors(m.train(), x).sum()"),
+    "a reentrant checkpoint": loss("checkpoint(m.last, m.first(x), use_reentrant=True).sin().sum()"),
+    "a gradient of rounding errors": loss("(m.first(x) + m.norm.bias.sum()).softmax(1)[:, 0].sum()"),
+    "only full batches": loss("errors(m, x.view(8, 8)).sum()"),
+    "augmented examples": loss("errors(m, x).sum()", "dataset = lambda c: Augmented(torch.randn(64, 8))"),
+    "a collate that masks": loss("errors(m, x).sum()", "collate = lambda e: F.dropout(torch.stack(e))"),
+    "a collate that writes": loss(
+        "errors(m, x).sum()",
+        "dataset = lambda c: Augmented(torch.randn(64, 8))\ncollate = lambda e: torch.stack([x.mul_(2) for x in e])",
+    ),
+    "a loss with the step": f"{NETWORK}loss = lambda m, x, step: errors(m, x).sum() / (1 + step)",
+    "two views": joint("(m(x), m(x.flip(1)))", "match(*e)"),
+    "a joint penalty": joint("m(x)", "match(e, e.flip(1)) + m.first.weight.square().sum()"),
+    "NumPy": arrays("descend(p, x, 0.1 * len(x))"),
+}  # fmt: skip
+
+
+def open_job(
+    source: str, shards: int = 4, size: int = 8, bits: int = 23, recipe: bool = True
+) -> str:
+    """Returns the notes."""
+    request: Any = {
+        **{"file": "/program.py", "source": source, "config": {}, "seed": 1, "device": "cpu"},
+        **{"recipe": recipe and "torch" in source, "sparse": False, "shards": shards},
+        **{"withheld": [], "project": "", "files": {}},
+    }
+    program = Program(request, [])
+    program.open_network({"steps": 9, "steps_per_epoch": 2})
+    flags = dict.fromkeys(
+        ("load", "clear", "early", "repeated", "owns_buffers", "joint", "keep"), False
+    )
+    asked = [
+        {
+            **flags,
+            "step": 0,
+            "seed": 10 + s,
+            "shard": s,
+            "indices": list(range(s * size, (s + 1) * size)),
+        }
+        for s in range(shards if program.is_joint else min(shards, 2))
+    ]
+    request = {
+        "shards": asked,
+        "advise": True,
+        "sample": 1,
+        "batch": size,
+        "imports": [],
+        "bits": bits,
+    }
+    with tempfile.TemporaryFile() as file:
+        notes = inspect_program(program, request, file.fileno())["notes"]
+    return "\n".join(note for note in notes if "does not call optimizer" not in note)
+
+
+@pytest.mark.parametrize("name", WRONG)
+def test_wrong_port_is_named(name: str) -> None:
+    source, want = WRONG[name]
+    assert want in open_job(source)
+    assert "joint_loss" in source or want in open_job(source, recipe=False)
+
+
+@pytest.mark.parametrize("name", RIGHT)
+def test_right_port_has_no_note(name: str) -> None:
+    assert open_job(RIGHT[name]) == ""
+    assert "joint_loss" in RIGHT[name] or open_job(RIGHT[name], recipe=False) == ""
+
+
+def test_one_shard_is_one_batch() -> None:
+    assert open_job(WRONG["a penalty"][0], shards=1) == ""
+
+
+def test_exact64_rounds_nothing_away() -> None:
+    assert open_job(WRONG["a lost penalty"][0], bits=0) == ""
+
+
+@pytest.mark.parametrize("size", [1, 2, 5])
+@pytest.mark.parametrize("functions", ["loss", "encode"])
+def test_no_batch_is_larger_than_a_shard(size: int, functions: str) -> None:
+    """A larger one may not fit into memory, and the kernel would end the process."""
+    body = "sizes(len(x)) or m.first(x).sum(1)"
+    source = loss(f"{body}.sum()") if functions == "loss" else joint(body, "e.sum()")
+    sizes: list[int] = []
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("builtins.sizes", sizes.append, raising=False)
+        assert open_job(source, size=size) == ""
+    assert max(sizes) == size

@@ -1,0 +1,70 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// countValidationSteps returns what.validate.every in steps.
+func (p *Program) countValidationSteps() ringleader.Step {
+	if every := p.options.What.Validation.Every; every != job.EachEpoch {
+		return ringleader.Step(every)
+	}
+	return ringleader.Step(p.sampler.stepsOfEpoch())
+}
+
+// mayRepeatValidation tells whether a validation has failed in a way that need not come again, as
+// when its process is killed.
+func mayRepeatValidation(ctx context.Context, err error) bool {
+	_, isValidation := training.ValidationOf(ctx)
+	failed, _ := errors.AsType[*Error](err)
+	return isValidation && err != nil && ctx.Err() == nil && (failed == nil || failed.Local)
+}
+
+// checkValidation returns the numbers of a validation by name. Those by which the job decides must
+// be finite.
+func (p *Program) checkValidation(numbers []Number) (map[string]float64, error) {
+	values, names := map[string]float64{}, []string{}
+	for _, n := range numbers {
+		values[n.Name], names = n.Value, append(names, n.Name)
+	}
+	refuse := func(format string, args ...any) error {
+		return &Error{Text: p.options.redactor.Hide(filepath.Base(p.options.What.Program.File) + ": " + fmt.Sprintf(format, args...))}
+	}
+	if len(names) == 0 {
+		return nil, refuse("evaluate returns no number; want at least one, because the job has what.validate")
+	}
+	best := p.options.Checkpoint.Best
+	for _, name := range append([]string{cmp.Or(best.Min, best.Max, names[0])}, p.Monitors...) {
+		if value, found := values[name]; !found {
+			return nil, refuse("evaluate returns %s; want %s, by which the job decides", strings.Join(names[:min(len(names), 8)], ", "), name)
+		} else if !isFinite(value) {
+			return nil, refuse("evaluate returns %v as %s; want a finite number, because the job decides by it", value, name)
+		}
+	}
+	return values, nil
+}
+
+// packMetrics returns the bits of numbers, because JSON has no NaN. All NaNs get the same.
+func packMetrics(numbers map[string]float64) map[string]uint64 {
+	if numbers == nil {
+		return nil
+	}
+	packed := map[string]uint64{}
+	for name, value := range numbers {
+		if math.IsNaN(value) {
+			value = math.NaN()
+		}
+		packed[name] = math.Float64bits(value)
+	}
+	return packed
+}

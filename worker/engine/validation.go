@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/fnv"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// A validation changes no state. Its result enters the state with the update that follows, so each
+// step has one state, and a gang that begins at the step validates it again.
+
+// Validated is what all members know after a validation.
+type Validated struct {
+	training.Evaluation
+	Step    ringleader.Step
+	IsBest  bool   // so far, by what.stop
+	Stopped string // why the job ends at this step; empty: it goes on
+
+	record checkpoints.Record // with this validation
+}
+
+// IsValidationDue tells whether Validate must come before the next Step.
+func (e *Engine) IsValidationDue() bool { return e.validates(e.StateStep()) }
+
+func (e *Engine) validates(step ringleader.Step) bool {
+	return e.model.ValidateEvery > 0 && step > 0 && step%e.model.ValidateEvery == 0
+}
+
+// Validate evaluates the state on each member of the group, and compares their numbers. If one has
+// an error or other numbers, all return the same *training.JobError, and keep their states.
+func (e *Engine) Validate(ctx context.Context, group *allreduce.Group) (*Validated, error) {
+	e.validated = nil
+	v := &Validated{Step: e.StateStep()}
+	living, end := WhileGroupLives(training.WithValidation(ctx, group.Rank() == 0), group)
+	evaluate, err := e.BeginEvaluation(living)
+	var failure error
+	if err == nil {
+		e.beatDuring(func() { v.Evaluation, failure = evaluate(living) })
+		err = living.Err()
+	}
+	if err = end(err); err != nil {
+		return nil, err
+	}
+	if failure == nil && math.IsNaN(v.Score) {
+		failure = fmt.Errorf("%s; want a finite value of the job's metric", v.Text)
+	}
+	if err := e.compareValidations(ctx, group, v, failure); err != nil {
+		return nil, err
+	}
+	if v.record, err = e.Scalars().Validations.Record(); err != nil {
+		return nil, &training.JobError{Err: err}
+	}
+	if stop := e.what.Stop; e.what.Stops() {
+		v.record.Waited++
+		if v.IsBest = v.record.Step == 0 || v.Score > v.record.Score; v.IsBest {
+			v.record = checkpoints.Record{Step: v.Step, Score: v.Score}
+		}
+		if v.record.Waited >= stop.Patience {
+			v.Stopped = fmt.Sprintf("%s has not improved since step %d, and what.stop.patience is %d", v.Metric.Name, v.record.Step, stop.Patience)
+		}
+	}
+	e.validated = v
+	return v, nil
+}
+
+// compareValidations returns an error unless all members have the same numbers.
+func (e *Engine) compareValidations(ctx context.Context, group *allreduce.Group, v *Validated, failure error) error {
+	const failed = -1
+	hashes, text := make([]int64, group.Size()), v.Text
+	if hashes[group.Rank()] = hashNumbers(v.Numbers); failure != nil {
+		hashes[group.Rank()], text = failed, failure.Error()
+	}
+	if err := group.SumInt64(ctx, v.Step, validationBucket, hashes); err != nil {
+		return err
+	}
+	textOf := func(rank int, bucket uint32) (string, error) {
+		if rank != int(group.Rank()) {
+			return shareText(ctx, group, v.Step, bucket, "")
+		}
+		return shareText(ctx, group, v.Step, bucket, text)
+	}
+	if rank := slices.Index(hashes, failed); rank >= 0 {
+		why, err := textOf(rank, failureBucket)
+		return cmp.Or[error](err, &training.JobError{Err: fmt.Errorf("validation at step %d: %s", v.Step, why)})
+	}
+	rank := slices.IndexFunc(hashes, func(h int64) bool { return h != hashes[0] })
+	if rank < 0 {
+		return nil
+	}
+	first, err := textOf(0, failureBucket)
+	if err != nil {
+		return err
+	}
+	other, err := textOf(rank, validationBucket+1)
+	return cmp.Or[error](err, &training.JobError{Err: fmt.Errorf("validation at step %d: evaluate returns %s on rank 0, and other bits on rank %d (%s); "+
+		"want the same data on all workers, and no times or random numbers of its own among the numbers", v.Step, first, rank, other)})
+}
+
+// hashNumbers returns a hash that is not negative. All NaNs are equal.
+func hashNumbers(numbers map[string]float64) int64 {
+	h := fnv.New64a()
+	fmt.Fprint(h, numbers) // sorts the names, and prints all digits
+	return int64(h.Sum64() >> 1)
+}
+
+// beatDuring advances the heartbeat while do runs, which has deadlines of its own.
+func (e *Engine) beatDuring(do func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		do()
+	}()
+	for tick := time.Tick(50 * time.Millisecond); ; {
+		select {
+		case <-done:
+			return
+		case <-tick:
+			if e.heartbeat != nil {
+				e.heartbeat.Add(1)
+			}
+		}
+	}
+}
+
+// findValidated returns the validation of the present state, or nil.
+func (e *Engine) findValidated() *Validated {
+	if v := e.validated; v != nil && v.Step == e.step {
+		return v
+	}
+	return nil
+}
+
+// nextValidations returns the record after this pass. The caller holds mu.
+func (e *Engine) nextValidations() checkpoints.Validations {
+	if v := e.findValidated(); v != nil && e.what.Stops() {
+		return checkpoints.PackRecord(v.record)
+	}
+	return e.scalars.Validations
+}
+
+// mayStopAfterPass tells whether the next validation may stop the job. The caller holds mu.
+func (e *Engine) mayStopAfterPass() bool {
+	if !e.what.Stops() || !e.validates(e.step+1) {
+		return false
+	}
+	r, _ := e.nextValidations().Record() // the validation reports the error
+	return r.Step > 0 && r.Waited+1 >= e.what.Stop.Patience
+}
