@@ -196,9 +196,9 @@ func TestNewerVersion(t *testing.T) {
 	store := mem.New()
 	mustSave(t, store, "", newTinyState(1))
 	name := mustSave(t, store, "", newTinyState(2)) + "/manifest.json"
-	store.Set(name, reseal(bytes.Replace(store.Bytes(name), []byte(`"version": 2`), []byte(`"version": 6`), 1)))
+	store.Set(name, reseal(bytes.Replace(store.Bytes(name), []byte(`"version": 2`), []byte(`"version": 7`), 1)))
 	_, _, _, err := checkpoints.LoadNewest(t.Context(), store, "")
-	wantError(t, err, checkpoints.ErrVersion, "6, this program reads 2 to 5")
+	wantError(t, err, checkpoints.ErrVersion, "7, this program reads 2 to 6")
 }
 
 // A copy with another name can be loaded. A copy with the name of another checkpoint is refused.

@@ -309,7 +309,7 @@ func TestManifestStrict(t *testing.T) {
 		"space":    func(b []byte) []byte { return append(b, ' ') },
 		"case":     func(b []byte) []byte { return bytes.Replace(b, []byte(`"step"`), []byte(`"Step"`), 1) },
 		"unknown":  func(b []byte) []byte { return bytes.Replace(b, []byte(`"step"`), []byte(`"more": 1, "step"`), 1) },
-		"version":  func(b []byte) []byte { return bytes.Replace(b, []byte(`"version": 2`), []byte(`"version": 6`), 1) },
+		"version":  func(b []byte) []byte { return bytes.Replace(b, []byte(`"version": 2`), []byte(`"version": 7`), 1) },
 		"no JSON":  func(b []byte) []byte { return b[1:] },
 		"volatile": func(b []byte) []byte { return bytes.Replace(b, []byte("host-a"), []byte("host-b"), 1) },
 	} {
@@ -321,7 +321,7 @@ func TestManifestStrict(t *testing.T) {
 	// Also with a correct sum, each content has only one encoding, and a newer version is not
 	// reported as damage.
 	for what, want := range map[string]error{`"more": 1, "version": 2`: checkpoints.ErrCorrupt, `"Version": 2`: checkpoints.ErrCorrupt,
-		`"version":  2`: checkpoints.ErrCorrupt, `"version": 6`: checkpoints.ErrVersion, `"version": "2"`: checkpoints.ErrCorrupt} {
+		`"version":  2`: checkpoints.ErrCorrupt, `"version": 7`: checkpoints.ErrVersion, `"version": "2"`: checkpoints.ErrCorrupt} {
 		_, err := checkpoints.DecodeManifest(reseal(bytes.Replace(good, []byte(`"version": 2`), []byte(what), 1)))
 		wantError(t, err, want)
 	}

@@ -71,7 +71,7 @@ func TestArrayWithoutGradient(t *testing.T) {
 	for gradient, want := range map[string]string{"0 * p['a']": "stats.b gets no gradient", "p['a'] * batch.sum()": ""} {
 		o := optionsFor(pythontest.NumPy(t), regression+`
 init = lambda config: {"a": np.float32([0]), "stats": {"b": np.float32([1])}}
-gradient = lambda p, batch: (batch.sum(), {"a": p["stats"]["b"], "stats": {"b": `+gradient+`}})`)
+gradient = lambda p, batch: (batch.sum(), {"a": p["stats"]["b"] * batch.sum(), "stats": {"b": `+gradient+`}})`)
 		o.Advise = true
 		if notes := open(t, o).Notes; len(notes) != min(len(want), 1) || !strings.Contains(strings.Join(notes, ""), want) {
 			t.Errorf("notes %q; want %q", notes, want)
@@ -83,7 +83,7 @@ func TestArraysInOneMemory(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), regression+`
 W = np.ones((2, 3), np.float32)
 init = lambda config: {"embed": W, "apart": W.copy(), "unembed": W.T}
-gradient = lambda p, batch: (batch.sum(), p)`)
+gradient = lambda p, batch: (batch.sum(), {n: x * batch.sum() for n, x in p.items()})`)
 	o.Advise = true
 	if notes := open(t, o).Notes; len(notes) != 1 || !strings.Contains(notes[0], "embed and unembed, which share their memory") {
 		t.Errorf("notes %q", notes)

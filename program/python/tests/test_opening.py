@@ -117,7 +117,7 @@ WRONG = {
         loss("errors(m, x).sum() + m.table.weight[::16].sum() * len(x) + 1e-9 * len(x) * m.table.weight.square().sum()"),
         "rounds most of the gradient of table.weight to 0",
     ),
-    "a lost tensor": (loss("(m.first(x) * 1e-9 + m.last.bias).sum()"), "rounds most of the gradient of first.bias"),
+    "a lost tensor": (loss("(m.first(x) * 1e-9 + m.norm.bias + m.last.bias).sum()"), "rounds most of the gradient of first.bias"),
     "a lost joint penalty": (
         joint("m.table(torch.arange(0, 500, 16)).sum() * x.abs()", "e.sum() + 1e-9 * m.table.weight.square().sum()"),
         ROUNDS,
