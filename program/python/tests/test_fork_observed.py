@@ -167,6 +167,35 @@ def test_learned_factor_stays_without_another_part(name: str) -> None:
     assert Job(make(0.4), 10, source, rate="new").train(7).rates == [[0.4]]
 
 
+def step_if(condition: Any) -> Any:
+    def after(model: Any, parts: Any, step: int) -> None:
+        if condition(torch.nn.utils.clip_grad_norm_(model.parameters(), 1e9)):
+            parts[1].step()
+
+    return after
+
+
+@pytest.mark.parametrize("number", [float, numpy.float64])
+def test_other_code_of_a_schedule_is_no_learned_factor(number: Any) -> None:
+    def make(length: int) -> dict[str, Any]:
+        return make_program(
+            step_if(torch.isfinite), lambda o, _: [lr.LambdaLR(o, lambda i: number(1 - i / length))]
+        )
+
+    fork = Job(make(20), 10, Job(make(7), 6).train(6)).train(10)
+    assert fork.rates == run_loop(make(20), 10)[6:]
+    assert "multiplies" not in fork.notes
+
+
+def test_scheduler_that_waits_for_gradients_keeps_its_count() -> None:
+    program = make_program(
+        step_if(lambda norm: norm > 0), lambda o, c: [lr.CosineAnnealingLR(o, c["length"])]
+    )
+    source = Job(program, 6, config={"length": 6}).train(6)
+    fork = Job(program, 10, source, config={"length": 20}).train(10)
+    assert fork.rates == run_loop(program, 10, {"length": 20})[6:]
+
+
 def test_user_keeps_a_rate_that_the_new_program_does_not_explain() -> None:
     source = Job(decay_at((1, 3)), 6).train(6)
     assert "set what.program.fork_rate to source" in Job(decay_at(()), 10, source).notes

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import math
 import sys
 import warnings
 from collections.abc import Callable, Iterator
@@ -156,9 +157,22 @@ def observe_updates(
         before, observer.rate = parts.read_rate(), None
         with contextlib.suppress(Exception):  # a schedule may end here
             update(request["step"])
-    if observer.rate is not None and float(observer.rate) != before:
-        answer["rate"] = float(observer.rate)
+        if observer.rate is not None and float(observer.rate) != before:
+            answer["rate"] = float(observer.rate)
+        answer["overwrites"] = encode_tree(list(find_overwrites(carrier)), "", put_inline)
     return answer
+
+
+def find_overwrites(carrier: Carrier) -> Iterator[tuple[Path, Path]]:
+    """Yields each scheduler that sets rates without regard to the last ones, and its optimizer."""
+    for path in carrier.list_followers():
+        with contextlib.suppress(Exception):
+            for group in (g for o in carrier.optimizers.values() for g in o.param_groups):
+                group["lr"] = math.nan
+            carrier.objects[path].step()
+            for owner, optimizer in carrier.optimizers.items():
+                if not any(math.isnan(g["lr"]) for g in optimizer.param_groups):
+                    yield path, owner
 
 
 def load_beginning(carrier: Carrier, schedulers: list[Path]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from ..runtime.messages import DryRun
@@ -9,7 +10,9 @@ from ..state.trees import decode_tree
 from ..torch.settings import get_inline
 from ..torch.states import Group, Path
 from .carryover import Fork, has_arrays, is_same
-from .schedules import SCHEDULED, leave_out_rates
+from .schedules import SCHEDULED, count_steps, leave_out_rates
+
+FindOld = Callable[[Path], tuple[Any, Any]]  # returns the first and the last state in the source
 
 
 def read_dry_run(run: DryRun) -> tuple[dict[Path, list[Group]], dict[Path, Any]]:
@@ -26,14 +29,32 @@ class Observed:
         self.old_groups, self.old_states = read_dry_run(old)
         self.new_groups, self.new_states = read_dry_run(new)
         self.rate = new.get("rate")
+        self.overwrites = decode_tree(old["overwrites"], get_inline) if "overwrites" in old else []
         # Whether what the old run does not explain was learned. If the code is the source's, nothing
         # else can have made it. Other code may have another schedule.
         may_learn = fork.is_same_program or new.get("learns", False)
         self.learns = fork.rate == "source" or (may_learn and fork.rate != "new")
 
-    def find_old_groups(self, path: Path, first: list[Group], now: list[Group]) -> list[Group]:
+    def has_other_counts(self, find_old: FindOld) -> bool:
+        """Tells whether update, which may act on gradients, has stepped a scheduler otherwise."""
+        if not self.fork.dry_runs[0].get("learns"):
+            return False
+        states = ((state, *find_old(path)) for path, state in self.old_states.items())
+        return any(count_steps(old, first) != count_steps(now, first) for old, first, now in states)
+
+    def is_scheduled(self, path: Path, find_old: FindOld) -> bool:
+        """Tells whether a scheduler has set the source's rates anew, so that they hide no factor."""
+        rates = [group.get("lr") for group in find_old(path)[1]["param_groups"]]
+        states = (find_old(scheduler)[1] for scheduler, owner in self.overwrites if owner == path)
+        return any(isinstance(s, dict) and is_same(s.get("_last_lr", rates), rates) for s in states)
+
+    def find_old_groups(self, path: Path, find_old: FindOld) -> list[Group]:
         """Returns the groups that the source's settings give, for Fork.merge."""
+        first, now = (state["param_groups"] for state in find_old(path))
         old, new = self.old_groups.get(path), self.new_groups[path]
+        if old and not self.fork.is_same_program and self.is_scheduled(path, find_old):
+            # The code of the source's schedule may have been another one.
+            old = [{**a, "lr": b["lr"]} for a, b in zip(old, now, strict=False)]
         if old is not None and self.learns:
             return old
         if self.fork.rate == "source":  # with another kind of schedule, the rate goes on as it is

@@ -53,7 +53,6 @@ class Carrier:
 
     def __init__(self, parts: Parts, source: Source, fork: Fork, has_update: bool) -> None:
         self.parts, self.source, self.fork, self.has_update = parts, source, fork, has_update
-        self.observed = Observed(fork)
         self.described = parts.describe()
         self.parameters = dict(parts.network.named_parameters())
         self.partners = self.pair_parts()  # for the name of a part, that of the source's part
@@ -65,6 +64,9 @@ class Carrier:
             p: x for p, x in self.objects.items() if is_optimizer_state(x.state_dict())
         }
         self.carried: dict[Path, Any] = {}
+        if Observed(fork).has_other_counts(self.find_old):  # then only the source's counts tell
+            fork.dry_runs = [{}, {"failure": "it then steps its schedulers in other steps"}]
+        self.observed = Observed(fork)
 
     def pair_parts(self) -> dict[str, str]:
         """Pairs parts of one class: those with one name, and the others in their order."""
@@ -171,7 +173,7 @@ class Carrier:
         optimizer, (first, now) = self.objects[path], self.find_old(path)
         names = self.name_parameters(optimizer)
         if path in self.observed.new_groups:
-            old_groups = self.follow_dry_runs(path, first, now)
+            old_groups = self.follow_dry_runs(path, now)
         else:
             old_groups = self.carry_schedulers(optimizer, schedulers, first, now)
         new: dict[str, Any] = optimizer.state_dict()
@@ -203,7 +205,7 @@ class Carrier:
             self.note_rate(now, groups)
         return {**new, "state": state, "param_groups": groups}
 
-    def follow_dry_runs(self, path: Path, first: Any, now: Any) -> list[Group]:
+    def follow_dry_runs(self, path: Path, now: Any) -> list[Group]:
         """Is carry_schedulers for a program whose update was observed."""
         observed = self.observed
         for live, group in zip(
@@ -212,9 +214,7 @@ class Carrier:
             live.update(group)
         for p in (p for p in observed.new_states if p not in self.carried):
             self.carried[p] = observed.carry_state(p, self.find_old(p)[1])
-        if now is None:
-            return []
-        return observed.find_old_groups(path, first["param_groups"], now["param_groups"])
+        return [] if now is None else observed.find_old_groups(path, self.find_old)
 
     def carry_schedulers(
         self, optimizer: Any, schedulers: dict[Path, Scheduler], first: Any, now: Any
