@@ -329,7 +329,7 @@ class DryRun(TypedDict, total=False):
     failure: str  # why it has no other field
     found: Any  # groups and schedulers' states by path, as an encoded tree
     learns: bool  # update has looked at a metric or at the values of tensors
-    overwrites: Any  # paths of schedulers that ignore the last rate, each with that of its optimizer
+    overwrites: Any  # paths of schedulers that ignore the last rate, and of their optimizers
     rate: float  # of the next step, if update sets it before the optimizer steps
 
 
