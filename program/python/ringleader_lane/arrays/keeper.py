@@ -49,7 +49,8 @@ class ArrayKeeper(Keeper):
             )
         self.state = self.optimizer.init(self.fill_trained(self.arrays))
         self.compute: Any = self.compute_update
-        if type(self.optimizer).__module__.startswith("optax"):
+        self.is_optax = type(self.optimizer).__module__.startswith("optax")
+        if self.is_optax:
             self.compute = sys.modules["jax"].jit(self.compute_update)
         self.begin(state)
 
@@ -68,12 +69,14 @@ class ArrayKeeper(Keeper):
         return {"classes": dict(list_classes(self.state)), "degrees": self.measure_degrees()}
 
     def measure_degrees(self) -> dict[str, int]:
+        """Only Optax' updates are pure. Any other must get no call that a step does not make."""
+
         def fill(value: float) -> Any:
             shapes = self.recipe.shapes.items()
             return self.fill_trained({n: numpy.full([1] * len(s), value, "f4") for n, s in shapes})
 
-        with contextlib.redirect_stdout(None):  # a second optimizer, since this one may count calls
-            return measure_degrees(self.functions.call("optimizer", self.recipe.config), fill)
+        with contextlib.redirect_stdout(None):
+            return measure_degrees(self.optimizer, fill) if self.is_optax else {}
 
     def carry_over(self, state: State, fork: Fork) -> None:
         shapes = self.recipe.shapes

@@ -68,11 +68,10 @@ def measure_degrees(optimizer: Any, fill: Callable[[float], Any]) -> dict[str, i
         state = optimizer.init(fill(0))
         return [optimizer.update(fill(size), state, fill(0))[1] for size in (2**-12, 2**-11)]
 
-    if type(optimizer).__module__.startswith("optax"):
-        step_twice = sys.modules["jax"].jit(step_twice)
     degrees = {}
     with contextlib.suppress(Exception):  # it may need the true shapes
-        once, twice = (name_leaves(state, "optimizer") for state in step_twice())
+        states = sys.modules["jax"].jit(step_twice)()
+        once, twice = (name_leaves(state, "optimizer") for state in states)
         for name, x in once.items():
             if "float" in str(getattr(x, "dtype", "")) and x.size:
                 a, b = (abs(float(numpy.asarray(y).flat[0])) for y in (x, twice[name]))
