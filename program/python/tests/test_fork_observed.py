@@ -49,6 +49,7 @@ SPELLINGS = {
     "a table of functions": lambda o: [f(o) for f in {"decay": halve}.values()],
     "dict.update": lambda o: o.param_groups[0].update(lr=o.param_groups[0]["lr"] / 2),
     "exec": lambda o: exec("o.param_groups[0]['lr'] /= 2", {"o": o}),
+    "a new scheduler": lambda o: lr.ConstantLR(o, 0.5),
     "a loaded state": lambda o: o.load_state_dict(
         {
             **o.state_dict(),

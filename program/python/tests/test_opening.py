@@ -134,6 +134,13 @@ RIGHT = {
     "mixup": loss("errors(m, 0.7 * x + 0.3 * x.flip(0)).sum()"),
     "noise": loss("errors(m, x + torch.randn_like(x)).sum()"),
     "rare noise": loss("errors(m, x * torch.tensor(np.random.rand(len(x), 1) > 0.1)).sum()"),
+    "noise of its own generator": loss(
+        "errors(m, x + torch.randn(x.shape, generator=torch.Generator().manual_seed(1))).sum()"
+    ),
+    "joint noise of its own generator": joint(
+        "m(x + torch.randn(x.shape, generator=torch.Generator().manual_seed(1)))", "match(e, e.flip(1))"
+    ),
+    "noise of NumPy's new generator": arrays("descend(p, x + np.random.default_rng(1).random(x.shape, 'f4'))"),
     "a loss that calls train": loss("errors(m.train(), x).sum()"),
     "a reentrant checkpoint": loss("checkpoint(m.last, m.first(x), use_reentrant=True).sin().sum()"),
     "a gradient of rounding errors": loss("(m.first(x) + m.norm.bias.sum()).softmax(1)[:, 0].sum()"),

@@ -71,12 +71,17 @@ def compare_pieces(trials: Trials, first: list[int], second: list[int]) -> Diffe
     return Difference(tensors or list_constant(shards, batch), is_mean)
 
 
+def follows_order(trials: Trials, first: list[int], second: list[int]) -> bool:
+    """Finds noise from a generator of the program's own, which goes with the place in a batch."""
+    batch, swapped = trials.compute([first, second]), trials.compute([second, first])
+    return bool(list_differing(swapped, batch, 1))
+
+
 def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | None:
     """Returns None if that cannot be told, as for a loss with random numbers of its own."""
     indices, trials = shard["indices"], Trials(program, shard)
-    is_compiled = (
-        trials.has_arrays and "jax" in sys.modules
-    )  # for the whole shard, but no other size
+    # JAX has compiled for the size of the whole shard, and would compile again for each other one.
+    is_compiled = trials.has_arrays and "jax" in sys.modules
     n = min(len(indices) // 2, len(indices) if is_compiled else MAX_EXAMPLES)
     first, second = indices[:n], indices[n : 2 * n]
     if not n:
@@ -88,7 +93,7 @@ def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | No
         # One rounding at the kink of a ReLU may make a difference, but not with other examples too.
         rest = indices[2 * n : 4 * n] if program.is_joint and len(indices) >= 4 * n else []
         again = compare_pieces(trials, rest[:n] or second, rest[n:] or first)
-        if again:
+        if again and not follows_order(trials, first, second):
             tensors = [name for name in found.tensors if name in again.tensors]
             return Difference(tensors, found.is_mean and again.is_mean)
     return None

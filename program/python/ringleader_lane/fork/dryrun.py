@@ -9,8 +9,9 @@ import contextlib
 import copy
 import math
 import sys
+import types
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -64,19 +65,16 @@ class Observer(torch.overrides.TorchFunctionMode):
 
     @contextlib.contextmanager
     def mute_steps(self, optimizers: list[Any]) -> Iterator[None]:
-        def mute(optimizer: Any) -> Callable[..., None]:
-            def step(*_: Any, **__: Any) -> None:
-                # Another library's optimizer may adapt its rate.
-                self.learns |= not is_of_torch(optimizer)
-                if optimizer is optimizers[0]:
-                    self.rate = optimizer.param_groups[0].get("lr")
-
-            return step
+        def step(optimizer: Any, *_: Any, **__: Any) -> None:
+            # Another library's optimizer may adapt its rate.
+            self.learns |= not is_of_torch(optimizer)
+            if optimizer is optimizers[0]:
+                self.rate = optimizer.param_groups[0].get("lr")
 
         for o in optimizers:
             is_wrapper = any(isinstance(x, LRScheduler) for x in list_held(o))
             if isinstance(o, torch.optim.Optimizer) and not is_wrapper:
-                vars(o)["step"] = mute(o)
+                vars(o)["step"] = types.MethodType(step, o)  # a new scheduler wants a method
         plateau: Any = ReduceLROnPlateau
         plain, plateau.step = plateau.step, lambda *_, **__: setattr(self, "learns", True)
         try:
