@@ -21,18 +21,36 @@ type Device struct {
 	Environment []string
 
 	counts string // the path of the file that the processes append to
+	plan   string // the path of the file with the coming fault
 }
 
 // Open returns a device, and skips the test without PyTorch. The first call on a machine compiles
 // the device, which takes half a minute.
 func Open(t *testing.T) *Device {
 	t.Helper()
-	d := &Device{Python: pythontest.Torch(t), counts: filepath.Join(t.TempDir(), "counts.tsv")}
+	d := &Device{Python: pythontest.Torch(t), counts: filepath.Join(t.TempDir(), "counts.tsv"), plan: filepath.Join(t.TempDir(), "plan")}
 	root := runCommand(t, "go", "list", "-m", "-f", "{{.Dir}}")
 	folder := runCommand(t, filepath.Join(root, "scripts", "strict-device.sh"), d.Python)
-	d.Environment = []string{"CUDA_VISIBLE_DEVICES=0,1", "PYTHONPATH=" + folder, "STRICT_DEVICE_COUNTS=" + d.counts}
+	d.Environment = []string{"CUDA_VISIBLE_DEVICES=0,1", "PYTHONPATH=" + folder, "STRICT_DEVICE_PLAN=" + d.plan}
 	return d
 }
+
+// BeginCounting makes the processes that get Environment from now on count for CountWork.
+func (d *Device) BeginCounting() {
+	d.Environment = append(d.Environment, "STRICT_DEVICE_COUNTS="+d.counts)
+}
+
+// PlanFault lets the device "fail" or "hang" once, after a number of waits. Only one process may
+// use the device meanwhile.
+func (d *Device) PlanFault(t *testing.T, waits int, fault string) {
+	t.Helper()
+	if err := os.WriteFile(d.plan, []byte(strconv.Itoa(waits)+" "+fault), 0o666); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// CancelFault tells whether the planned fault was still to come.
+func (d *Device) CancelFault() bool { return os.Remove(d.plan) == nil }
 
 func runCommand(t *testing.T, name string, args ...string) string {
 	t.Helper()
@@ -46,7 +64,7 @@ func runCommand(t *testing.T, name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Counts has amounts by their kind: "launches", "waits", and the bytes "up", "down" and "pageable".
+// Counts has amounts by their kind: see README.md.
 type Counts map[string]int64
 
 // Work is what the device has done for all processes.

@@ -13,6 +13,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // TestRules runs testdata/test_device.py, and adds up the lines that its last test has caused.
 func TestRules(t *testing.T) {
 	d := Open(t)
+	d.BeginCounting()
 	cmd := exec.CommandContext(t.Context(), d.Python, "-B", "-m", "pytest", "-q", "testdata")
 	cmd.Env = append(cmd.Environ(), d.Environment...)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -3,6 +3,7 @@
 import ctypes
 import os
 import sys
+from collections.abc import Callable
 from types import FrameType
 
 Callback = ctypes.CFUNCTYPE(None, ctypes.c_char_p, ctypes.c_int64, ctypes.c_char_p)
@@ -31,17 +32,25 @@ def find_cause(frame: FrameType | None) -> tuple[str, str]:
 class Counts:
     """Appends each line at once, since several processes share the file, and are killed."""
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str | None) -> None:
         self.path = path
         self.label = ""
+        self.on_wait: Callable[[], None] = lambda: None
         self.callback = Callback(self.add_line)
 
     def mark(self, label: str) -> None:
         self.label = label
 
     def add_line(self, what: bytes, amount: int, operator: bytes) -> None:
+        if what == b"waits":
+            self.on_wait()
+        if self.path is None or self.label == "off":
+            return
         owner, function = find_cause(sys._getframe().f_back)
         fields = self.label, owner, what.decode(), str(amount), function, operator.decode()
+        lines = [fields]
+        if what == b"down" and sys.modules["torch"]._C._current_graph_task_id() >= 0:
+            lines.append((*fields[:2], "early", *fields[3:]))
         file = os.open(self.path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
-        os.write(file, ("\t".join(fields) + "\n").encode())
+        os.write(file, "".join("\t".join(line) + "\n" for line in lines).encode())
         os.close(file)

@@ -2,6 +2,8 @@
 
 import ctypes
 import os
+import sys
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,6 +21,28 @@ def fail(text: str) -> None:
 def hang() -> None:
     """Lets a kernel run for ever, so that the next wait does not return."""
     library.hang_kernel()
+
+
+def follow_plan(path: Path) -> None:
+    """Counts down the waits in a file, which has a number and "fail" or "hang", and acts at 0."""
+    if not path.exists():
+        return
+    waits, fault = path.read_text().split()
+    if int(waits):
+        path.write_text(f"{int(waits) - 1} {fault}")
+        return
+    path.unlink()
+    hang() if fault == "hang" else fail("the planned fault")
+
+
+class Stream:
+    """Is torch.cuda.Stream. All streams share one queue."""
+
+    def wait_stream(self, other: Any) -> None:
+        pass
+
+    def synchronize(self) -> None:
+        sys.modules["torch"].accelerator.synchronize(0)
 
 
 class Runtime:
@@ -64,6 +88,7 @@ def install(torch: Any) -> None:
     native._cuda_synchronize = lambda: torch.accelerator.synchronize(0)
     native._cuda_getCurrentRawStream = lambda index: 0
     cuda.current_stream = lambda device=None: torch.accelerator.current_stream(0)
+    cuda.Stream, cuda.stream = Stream, lambda stream: nullcontext()
     cuda.Event = lambda **options: torch.Event("cuda", **options)
     cuda.graphs._cuda_isCurrentStreamCapturing = lambda: False
 
@@ -71,9 +96,11 @@ def install(torch: Any) -> None:
     native._cuda_emptyCache = lambda: None
     allow_deep_copies(torch)
 
-    counts = strictcounts.Counts(os.environ.get("STRICT_DEVICE_COUNTS", os.devnull))
+    counts = strictcounts.Counts(os.environ.get("STRICT_DEVICE_COUNTS"))
     cuda.nvtx.mark = counts.mark
-    if "STRICT_DEVICE_COUNTS" in os.environ:
+    if plan := os.environ.get("STRICT_DEVICE_PLAN"):
+        counts.on_wait = lambda: follow_plan(Path(plan))
+    if counts.path or plan:
         library.set_counter(counts.callback)
 
 
