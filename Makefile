@@ -63,6 +63,10 @@ CUT_EVERY ?= 1
 test-cuts: deps ## flip a bit, and break each link of gangs of 2, 3 and 4 at each write, in thousands of jobs (CUT_EVERY=10: at every tenth)
 	go test ./e2e/fates -count=1 -timeout 2h -run TestEveryCut -cut-every $(CUT_EVERY)
 
+.PHONY: test-breaks
+test-breaks: deps ## break the strict device at each wait of two steps, an evaluation and a dump
+	@$(pythons) && go test ./program -count=1 -timeout 1h -v -run TestBreakAtEachWait -break-every 1
+
 CLUSTERS ?= 500
 .PHONY: test-scheduler
 test-scheduler: deps ## check the scheduler's properties on random clusters, and that they fail without each rule (CLUSTERS=10000)
@@ -106,7 +110,9 @@ test-tools: ## install what several parts of test-all need: two Pythons, MinIO a
 
 .PHONY: test-python
 test-python: ## the part of test-all that tests the Python code with PyTorch and JAX
-	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q $(if $(RESULTS),--junitxml $(RESULTS)/python.xml)
+	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q --ignore program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/python.xml) && \
+		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 \
+		"$$RINGLEADER_TORCH" -m pytest -q program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
 
 .PHONY: test-client
 test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook

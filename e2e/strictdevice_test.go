@@ -20,6 +20,7 @@ const strictBlocks = 40
 func writeStrictJob(t *testing.T, more string) (device *strictdevice.Device, jobFile string) {
 	t.Helper()
 	device, dir := strictdevice.Open(t), t.TempDir()
+	device.BeginCounting()
 	for _, entry := range device.Environment {
 		name, value, _ := strings.Cut(entry, "=")
 		t.Setenv(name, value)

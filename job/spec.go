@@ -207,6 +207,8 @@ type Deadlines struct {
 	// how long the ready workers of a new gang wait for the others; longer if these copy a large
 	// state
 	Assemble Duration `yaml:"assemble" json:"assemble"`
+	// how long a program's evaluate may take; 0 = any time
+	Evaluate Duration `yaml:"evaluate" json:"evaluate,omitzero"`
 }
 
 // Duration is a time.Duration that is written as text, "2s".

@@ -286,6 +286,9 @@ func (c *checker) checkHow(h *How, w *What) {
 	c.checkDuration("how.deadlines.store", h.Deadlines.Store, time.Hour)
 	c.checkDuration("how.deadlines.holder", h.Deadlines.Holder, 24*time.Hour)
 	c.checkDuration("how.deadlines.assemble", h.Deadlines.Assemble, time.Hour)
+	if h.Deadlines.Evaluate != 0 {
+		c.checkDuration("how.deadlines.evaluate", h.Deadlines.Evaluate, 24*time.Hour)
+	}
 }
 
 // QueueNames describes the names that queues can have.

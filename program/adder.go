@@ -128,7 +128,7 @@ func (g *gradients) addPart(ctx context.Context, shards []shardRequest, sum trai
 	}
 	// A new process may find that it needs floats. Before a span has left, that costs no step.
 	for _, span := range spans[:len(spans)-1] {
-		if final != nil && g.process != nil {
+		if final != nil && (g.process != nil || g.keeper.isAlone()) {
 			request.Spans = append(request.Spans, span.Lo)
 		}
 	}

@@ -28,7 +28,7 @@ type evaluated struct {
 		Name string
 		Bits uint64 // of a float64
 	}
-	Spoiled string // an error that says how evaluate has changed the state of its process
+	Spoiled bool // evaluate has changed the state of its process
 }
 
 func (e evaluated) list() (numbers []Number) {
@@ -54,7 +54,7 @@ func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]
 
 // evaluateFile calls evaluate with the model in a file, as shareModel writes it.
 func (p *Program) evaluateFile(ctx context.Context, model *os.File, call *outputCall) ([]Number, error) {
-	l := Lane{program: p, params: model}
+	l := Lane{program: p, params: model, patience: p.options.evaluationPatience()}
 	defer l.Close()
 	var answer evaluated
 	err := l.ask(ctx, map[string]any{"op": "evaluate", "step": training.StepOf(ctx), "outputs": call.path()}, &answer)

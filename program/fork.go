@@ -53,8 +53,9 @@ func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, erro
 		}
 		request.DryRuns = append(request.DryRuns, run)
 	}
+	k.dropCopy()
 	err = k.startProcess(ctx, state, request)
-	return k.kept, asTrainingError(err)
+	return k.kept, k.explain(err)
 }
 
 // makeDryRun lets a process of its own repeat the program's updates. No code of the source runs.

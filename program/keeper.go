@@ -29,7 +29,9 @@ type keeper struct {
 	kept    training.Kept
 	// what the next replay computes again, if the process is alone
 	repeats map[ringleader.Shard]shardRequest
-	rows    *rowsRequest // of the coming update, for its replay; nil: the model has no tables
+	rows    *rowsRequest    // of the coming update, for its replay; nil: the model has no tables
+	safe    *os.File        // a copy of the state, if the process is alone; may be nil
+	step    ringleader.Step // after the last update
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -117,8 +119,9 @@ func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState) (train
 		}
 		defer file.Close()
 	}
+	k.dropCopy()
 	err := k.startProcess(ctx, file, nil)
-	return k.kept, asTrainingError(err)
+	return k.kept, k.explain(err)
 }
 
 // startProcess replaces the process by one that loads a state, or begins with the first one if
@@ -178,20 +181,6 @@ func (k *keeper) call(ctx context.Context, request, answer any, files ...*os.Fil
 	return err
 }
 
-// compute is call for a request about shards, whose progress t may show.
-func (k *keeper) compute(ctx context.Context, t *tally, request, answer any, files ...*os.File) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if p := k.process; p != nil {
-		p.tally = t
-		defer func() { p.tally = nil }()
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return k.call(ctx, request, answer, files...)
-}
-
 // repeatInReplay makes the next replay compute a shard again: the GPU holds only one process.
 func (k *keeper) repeatInReplay(request shardRequest) {
 	k.mu.Lock()
@@ -233,6 +222,7 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	p := k.source.program
 	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
 	request.Metrics = packMetrics(u.Metrics)
+	k.dropCopy()
 	p.forgetTables() // before the first replay, which then refuses an optimizer that needs them
 	if p.Joint {
 		request.attach([]string{k.source.joint.buffers})
@@ -258,6 +248,7 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 		return k.kept, k.source.explainFailure(fmt.Errorf("step %d: %w", u.Step+1, err), u.Step, updateShard)
 	}
 	k.follow(answer)
+	k.step = u.Step + 1
 	return k.kept, nil
 }
 
@@ -267,7 +258,7 @@ func (k *keeper) Hash(ctx context.Context) (uint64, error) {
 	defer k.mu.Unlock()
 	var answer published
 	err := k.change(ctx, map[string]any{"op": "hash"}, &answer)
-	return answer.Hash, asTrainingError(err)
+	return answer.Hash, k.explain(err)
 }
 
 // Dump implements training.Keeper.
@@ -278,7 +269,7 @@ func (k *keeper) Dump(ctx context.Context) (*checkpoints.OwnState, *checkpoints.
 	var present checkpoints.Outline
 	file, err := k.dumpState(ctx, true, &present)
 	if err != nil {
-		return nil, nil, asTrainingError(err)
+		return nil, nil, k.explain(err)
 	}
 	defer file.Close()
 	st, err := p.readState(file)
@@ -312,26 +303,11 @@ func (k *keeper) BeginEvaluation(ctx context.Context) (func(context.Context) (tr
 	defer k.mu.Unlock()
 	s, step := k.source, training.StepOf(ctx)
 	if k.isAlone() && s.program.Evaluates {
-		var answer evaluated
-		call := s.program.folders.beginCall()
-		err := k.call(ctx, map[string]any{"op": "evaluate_here", "step": step, "outputs": call.path()}, &answer)
-		if k.process == nil {
-			call.close()
-			return nil, err
-		}
-		if err == nil && answer.Spoiled != "" {
-			call.close()
-			k.endProcess()
-			return nil, &training.JobError{Err: errors.New(answer.Spoiled)}
-		}
-		call.findWritten()
-		return func(ctx context.Context) (training.Evaluation, error) {
-			return s.endEvaluation(ctx, call, answer.list(), err)
-		}, nil
+		return k.evaluateHere(ctx, step)
 	}
 	file, err := k.dumpState(ctx, false, nil)
 	if err != nil {
-		return nil, asTrainingError(err)
+		return nil, k.explain(err)
 	}
 	return func(ctx context.Context) (training.Evaluation, error) {
 		defer file.Close()
@@ -343,6 +319,7 @@ func (k *keeper) close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.endProcess()
+	k.dropCopy()
 	if k.memory != nil {
 		k.memory.Close()
 	}

@@ -156,9 +156,16 @@ func (l *Lane) takeDeaths(s ringleader.Shard) int {
 // judgeAttempt tells whether another process shall compute a shard after an attempt that has ended
 // with err. If not, it returns the shard's error.
 func (l *Lane) judgeAttempt(ctx context.Context, err error, request shardRequest, attempt int, began time.Time) (again bool, _ error) {
+	isReplaced := l.process == nil
+	if l.keeper.isAlone() {
+		isReplaced = isDoubted(err) && l.keeper.Holds()
+	}
 	// Another process of this machine would not end an endless loop either.
-	if err == nil || ctx.Err() != nil || l.process != nil || l.keeper.isAlone() || l.patience.endsWithin(time.Since(began)) {
+	if err == nil || ctx.Err() != nil || !isReplaced || l.patience.endsWithin(time.Since(began)) {
 		return false, err
+	}
+	if doubted, ok := errors.AsType[doubtedError](err); ok && attempt > 1 && !doubted.cause.Local {
+		return false, doubted.cause
 	}
 	if log := l.program.options.Log; log != nil {
 		log.Warn("a process of the program ended; another one computes the shard again",
@@ -196,14 +203,14 @@ func (l *Lane) takeSettings() json.RawMessage {
 func (l *Lane) compute(ctx context.Context, t *tally, request, answer any, files ...*os.File) error {
 	files = append([]*os.File{l.grad}, files...)
 	if l.keeper.isAlone() {
-		return l.keeper.compute(ctx, t, request, answer, files...)
+		return l.keeper.compute(ctx, t, l.early, request, answer, files...)
 	}
 	l.progress = t
 	return l.ask(ctx, request, answer, files...)
 }
 
 // ask sends a request to the lane's process, which it starts if there is none. After an error that
-// the program has not reported itself, ask ends the process.
+// is doubted, or that the program has not reported itself, ask ends the process.
 func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) (err error) {
 	if l.process == nil {
 		if l.process, err = l.program.fork(ctx); err != nil {
@@ -215,7 +222,7 @@ func (l *Lane) ask(ctx context.Context, request, answer any, files ...*os.File) 
 	l.process.starting = false
 	if err == nil {
 		l.process.early, l.process.patience, l.process.tally = l.early, l.patience, l.progress
-		if err = l.process.call(ctx, request, answer, files...); err == nil || errors.As(err, new(*Error)) {
+		if err = l.process.call(ctx, request, answer, files...); err == nil || errors.As(err, new(*Error)) && !isDoubted(err) {
 			return err
 		}
 	}

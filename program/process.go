@@ -50,6 +50,8 @@ type process struct {
 
 	patience patience      // of this call
 	waited   time.Duration // how long this call has computed, since the end of a shard
+	slowest  time.Duration // the largest waited of this call
+	paces    paces         // nil unless the process sleeps
 	tally    *tally        // shows the ends of shards in this call; may be nil
 
 	activity activity
@@ -104,6 +106,9 @@ func (p *process) fork(o *Options) (*process, error) {
 			filepath.Base(p.program), forked.Pid)}
 	}
 	lane.pid, lane.tree, lane.threads, lane.sleeps = forked.Pid, p.tree, p.threads, o.torchDevice() == "cuda"
+	if lane.sleeps {
+		lane.paces = paces{}
+	}
 	lane.wait = func() string {
 		var ended struct {
 			How    string
@@ -174,8 +179,12 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	defer p.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { p.kill(syscall.SIGKILL) })
 	defer stop()
-	p.waited = 0
+	p.waited, p.slowest = 0, 0
 	defer func() { p.attached = nil }()
+	if op, given := nameOperation(request), p.patience; p.paces != nil {
+		p.patience = p.paces.shorten(op, given, p.hang)
+		defer func() { p.paces.record(op, p.slowest); p.patience = given }()
+	}
 	err := p.send(request, files)
 	var text []byte
 	for err == nil {
@@ -223,14 +232,17 @@ func (p *process) takeNotice(text []byte) bool {
 
 func (p *process) decodeAnswer(text []byte, answer any) error {
 	var failed struct {
-		Error       string
-		Local, Away bool
+		Error                string
+		Local, Away, Doubted bool
 	}
 	if err := json.Unmarshal(text, &failed); err != nil {
 		return fmt.Errorf("read the program's answer: %w", err)
 	}
 	if failed.Away {
 		return awayError{&Error{failed.Error, true}}
+	}
+	if failed.Doubted {
+		return doubtedError{&Error{failed.Error, failed.Local}}
 	}
 	if failed.Error != "" {
 		return &Error{failed.Error, failed.Local}
@@ -327,6 +339,7 @@ func (p *process) watch() error {
 	}
 	if !p.starting {
 		p.waited += watchInterval // unlike the clock, this stands still while the worker is stopped
+		p.slowest = max(p.slowest, p.waited)
 	}
 	switch {
 	case p.hang > 0 && time.Since(p.at) >= limit:

@@ -44,6 +44,7 @@ type Options struct {
 	// Assemble is the time in which the program should be open. It counts as an endless loop if it
 	// takes slowOpen times as long to be opened, or for its first gradients; 0: no limit.
 	Assemble  time.Duration
+	Evaluate  time.Duration  // how long evaluate may take; 0: any time
 	Heartbeat *atomic.Uint64 // advanced while the program computes; may be nil
 	User      string         // name of the user that runs the program; empty: this process's
 	// variables of the program's environment, NAME=VALUE; those with secrets are left out
@@ -368,7 +369,15 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		"sample": sampledExamples(w.DataSample), "batch": what.UsersPerShard, "bits": exact.KeptBits(what.Reduction, what.Shards),
 		"statistics": w.Stream && d.stream.record.Statistics,
 	}
-	if err := lane.call(ctx, request, &d, file); err != nil {
+	if err = lane.call(ctx, request, &d, file); isDoubted(err) {
+		lane.end()
+		if lane, err = p.fork(o); err != nil {
+			return d, nil, err
+		}
+		lane.patience = p.patience
+		err = lane.call(ctx, request, &d, file)
+	}
+	if err != nil {
 		return d, nil, lane.endAfter(ctx, err)
 	}
 	d.inspection = time.Since(began)

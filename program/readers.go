@@ -15,14 +15,15 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 )
 
-// readers are processes that read the batches of the next step while this one is computed: for a
-// GPU, and for a stream. A shard keeps its reader, which has the shard's part open. So any lane may
-// compute the shard, also twice, and a lane that dies loses nothing.
+// readers are processes that read the batches of the next steps while this one is computed: for a
+// GPU, and for a stream. A stream's shard keeps its reader, which has the shard's part open. So any
+// lane may compute the shard, also twice, and a lane that dies loses nothing.
 type readers struct {
 	program *Program
 	ctx     context.Context // ends with close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	turns   atomic.Uint64 // see chooseReader
 
 	mu     sync.Mutex // of the fields below, and of reader.shards
 	pool   []*reader
@@ -38,8 +39,8 @@ type reader struct {
 
 // shardBatches belongs to the goroutine that computes the shard.
 type shardBatches struct {
-	reader    *reader
-	now, next *batch // nil: none
+	reader *reader
+	queue  []*batch // of the present step, and of the next ones
 }
 
 // batch is what collate returns for a shard, as a pickle between two copies of one process.
@@ -112,30 +113,49 @@ func (r *readers) awaitStream(ctx context.Context, step ringleader.Step, s ringl
 // awaitBatch waits until a batch is read, or has failed, and begins to read that of the next step.
 func (r *readers) awaitBatch(ctx context.Context, step ringleader.Step, s ringleader.Shard, at checkpoints.Position) (*batch, error) {
 	b := r.findShard(s)
-	for range 2 { // the batch is that of the last call, or the next one, or none of them
-		if !b.now.serves(step, at) {
-			r.dropBatch(b.now)
-			b.now, b.next = b.next, nil
+	for len(b.queue) > 0 && !b.queue[0].serves(step, at) {
+		r.dropBatch(b.queue[0])
+		b.queue = b.queue[1:]
+	}
+	if len(b.queue) == 0 {
+		b.queue = append(b.queue, r.beginBatch(r.chooseReader(b), step, s, at))
+	}
+	now, what := b.queue[0], &r.program.options.What
+	if !what.Program.Stream { // its batches do not depend on each other
+		for next := step + ringleader.Step(len(b.queue)); len(b.queue) <= r.stepsAhead() && next < r.program.steps; next++ {
+			b.queue = append(b.queue, r.beginBatch(r.chooseReader(b), next, s, at))
 		}
 	}
-	if b.now == nil {
-		b.now = r.beginBatch(b.reader, step, s, at)
-	}
 	select {
-	case <-b.now.done:
+	case <-now.done:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	goesOn := step+1 < r.program.steps || r.program.options.What.EndsWithStream()
-	if b.now.err == nil && b.next == nil && goesOn && !b.now.next.HasEnded() {
-		b.next = r.beginBatch(b.reader, step+1, s, b.now.next)
+	goesOn := step+1 < r.program.steps || what.EndsWithStream()
+	if now.err == nil && len(b.queue) == 1 && goesOn && !now.next.HasEnded() {
+		b.queue = append(b.queue, r.beginBatch(b.reader, step+1, s, now.next))
 	}
-	return b.now, nil
+	return now, nil
+}
+
+// stepsAhead returns for how many steps each shard must be read ahead to occupy all readers.
+func (r *readers) stepsAhead() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return (len(r.pool) + len(r.shards) - 1) / len(r.shards)
+}
+
+// chooseReader returns the reader for a shard's next batch. Without a stream they take turns.
+func (r *readers) chooseReader(b *shardBatches) *reader {
+	if r.program.options.What.Program.Stream {
+		return b.reader
+	}
+	return r.pool[r.turns.Add(1)%uint64(len(r.pool))]
 }
 
 // serves tells whether b is the wanted batch, and has not failed. Its cause may be gone by now.
 func (b *batch) serves(step ringleader.Step, position checkpoints.Position) bool {
-	if b == nil || b.step != step || b.position != position {
+	if b.step != step || b.position != position {
 		return false
 	}
 	select {
@@ -199,11 +219,8 @@ func (r *readers) readBatch(by *reader, s ringleader.Shard, b *batch) error {
 	return err
 }
 
-// dropBatch releases a batch, which may be nil, as soon as it is read.
+// dropBatch releases a batch as soon as it is read.
 func (r *readers) dropBatch(b *batch) {
-	if b == nil {
-		return
-	}
 	b.dropped.Store(true)
 	r.running.Go(func() {
 		if <-b.done; b.file != nil {
@@ -223,8 +240,9 @@ func (r *readers) keepShards(keep ...ringleader.Shard) {
 		if slices.Contains(keep, s) {
 			return false
 		}
-		r.dropBatch(b.now)
-		r.dropBatch(b.next)
+		for _, queued := range b.queue {
+			r.dropBatch(queued)
+		}
 		b.reader.shards = slices.DeleteFunc(b.reader.shards, func(other ringleader.Shard) bool { return other == s })
 		return true
 	})

@@ -25,7 +25,7 @@ type Source struct {
 	model   training.Model
 	keeper  *keeper                               // nil unless the program has its own optimizer
 	start   func() (*checkpoints.OwnState, error) // see StartFrom
-	// for a stream, or a keeper that is alone; nil before the first lane
+	// for a stream, or a GPU; nil before the first lane
 	readers *readers
 	joint   jointLoss
 	checks  partChecks
@@ -94,8 +94,8 @@ func newSource(p *Program) (_ *Source, err error) {
 			return hideInKeys(p.options.redactor, averageSums(extras, count))
 		}
 	}
-	if s.keeper != nil {
-		s.model.Keeper, s.model.OneLane = s.keeper, !o.isOnHost()
+	if s.model.OneLane = !o.isOnHost(); s.keeper != nil {
+		s.model.Keeper = s.keeper
 	} else {
 		s.model.Frozen = p.frozenBeside(nil)
 	}
@@ -149,7 +149,7 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	if grad == nil || params == nil && s.keeper == nil {
 		return nil, fmt.Errorf("what.program: other processes cannot map memory of %s; want how.device cpu", l.Device.Name())
 	}
-	if s.readers == nil && (s.keeper.isAlone() || s.model.Seek != nil) {
+	if s.readers == nil && (s.model.OneLane || s.model.Seek != nil) {
 		s.readers = newReaders(s.program, l.Device.Lanes())
 	}
 	if s.keeper != nil {
@@ -239,6 +239,11 @@ func (g *gradients) askShard(
 	if g.failure != nil && s > g.failedShard {
 		return nil, answer, g.failure // only the first failure is shown, and each may take long
 	}
+	if g.keeper.isAlone() && g.source.hasFailedAt(step) { // the error may come back
+		if err := g.keeper.guardState(ctx); err != nil {
+			return nil, answer, err
+		}
+	}
 	if answer, err = g.attemptShard(ctx, *request, early); err != nil {
 		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
 			g.failure, g.failedShard = err, s
@@ -276,7 +281,7 @@ func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleade
 		return &training.MachineError{Err: err}
 	}
 	failed := (*Error)(nil)
-	if !errors.As(err, &failed) || !failed.Local {
+	if !errors.As(err, &failed) || !failed.Local && !isDoubted(err) {
 		return asTrainingError(s.nameParts(err, shard))
 	}
 	s.mu.Lock()
@@ -284,7 +289,7 @@ func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleade
 	if s.failures == nil || s.failedStep != step {
 		s.failures, s.failedStep = map[ringleader.Shard]int{}, step
 	}
-	if s.failures[shard]++; s.failures[shard] < maxFailures {
+	if s.failures[shard]++; s.failures[shard] == 1 || failed.Local && s.failures[shard] < maxFailures {
 		return err
 	}
 	return &training.JobError{Err: err}

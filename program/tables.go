@@ -26,7 +26,7 @@ func (k *keeper) TakeRows(ctx context.Context, step ringleader.Step, rows []stri
 	k.rows = &rowsRequest{Op: "rows", Step: uint64(step), Compare: compare, attachments: attachments{rows}}
 	var answer published
 	err := k.change(ctx, k.rows, &answer)
-	return answer.Hash, asTrainingError(err)
+	return answer.Hash, k.explain(err)
 }
 
 // HashTables implements training.TableKeeper.
@@ -35,7 +35,7 @@ func (k *keeper) HashTables(ctx context.Context) (uint64, error) {
 	defer k.mu.Unlock()
 	var answer published
 	err := k.change(ctx, map[string]any{"op": "hash_tables"}, &answer)
-	return answer.Hash, asTrainingError(err)
+	return answer.Hash, k.explain(err)
 }
 
 // forgetTables releases the first values of the tables in the process that has opened the program.

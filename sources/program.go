@@ -20,7 +20,8 @@ func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.H
 	}
 	options := program.Options{
 		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
-		Assemble: time.Duration(spec.How.Deadlines.Assemble), Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
+		Assemble: time.Duration(spec.How.Deadlines.Assemble), Evaluate: time.Duration(spec.How.Deadlines.Evaluate),
+		Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
 		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
 		OpenStore: host.OpenStore, UseStore: host.UseStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
 		Secrets: host.Secrets, Job: string(host.Job), Debug: o.Debug,

@@ -10,7 +10,7 @@ import pytest
 torch = pytest.importorskip("torch")
 
 from ringleader_lane.runtime.seeds import seed_libraries  # noqa: E402
-from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
+from ringleader_lane.torch.devicesum import Pin  # noqa: E402
 
 
 def test_a_seed_from_before_the_start_of_cuda_holds(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -40,11 +40,11 @@ def test_a_failed_pinning_leaves_no_error(monkeypatch: pytest.MonkeyPatch, wante
         if errors and device.type == "cuda":
             raise RuntimeError(f"CUDA error: {errors.pop()}")
 
-    gradient = TorchGradient(torch.device("cuda"), is_padded=False)
-    gradient.shared = torch.zeros(4)
+    pin = Pin(torch.device("cuda"))
+    pin.held = torch.zeros(0 if wanted else 4)
     runtime = SimpleNamespace(cudaHostRegister=fail, cudaHostUnregister=fail)
     monkeypatch.setattr(torch.cuda, "cudart", lambda: runtime)
     monkeypatch.setattr(torch, "ones", run_kernel)
 
-    gradient.pin(wanted)
+    pin.hold(torch.zeros(4)) if wanted else pin.release()
     assert not errors

@@ -10,13 +10,16 @@ from typing import Any
 import numpy
 
 from ..runtime.memory import KEYS, hash_memory
+from ..step.devicesum import Kernel
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, Range
 
 
 class ArrayGradient(Gradient):
+    """Is also the Kernel of its sum on a GPU. A gradient comes whole, so blocks are always all."""
+
     def __init__(self, on_gpu: bool) -> None:
-        super().__init__(on_host=not on_gpu, sums_on_device=on_gpu)
+        super().__init__(on_host=not on_gpu)
         self.ranges: dict[str, Range] = {}  # of the parameters in the vector
         self.vector: Any = None  # on a GPU
 
@@ -66,29 +69,35 @@ class ArrayGradient(Gradient):
     def store(self) -> None:
         self.floats[:] = self.vector
 
+    def open_kernel(self) -> Kernel:
+        return self
+
     def begin(self, scales: Any, limit: float) -> None:
         self.scales, self.limit = self.xp.asarray(scales), numpy.float32(limit)
         self.sums = self.xp.zeros((len(scales), BLOCK), "int32")
         self.peak = self.xp.zeros(len(scales), "int32")
 
-    def add(self) -> tuple[Any, Any]:
+    def add(self, blocks: slice) -> None:
         with numpy.errstate(all="ignore"):
-            self.sums, largest, fits = self.compile(add_blocks)(
+            self.sums, largest, self.fits = self.compile(add_blocks)(
                 self.xp, self.sums, self.vector, self.scales, self.limit
             )
         self.peak = self.xp.maximum(self.peak, largest)
-        blocks = numpy.flatnonzero(~numpy.asarray(fits))
+
+    def read_left(self, blocks: slice) -> tuple[Any, Any]:
+        numbers = numpy.flatnonzero(~numpy.asarray(self.fits))
+        if not len(numbers):
+            return (), ()
         # JAX would compile a selection for each number of blocks.
-        return blocks, numpy.asarray(largest).view("float32")[blocks] if len(blocks) else blocks
+        padded = numpy.resize(numbers, 1 << (len(numbers) - 1).bit_length())
+        return numbers, numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(numbers)]
 
-    def read_blocks(self, blocks: Any) -> Any:
-        padded = numpy.resize(blocks, 1 << (len(blocks) - 1).bit_length())  # for the same reason
-        return numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(blocks)]
+    def send(self, blocks: slice, to: Any) -> None:
+        to[:] = numpy.asarray(self.sums).reshape(-1)
 
-    def take(self) -> tuple[Any, Any, Any]:
-        parts = self.sums.reshape(-1), self.peak, self.sums.sum(axis=1, dtype="int32")
-        words, peak, totals = map(numpy.asarray, parts)
-        return words, peak.view("float32"), totals
+    def receive(self) -> tuple[Any, Any]:
+        totals = self.sums.sum(axis=1, dtype="int32")
+        return numpy.asarray(self.peak).view("float32"), numpy.asarray(totals)
 
 
 def is_flat(array: Any) -> bool:

@@ -11,6 +11,7 @@ from typing import Any, cast
 from ..runtime.errors import describe_hidden, find_function
 from ..runtime.messages import InspectRequest, ShardAnswer, ShardRequest
 from ..runtime.program import Program
+from ..runtime.withheld import VISIBLE
 from .onebatch import compare_with_batch, explain_difference
 from .rounding import explain_rounding, list_rounded
 from .trial import probe_program
@@ -29,8 +30,13 @@ def list_notes(
         f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
         "because the name may be that of a credential; name it in how.secrets, "
         "or give a public value in what.program.env or what.program.config"
-        for name in sorted(program.withheld)
+        for name in sorted(program.withheld - {VISIBLE})
     ]
+    if VISIBLE in program.withheld:
+        notes.append(
+            f"{os.path.basename(file)} sets {VISIBLE}, which has no effect: each worker computes on "
+            "the GPU of its --device"
+        )
     racing: set[str] = set()
     steps = list_probed_steps(program)
     for step in steps:

@@ -239,7 +239,7 @@ def is_local(error: BaseException) -> bool:
     if isinstance(error, Refused):
         return error.local
     lacks = lacks_memory(error) or isinstance(error, (OSError, ImportError))
-    return lacks or breaks_gpu(error) or is_outage(error)
+    return lacks or is_outage(error)
 
 
 def is_away(error: BaseException, opening: bool = False) -> bool:
@@ -247,8 +247,3 @@ def is_away(error: BaseException, opening: bool = False) -> bool:
     if isinstance(error, ExampleError):
         return is_outage(error.cause)
     return opening and is_outage(error)
-
-
-def breaks_gpu(error: BaseException) -> bool:
-    """Tells whether the process cannot use its GPU any more. A new process can."""
-    return "CUDA error" in str(error)

@@ -11,6 +11,7 @@ from types import ModuleType
 from typing import Any, NamedTuple
 
 from .errors import Refused
+from .gpu import is_gpu_broken
 
 # The functions that may have optional parameters.
 CALLED = (
@@ -183,6 +184,8 @@ def read_number(value: Any, name: str, function: str) -> float:
     try:
         return float(value.detach() if hasattr(value, "detach") else value)
     except (TypeError, ValueError, RuntimeError):
+        if is_gpu_broken():  # this was the first wait since
+            raise
         shape = f" of shape {list(value.shape)}" if hasattr(value, "shape") else ""
         raise Refused(
             f"{function} returned {name} as a {type(value).__name__}{shape}; want one number",

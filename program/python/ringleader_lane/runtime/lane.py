@@ -17,7 +17,8 @@ from ..state.keepers import open_keeper
 from ..state.tensorfile import write_file
 from ..step.shards import Shards
 from .debugging import skip_breakpoints
-from .errors import Refused, describe_error
+from .errors import Refused
+from .gpu import refuse_shortage
 from .memory import map_parameters, release_memory
 from .messages import (
     BindRequest,
@@ -94,6 +95,7 @@ class Lane:
             self.plain.bind(request, memory)
         if request["spans"]:
             program.network.watch_spans(request["spans"], self.shards.tell_span)
+        program.network.describe_versions()  # refuses a JAX that has fallen back to the CPU
         program.watch_compiler()
         return {}
 
@@ -135,6 +137,7 @@ class Lane:
         self.program.begin_call(0, self.program.seed)
         state = read_state(files[-1] if request["restore"] else None)
         self.keeper = open_keeper(self.recipe, request, memory, state)
+        self.program.network.describe_versions()  # as in bind
         self.program.watch_compiler()
         release_memory()  # of the copies that loading a state makes
         notes = self.keeper.take_notes()
@@ -160,7 +163,9 @@ class Lane:
     def update(self, request: UpdateRequest, gradient: int) -> Published:
         self.recipe.gradient.map_file(gradient)
         self.program.begin_call(request["step"], request["seed"])
-        return {**self.keeper.update(request), "notes": self.keeper.take_notes()}
+        with refuse_shortage(self.keeper.function, self.program.device):
+            published = self.keeper.update(request)
+        return {**published, "notes": self.keeper.take_notes()}
 
     def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.combine(self.keeper.read_hashes())}
@@ -176,20 +181,15 @@ class Lane:
         return self.program.evaluate(request["step"], request["outputs"])
 
     def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
-        """Evaluates in the process that holds the state. spoiled says how that has changed it."""
+        """Evaluates in the process that holds the state. spoiled: that has changed the state."""
         keeper = self.keeper
         before, tables = keeper.survey_program().found, keeper.hash_tables()
         try:
             answer = self.evaluate(request)
         finally:
             keeper.undo_modes()
-        try:
-            keeper.refuse_changes("evaluate", before)
-            if keeper.read_hashes() != keeper.hashes or keeper.hash_tables() != tables:
-                raise Refused("evaluate changes the model that is trained; want a copy", "evaluate")
-        except Refused as error:
-            return {"spoiled": describe_error(error, self.program.file)}
-        return answer
+        is_same = keeper.read_hashes() == keeper.hashes and keeper.hash_tables() == tables
+        return {**answer, "spoiled": not is_same or keeper.survey_program().found != before}
 
     def export(self, request: ExportRequest) -> Empty:
         self.program.begin_call(request["step"], self.program.seed)

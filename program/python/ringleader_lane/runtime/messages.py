@@ -21,6 +21,7 @@ class Failure(TypedDict):
     error: str
     local: bool  # another machine may not have this error
     away: bool  # the data is temporarily unavailable
+    doubted: bool  # the cause may be the GPU, so the error counts only if it comes back
 
 
 class Notice(TypedDict, total=False):
@@ -421,7 +422,7 @@ class Metric(TypedDict):
 
 class Evaluated(TypedDict, total=False):
     numbers: list[Metric]
-    spoiled: str  # an error that says how evaluate has changed the state of its process
+    spoiled: bool  # evaluate has changed the state of its process
 
 
 class ExportRequest(TypedDict):

@@ -22,12 +22,14 @@ from .debugging import examine_error, take_terminal
 from .errors import (
     DO_NOT_EXIT,
     USE_LESS_MEMORY,
-    breaks_gpu,
+    ExampleError,
+    Refused,
     describe_error,
     is_away,
     is_local,
     print_trace,
 )
+from .gpu import is_gpu_broken
 from .messages import (
     DebugRequest,
     Empty,
@@ -157,7 +159,7 @@ def run_lane(
         return method
 
     try:
-        serve(channel, find_method, lambda: lane.program.file)
+        serve(channel, find_method, lambda: program.file, has_gpu=program.device != "cpu")
     finally:
         os._exit(0)
 
@@ -205,7 +207,12 @@ def keep_memory() -> None:
         mallopt(trim_threshold, (1 << 31) - 1)
 
 
-def serve(channel: Channel, find_method: Callable[[str], Method], file: Callable[[], str]) -> None:
+def serve(
+    channel: Channel,
+    find_method: Callable[[str], Method],
+    file: Callable[[], str],
+    has_gpu: bool = False,
+) -> None:
     """Answers each request. A request that fails has an error as its answer."""
     own = os.getpid()
     while True:
@@ -218,10 +225,15 @@ def serve(channel: Channel, find_method: Callable[[str], Method], file: Callable
         except BaseException as error:  # SystemExit too
             if os.getpid() != own:
                 end_copy(error, file())
+            computes = has_gpu and request["op"] not in ("read", "survey")
+            broken = computes and is_gpu_broken()
             shown = examine_error(error, file())
-            away = is_away(shown, opening=request["op"] == "open")
-            reply = Failure(error=describe_error(shown, file()), local=is_local(shown), away=away)
-            broken = breaks_gpu(error)
+            reply = Failure(
+                error=describe_error(shown, file()),
+                local=broken or is_local(shown),
+                away=is_away(shown, opening=request["op"] == "open"),
+                doubted=broken or (computes and not isinstance(error, (Refused, ExampleError))),
+            )
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer
         channel.send(reply)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 from ..checks.fingerprint import checksum
 from ..checks.variables import GlobalNumbers
 from ..data.apart import call_apart
-from ..data.batches import Batch, pack_batch, unpack_batch
+from ..data.batches import Batch, map_batch, pack_batch, unpack_batch
 from ..data.collation import collate_examples
 from ..data.columns import Columns
 from ..data.dataset import IndexedData
@@ -27,6 +27,7 @@ from .channel import map_memory
 from .copies import offer_to_children
 from .errors import MODULE, Refused, refuse_state
 from .functions import Functions, Gathered, Loss, read_number
+from .gpu import refuse_shortage
 from .messages import (
     Evaluated,
     ModelRequest,
@@ -79,7 +80,7 @@ class Program:
         if self.sequences:
             self.config = {"items": request["items"], **self.config}
         seen_paths.clear()
-        self.withheld = watch_environment(request["withheld"], self.file)
+        self.withheld = watch_environment(request["withheld"], self.file, self.device == "cuda")
         offer_to_children(self.file, request["source"])
         self.source: str = request["source"]
         add_to_path(self.file, request["project"])
@@ -220,7 +221,7 @@ class Program:
                 os.close(file)
             return kept
         if file is not None:
-            return unpack_batch(map_memory(file, False))
+            return map_batch(file)
         batch = self.read_batch(request)
         self.data.keep_shards(())
         # A stream's other batches come from readers, and a pickle may change the layout of arrays.
@@ -245,7 +246,8 @@ class Program:
         self.graphs.pop(request["seed"], None)
         network, batch = cast("TorchJoint", self.network), self.load_batch(request, file)
         network.begin_shard(request)
-        graph: Graph = self.call_batch(request, batch.value)[1]
+        with refuse_shortage("encode", self.device):
+            graph: Graph = self.call_batch(request, batch.value)[1]
         network.take_changes(lambda: self.call_network(request))
         self.numbers.check_values(network.function)
         if request["keep"]:
@@ -257,10 +259,11 @@ class Program:
         network, repeated = self.network, request["repeated"]
         network.begin_shard(request)
         try:
-            loss, gradients = self.call_batch(request, batch.value)
             # The worker may overwrite spans that it knows, before they are in the checksum.
-            early = request["early"] and not repeated
-            extra = network.add_gradient(loss, gradients, early, lambda: self.call_network(request))
+            early, again = request["early"] and not repeated, lambda: self.call_network(request)
+            with refuse_shortage(network.function, self.device):
+                loss, gradients = self.call_batch(request, batch.value)
+                extra = network.add_gradient(loss, gradients, early, again)
             gathers = self.is_sparse or self.is_joint
             attached = cast("TorchRecipe", network).take_attached() if gathers else []
         except BaseException:

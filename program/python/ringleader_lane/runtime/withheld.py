@@ -1,4 +1,4 @@
-"""Finds the withheld environment variables that a program asks for."""
+"""Finds the withheld environment variables that a program asks for, and keeps its GPU."""
 
 from __future__ import annotations
 
@@ -6,9 +6,14 @@ import os
 import sys
 from typing import Any
 
+VISIBLE = "CUDA_VISIBLE_DEVICES"
 
-def watch_environment(withheld: list[str], file: str) -> set[str]:
-    """Returns a set that gets each withheld variable which code in the program's folder reads."""
+
+def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]:
+    """Returns a set that gets each withheld variable which code in the program's folder reads.
+
+    With has_gpu, VISIBLE keeps its value, and the set gets it if the program tries to change it.
+    """
     folder, asked = os.path.dirname(file) + os.sep, set()
 
     class Watched(type(os.environ)):  # type: ignore[misc]
@@ -22,6 +27,26 @@ def watch_environment(withheld: list[str], file: str) -> set[str]:
                     asked.add(name)
             return super().__getitem__(name)
 
-    if withheld:
+        def __setitem__(self, name: str, value: str) -> None:
+            if has_gpu and name == VISIBLE:
+                os.putenv(name, value)
+            else:
+                super().__setitem__(name, value)
+
+        def __delitem__(self, name: str) -> None:
+            if has_gpu and name == VISIBLE:
+                asked.add(VISIBLE)
+            else:
+                super().__delitem__(name)
+
+    def put_other(name: Any, value: Any) -> None:
+        if os.fsdecode(name) == VISIBLE:
+            asked.add(VISIBLE)
+        else:
+            put(name, value)
+
+    if has_gpu:
+        put, os.putenv = os.putenv, put_other
+    if withheld or has_gpu:
         os.environ.__class__ = Watched
     return asked

@@ -6,6 +6,7 @@ whose results IEEE 754 fixes are used, so the words are those of words.c.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Protocol
 
 import numpy
@@ -14,48 +15,91 @@ from .words import BLOCK, Words
 
 
 class Kernel(Protocol):
-    """The part of a sum that computes on the device."""
+    """The part of a sum that computes on the device. blocks is a slice of all blocks."""
 
     def begin(self, scales: Any, limit: float) -> None:
         """Sets the words to 0. scales has a float32 for each block."""
 
-    def add(self) -> tuple[Any, Any]:
-        """Adds each block of the gradient whose scaled magnitudes are below the limit.
+    def add(self, blocks: slice) -> None:
+        """Adds those blocks of the gradient whose scaled magnitudes are below the limit."""
 
-        Returns the numbers of the other blocks, and their largest magnitudes.
-        """
+    def read_left(self, blocks: slice) -> tuple[Any, Any]:
+        """Returns the numbers of the blocks that add has left, and BLOCK elements for each."""
 
-    def read_blocks(self, blocks: Any) -> Any:
-        """Returns blocks of the gradient: len(blocks) x BLOCK."""
+    def send(self, blocks: slice, to: Any) -> None:
+        """Begins to copy words to their places in a vector of the worker's memory."""
 
-    def take(self) -> tuple[Any, Any, Any]:
-        """Returns the words, and for each block its largest magnitude and its total mod 2^32."""
+    def receive(self) -> tuple[Any, Any]:
+        """Waits for send. Returns the largest magnitude and the total mod 2^32 of each block."""
 
 
 class DeviceSum:
     """The sum over the shards of one request. The host adds the blocks that need carries."""
 
-    def __init__(self, kernel: Kernel, words: Words) -> None:
+    def __init__(self, kernel: Kernel, words: Words, room: Any) -> None:
+        """room has as many int32 as there are words, which pass through it unless the sum is new."""
         self.kernel, self.words, self.fraction = kernel, words, words.sum.fraction
         self.scales = numpy.ldexp(1.0, self.fraction - words.exponents.astype(int))
+        self.limit = 2.0**self.fraction - 0.5
+        self.target = words.array if words.request["empty"] else room
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks
-        kernel.begin(self.scales.astype(numpy.float32), 2.0**self.fraction - 0.5)
+        self.end = len(self.scales)  # the blocks from here on have been sent
+        self.flying: slice | None = None  # blocks that were sent early, and not yet received
+        kernel.begin(self.scales.astype(numpy.float32), self.limit)
 
     def add_gradient(self) -> None:
-        blocks, largest = self.kernel.add()
-        if not len(blocks):
+        """Adds what has not been sent of a shard's gradient."""
+        self.kernel.add(slice(0, self.end))
+        self.receive_early()
+        self.keep_left(slice(0, self.end))
+
+    def keep_left(self, blocks: slice) -> None:
+        numbers, elements = self.kernel.read_left(blocks)
+        if not len(numbers):
             return
-        limits = 2.0 ** (2 * self.fraction - 1) / self.scales[blocks]  # of exact.SplitOutlier
+        largest = abs(elements).max(1)
+        limits = 2.0 ** (2 * self.fraction - 1) / self.scales[numbers]  # of exact.SplitOutlier
         unfit = [bad.argmax() for bad in (numpy.isnan(largest), largest >= limits) if bad.any()]
-        if unfit:
-            for block in blocks[unfit]:
-                elements = numpy.array(self.kernel.read_blocks(numpy.array([block])))
-                self.words.mark_unfit(elements.ctypes.data, int(block) * BLOCK)
-        else:
-            self.outgrown.append((blocks, self.kernel.read_blocks(blocks)))
+        for place in unfit:
+            self.words.mark_unfit(elements[place].ctypes.data, int(numbers[place]) * BLOCK)
+        if not unfit:
+            self.outgrown.append((numbers, elements))
+
+    def send_early(self, first: int, tell: Callable[[int], None]) -> None:
+        """Adds and sends the last gradient from the element first on, which is complete.
+
+        Nothing waits for these words until the next call, which tells their first element.
+        """
+        if self.flying:
+            self.receive_early()
+            tell(self.end * BLOCK)
+        self.flying = slice(-(-first // BLOCK), self.end)
+        self.end = self.flying.start
+        self.kernel.add(self.flying)
+        self.kernel.send(self.flying, self.target)
+
+    def receive_early(self) -> None:
+        blocks, self.flying = self.flying, None
+        if blocks:
+            largest, totals = self.kernel.receive()
+            if not (largest * self.scales[blocks] < self.limit).all():
+                self.keep_left(blocks)
+            self.take_words(blocks, largest, totals)
 
     def finish(self) -> None:
-        self.words.add_words(*self.kernel.take())
-        for blocks, elements in self.outgrown:
-            rows, values = blocks.astype(numpy.int64), numpy.ascontiguousarray(elements)
-            self.words.add_rows(values.ctypes.data, 0, BLOCK, rows.ctypes.data, len(rows))
+        self.kernel.send(slice(0, self.end), self.target)
+        self.take_words(slice(0, self.end), *self.kernel.receive())
+
+    def take_words(self, blocks: slice, largest: Any, totals: Any) -> None:
+        """Completes the worker's words of blocks that have arrived."""
+        words, places = self.words, slice(blocks.start * BLOCK, blocks.stop * BLOCK)
+        if self.target is not words.array:
+            words.array[places] += self.target[places]
+        words.count_blocks(blocks.start, largest, totals)
+        for numbers, elements in self.outgrown:
+            inside = (blocks.start <= numbers) & (numbers < blocks.stop)
+            rows, values = numbers[inside].astype(numpy.int64), elements[inside]
+            whole = int((rows < words.size // BLOCK).sum())
+            words.add_rows(values.ctypes.data, 0, BLOCK, rows.ctypes.data, whole)
+            if whole < len(rows):  # the vector ends within its last block
+                words.add(values[whole].ctypes.data, int(rows[whole]) * BLOCK, words.size % BLOCK)

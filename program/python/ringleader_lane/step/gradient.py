@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import abc
 import mmap
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -15,19 +15,20 @@ from .devicesum import DeviceSum, Kernel
 from .words import Range, Words, list_gaps
 
 
-class Gradient(Kernel, abc.ABC):
+class Gradient(abc.ABC):
     """Hands over a vector with the gradient of each shard: as floats, or added to words.
 
     Floats go to the worker's vector, which the worker has set to 0. For words, that vector is
     only room to work in, and a large tensor on the host need not pass through it.
     """
 
-    def __init__(self, on_host: bool, sums_on_device: bool) -> None:
-        """sums_on_device: a sum of exact32 stays on the GPU. The vector must have whole blocks."""
-        self.on_host, self.sums_on_device, self.file = on_host, sums_on_device, SharedFile()
+    def __init__(self, on_host: bool) -> None:
+        self.on_host, self.file = on_host, SharedFile()
         self.floats: Any = numpy.empty(0, numpy.float32)  # the worker's vector
         self.words: Words | None = None  # None: the worker takes floats
         self.device_sum: DeviceSum | None = None
+        # gets the element from which on a GPU's words are complete; set only in the last shard
+        self.tell_sent: Callable[[int], None] | None = None
         self.large: list[Range] = []  # the tensors that do not pass through the vector
         self.small: list[Range] = []  # the rest of the vector
         self.end = 0  # from this element on, the worker has been told that the words are complete
@@ -46,20 +47,21 @@ class Gradient(Kernel, abc.ABC):
         """Surrounds the shards whose gradients are added to words."""
         self.words, self.end = words, words.size
         try:
-            if self.sums_on_device and words.sum.bytes == 4:
-                self.device_sum, self.large = DeviceSum(self, words), [(0, words.size)]
+            if not self.on_host and words.sum.bytes == 4:
+                self.device_sum = DeviceSum(self.open_kernel(), words, self.floats.view("int32"))
+                words.unwritten.clear()  # the device overwrites them
             else:
                 self.large = self.list_large() if self.on_host else []
-            self.small = list_gaps(self.large, 0, words.size)
-            for at, n in self.small if self.on_host else ():
-                self.floats[at : at + n] = 0
-            words.clear(self.large)
+                self.small = list_gaps(self.large, 0, words.size)
+                for at, n in self.small if self.on_host else ():
+                    self.floats[at : at + n] = 0
+                words.clear(self.large)
             yield
             if self.device_sum:
                 self.device_sum.finish()
             words.complete(0)
         finally:
-            self.words = self.device_sum = None
+            self.words = self.device_sum = self.tell_sent = None
 
     def hand_over(self) -> None:
         """Ends a shard."""
@@ -89,6 +91,10 @@ class Gradient(Kernel, abc.ABC):
     @abc.abstractmethod
     def list_large(self) -> list[Range]:
         """Returns the tensors that the coming shards add to the words themselves, ascending."""
+
+    @abc.abstractmethod
+    def open_kernel(self) -> Kernel:
+        """Returns what sums on the GPU."""
 
     @abc.abstractmethod
     def store(self) -> None:

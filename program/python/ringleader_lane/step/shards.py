@@ -19,6 +19,7 @@ class Shards:
         self.program = program
         self.words: Words | None = None  # None: no request has needed them yet
         self.spans: list[int] = []  # see ShardsRequest; empty before the last shard
+        self.told = 0  # of the spans, by tell_sent
 
     def compute(self, request: ShardRequest, batch: int | None) -> ShardAnswer:
         """Hands over the gradient of a shard. batch is the file from a reader, if there is one."""
@@ -58,7 +59,8 @@ class Shards:
             if words.is_stopped():
                 raise OneByOne("the worker has given up the step")
             if place == len(request["shards"]) - 1:
-                self.spans = request["spans"]
+                self.spans, self.told = request["spans"], 0
+                self.program.network.gradient.tell_sent = self.tell_sent
             shard["attached"] = request["attached"][place : place + 1]
             result = self.compute(shard, batches.pop(place, None))
             attached += [result.pop("attached", [b""])[0], self.read_statistics()]
@@ -70,7 +72,13 @@ class Shards:
         if not getattr(self.program.network, "statistics", None):
             return b""
         values = cast("TorchProgram", self.program.network).read_statistics()
-        return values.detach().cpu().numpy().tobytes()
+        return values.numpy().tobytes()
+
+    def tell_sent(self, first: int) -> None:
+        """Is called during a backward pass, when a GPU's words from an element on are complete."""
+        while self.told < len(self.spans) and self.spans[self.told] >= first:
+            self.program.tell({"span": self.told})
+            self.told += 1
 
     def tell_span(self, span: int) -> None:
         """Is called during a backward pass, when a span of its gradient is complete."""

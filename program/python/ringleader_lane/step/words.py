@@ -134,20 +134,18 @@ class Words:
         self.array[at : at + self.unwritten.pop(at, 0)] = 0
         self.library.add_rows(self.pointer, address, at, width, rows, count)
 
-    def add_words(self, words: Any, largest: Any, totals: Any) -> None:
-        """Adds a sum of exact32 over the whole vector: see devicesum.Kernel.take."""
-        if self.unwritten.pop(0, None):
-            self.array[:] = words
-        else:
-            self.array += words
-        starts = numpy.arange(0, len(totals), self.sum.bucket // BLOCK)
-        self.totals += numpy.add.reduceat(totals, starts, dtype=numpy.int64)
+    def count_blocks(self, first: int, largest: Any, totals: Any) -> None:
+        """Accounts for blocks of exact32 that a GPU has summed: see devicesum.Kernel.receive."""
+        size, end = self.sum.bucket // BLOCK, first + len(totals)
+        starts = numpy.arange(first // size * size, end, size).clip(first) - first
+        buckets = self.totals[first // size :][: len(starts)]
+        buckets += numpy.add.reduceat(totals, starts, dtype=numpy.int64)
         exponents = numpy.minimum((largest.view(numpy.int32) >> 23) - 126, MAX_EXPONENT)
-        numpy.maximum(self.seen, exponents.astype(numpy.int8), out=self.seen)
+        numpy.maximum(self.seen[first:end], exponents.astype(numpy.int8), out=self.seen[first:end])
 
     def mark_unfit(self, address: int, at: int) -> None:
         """Records the elements that keep a block from being added. No word changes."""
-        self.library.add_range(self.pointer, address, at, BLOCK, ADD)
+        self.library.add_range(self.pointer, address, at, min(BLOCK, self.size - at), ADD)
 
     def drain(self, address: int, ranges: Iterable[Range]) -> None:
         """Adds ranges of a whole gradient, and sets them to 0 there."""

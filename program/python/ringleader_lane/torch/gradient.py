@@ -1,22 +1,21 @@
-"""The gradient of a PyTorch program, and its sum on a GPU."""
+"""The gradient of a PyTorch program."""
 
 from __future__ import annotations
 
+import functools
 import itertools
 import mmap
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
 
 import torch
 
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
 from .bypass import Bypass
+from .devicesum import Pin, TorchKernel, send_pieces
 from .lookups import gather_lookups
 from .tensors import CPU, Tensors, dense_strides, wrap_memory
-
-CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
 
 
 def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int]:
@@ -31,9 +30,13 @@ class TorchGradient(Gradient):
         """is_padded: the vector is that of a program with its own optimizer. It has whole blocks,
         and each gradient the memory format of its parameter.
         """
-        super().__init__(on_host=device == CPU, sums_on_device=device != CPU and is_padded)
+        super().__init__(on_host=device == CPU)
         self.device, self.is_padded = device, is_padded
-        self.shared = self.vector = self.sums = torch.empty(0)
+        self.shared = self.vector = torch.empty(0)
+        self.pins = Pin(device), Pin(device), Pin(device)  # see TorchKernel
+        self.blocks = self.vector  # on a GPU: the vector, and zeros up to the end of its last block
+        self.kernel: TorchKernel | None = None
+        self.may_send_early = True  # False after a gradient has changed that was sent
         self.parameters: Tensors = {}  # that have a part of the vector
         self.starts: dict[str, int] = {}
         self.views: Tensors = {}  # each counts its writes apart, in _version
@@ -41,28 +44,20 @@ class TorchGradient(Gradient):
         self.may_bypass = True  # False after a program has used a decoy
 
     def take_memory(self, memory: mmap.mmap) -> None:
-        self.pin(False)
         super().take_memory(memory)
         self.shared, self.views = wrap_memory(memory), {}
-        self.pin(True)
+        self.pins[0].hold(self.shared)
+        size = len(self.shared)
         if self.on_host:
             self.vector = self.shared
-        elif len(self.vector) != len(self.shared):
-            self.vector = torch.empty(len(self.shared), device=self.device)
+        elif len(self.vector) != size:
+            self.blocks = torch.zeros(size + -size % BLOCK, device=self.device)
+            self.vector = self.blocks[:size]
+            self.kernel = None
 
-    def pin(self, wanted: bool) -> None:
-        """Lets the GPU copy from and to the worker's memory directly. A failure only costs time."""
-        if self.device.type == "cuda" and len(self.shared):
-            runtime, address = torch.cuda.cudart(), self.shared.data_ptr()
-            if wanted:
-                status = runtime.cudaHostRegister(address, self.shared.nbytes, 0)
-            else:
-                status = runtime.cudaHostUnregister(address)
-            if int(status):
-                # CUDA keeps the error until it is read. PyTorch reads and raises it only after the
-                # next kernel, which must not be one of the program.
-                with suppress(RuntimeError):
-                    torch.ones(1, device=self.device)
+    def open_kernel(self) -> TorchKernel:
+        self.kernel = self.kernel or TorchKernel(self.blocks, self.pins)
+        return self.kernel
 
     def arrange(self, parameters: Tensors, sizes: dict[str, int]) -> None:
         """Places tensors of these sizes one behind the other. Some of them are the parameters."""
@@ -102,6 +97,9 @@ class TorchGradient(Gradient):
                 yield
         except Exception:
             self.check_bypass()  # the program may have failed because of a decoy
+            if self.kernel:
+                with suppress(RuntimeError):  # a broken GPU ends the process
+                    self.kernel.await_copies()
             raise
 
     def check_bypass(self) -> None:
@@ -131,10 +129,26 @@ class TorchGradient(Gradient):
         if bypass:
             bypass.words, bypass.on_taken = self.words, on_taken
         try:
-            backward()
+            with self.send_early():
+                backward()
         finally:
             if bypass:
                 bypass.words = None
+
+    @contextmanager
+    def send_early(self) -> Iterator[None]:
+        """Surrounds a backward pass. In the last one, a GPU sends the words that are complete."""
+        device_sum, tell = self.device_sum, self.tell_sent
+        if not (device_sum and tell and self.may_send_early):
+            yield
+            return
+        send = functools.partial(device_sum.send_early, tell=tell)
+        try:
+            with send_pieces(self.parameters, self.starts, len(self.vector), send):
+                yield
+        except OneByOne:
+            self.may_send_early = False
+            raise
 
     def drain(self, first: int) -> None:
         self.check_bypass()
@@ -147,31 +161,3 @@ class TorchGradient(Gradient):
 
     def store(self) -> None:
         self.shared.copy_(self.vector)
-
-    def begin(self, scales: Any, limit: float) -> None:
-        self.scales, self.limit = torch.from_numpy(scales).to(self.device), limit
-        if self.sums.numel() != len(self.vector):
-            self.sums = self.vector.new_empty([len(scales), BLOCK], dtype=torch.int32)
-        self.sums.zero_()
-        self.peak = self.sums.new_zeros(len(scales))
-
-    def add(self) -> tuple[Any, Any]:
-        chunks = self.vector.view(-1, BLOCK).split(CHUNK)
-        # The bits of magnitudes have the order of the magnitudes, and NaN is larger.
-        largest = torch.cat([(c.view(torch.int32) & 0x7FFFFFFF).amax(1) for c in chunks])
-        torch.maximum(self.peak, largest, out=self.peak)
-        largest = largest.view(torch.float32)
-        fits = largest * self.scales < self.limit
-        scales = (self.scales * fits)[:, None].split(CHUNK)
-        for words, chunk, scale in zip(self.sums.split(CHUNK), chunks, scales, strict=True):
-            words.add_((chunk * scale).round_().to(torch.int32))
-        blocks = (~fits).nonzero()[:, 0]
-        return blocks.to(CPU).numpy(), largest[blocks].to(CPU).numpy()
-
-    def read_blocks(self, blocks: Any) -> Any:
-        return self.vector.view(-1, BLOCK)[torch.from_numpy(blocks)].to(CPU).numpy()
-
-    def take(self) -> tuple[Any, Any, Any]:
-        words = self.shared.view(torch.int32).copy_(self.sums.view(-1))
-        totals = self.sums.sum(1, dtype=torch.int32).to(CPU).numpy()
-        return words.numpy(), self.peak.to(CPU).numpy().view("float32"), totals

@@ -19,8 +19,9 @@ from ..runtime.messages import ShardExtra, ShardRequest
 from ..runtime.seeds import seed_libraries
 from ..state.tensorfile import pack_tensors, unpack_tensors
 from ..step.encoded import Joined, explain_unfit, join_encoded, pack_encoded
+from .moving import move_batch
 from .recipe import TorchRecipe, is_like
-from .tensors import CPU, Tensors, hash_tensors, load_tensor, move_batch, store_tensor
+from .tensors import CPU, Tensors, hash_tensors, load_tensor, store_tensor
 from .watch import Watch
 
 LARGE_BUFFER = 1 << 20  # bytes from which on encode reads a buffer without a copy of its own

@@ -26,6 +26,7 @@ from ..runtime.messages import (
 )
 from ..state.keeper import Keeper, State
 from ..state.tensorfile import Stored
+from .bulk import copy_tensors, list_finite, transfer_tensors
 from .gradient import lay_out_dense
 from .intervals import note_missing_interval
 from .notes import Accumulation
@@ -249,25 +250,30 @@ class TorchKeeper(Keeper):
         self.tables.update(self.rows)
         for name, p in parameters.items():
             p.grad = self.touched[name].data if name in self.touched else self.rows.get(name)
-        for name in {name for shard in shards for name in shard["buffers"]}:
-            self.take_buffer(name, shards)
+        self.take_buffers(shards)
 
-    def take_buffer(self, name: str, shards: list[ShardExtra]) -> None:
+    def take_buffers(self, shards: list[ShardExtra]) -> None:
         """Gives a buffer the value of the lowest shard, or a running statistic the mean of all."""
-        buffer = self.tensors[name].detach()
+        names = list({name: None for shard in shards for name in shard["buffers"]})
+        buffers = {name: self.tensors[name].detach() for name in names}
+        used = {name: shards if name in self.recipe.running else shards[:1] for name in names}
+        kept = [name for name in names if any(name not in s["buffers"] for s in used[name])]
+        old = dict(zip(kept, transfer_tensors([buffers[n] for n in kept], CPU), strict=True))
 
-        def read(shard: ShardExtra) -> torch.Tensor:
-            text = shard["buffers"].get(name)
-            if text is None:
-                return buffer.to(CPU)
-            data = bytearray(base64.b64decode(text))
-            return torch.frombuffer(data, dtype=buffer.dtype).view(buffer.shape)
+        def read(name: str, shard: ShardExtra) -> torch.Tensor:
+            if name not in shard["buffers"]:
+                return old[name]
+            data = bytearray(base64.b64decode(shard["buffers"][name]))
+            return torch.frombuffer(data, dtype=buffers[name].dtype).view(buffers[name].shape)
 
-        if name in self.recipe.running:
-            total: Any = sum(read(shard).double() * shard["examples"] for shard in shards)
-            buffer.copy_(total / sum(shard["examples"] for shard in shards))
-        else:
-            buffer.copy_(read(shards[0]))
+        def combine(name: str) -> torch.Tensor:
+            if name not in self.recipe.running:
+                return read(name, shards[0])
+            total: Any = sum(read(name, shard).double() * shard["examples"] for shard in shards)
+            mean: torch.Tensor = total / sum(shard["examples"] for shard in shards)
+            return mean.to(buffers[name].dtype)
+
+        copy_tensors(list(buffers.values()), list(map(combine, names)))
 
     def apply_gradient(self) -> float | None:
         if not self.functions.has("update"):
@@ -290,8 +296,7 @@ class TorchKeeper(Keeper):
     def check_update(self, function: str) -> None:
         unknown = (name for name in self.changed if id(self.tensors[name]) not in self.finite)
         floats = [name for name in unknown if self.tensors[name].is_floating_point()]
-        sums = [self.tensors[name].detach().sum(dtype=torch.float32) for name in floats]
-        finite = torch.stack(sums).isfinite().tolist() if sums else []
+        finite = list_finite([self.tensors[name] for name in floats])
         for name in (name for name, is_finite in zip(floats, finite, strict=True) if not is_finite):
             t = self.tensors[name]
             if t.isnan().any() or (name in self.summed and t.isinf().any()):

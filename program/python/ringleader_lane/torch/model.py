@@ -19,6 +19,7 @@ from ..step.spans import Spans
 from .batches import select_batch
 from .export import outline_state_dict
 from .gradient import TorchGradient
+from .moving import MoveStrays, move_batch
 from .notes import note_outsiders, note_views
 from .rows import note_sparse
 from .tensors import (
@@ -28,7 +29,6 @@ from .tensors import (
     is_strided,
     list_aliases,
     list_tensors,
-    move_batch,
     move_module,
     store_tensor,
 )
@@ -236,11 +236,9 @@ class TorchModel:
 
     def evaluate(self, config: Any) -> Any:
         self.network.eval()
-        with torch.no_grad(), self.make_tensors(), self.draw_on_host():
+        torch.backends.cudnn.benchmark = False
+        with torch.no_grad(), nullcontext() if self.device == CPU else MoveStrays(self.device):
             return self.functions.call("evaluate", self.network, config)
-
-    def draw_on_host(self) -> AbstractContextManager[Any]:
-        return nullcontext() if self.device == CPU else DrawOnHost(self.device)
 
     def export(self, directory: str) -> None:
         self.network.eval()
@@ -254,23 +252,6 @@ class TorchModel:
         self.network.eval()
         with torch.no_grad(), self.make_tensors():
             return self.functions.call(function, self.network, argument).detach().cpu().numpy()
-
-
-class DrawOnHost(torch.overrides.TorchFunctionMode):
-    """Draws random numbers on the CPU, as dataset did, so that evaluate gets the same split."""
-
-    DRAWS = (torch.rand, torch.randn, torch.randint, torch.randperm)
-
-    def __init__(self, target: torch.device) -> None:
-        super().__init__()
-        self.target = target
-
-    def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
-        keywords = kwargs or {}
-        if func not in self.DRAWS or keywords.get("device") is not None:
-            return func(*args, **keywords)
-        drawn = func(*args, **{**keywords, "device": CPU})
-        return drawn if func is torch.randperm else drawn.to(self.target)  # indices fit any tensor
 
 
 def list_frozen_parts(network: torch.nn.Module) -> list[torch.nn.Module]:

@@ -13,6 +13,8 @@ from ..runtime.functions import Functions, Loss
 from ..runtime.memory import drop_writes, release_memory
 from ..runtime.messages import BindRequest, ShardExtra, ShardRequest
 from ..step.spans import Spans
+from .bulk import clone_tensors, copy_tensors, transfer_tensors
+from .devicesum import READ_ONLY, Pin
 from .model import TorchModel
 from .tensors import CPU, cut_vector, wrap_memory
 from .watch import Watch
@@ -74,7 +76,11 @@ class TorchProgram(TorchModel):
         shapes = {tensor["name"]: tensor["shape"] for tensor in request["tensors"]}
         self.statistics = [name for name in shapes if name not in self.parameters]
         self.memory, self.hash_instead_of_mprotect = parameters, request["hash_instead_of_mprotect"]
-        self.state = cut_vector(wrap_memory(parameters), shapes)
+        self.vector, self.shapes = wrap_memory(parameters), shapes
+        self.state = cut_vector(self.vector, shapes)
+        self.pin = Pin(self.device, READ_ONLY)
+        if request["trains"] and not self.hash_instead_of_mprotect:
+            self.pin.hold(self.vector)
         if self.device == CPU:
             for name, p in self.parameters.items():
                 p.data = self.state[name]
@@ -94,15 +100,18 @@ class TorchProgram(TorchModel):
     def load_parameters(self) -> None:
         """Reads what the worker has written since."""
         if self.device != CPU:
-            for name, p in self.parameters.items():
-                p.data.copy_(self.state[name])
+            on_device = cut_vector(self.vector.to(self.device), self.shapes)
+            targets = [p.data for p in self.parameters.values()]
+            copy_tensors(targets, [on_device[name] for name in self.parameters])
+            first = clone_tensors([on_device[name] for name in self.statistics])
+            self.state.update(zip(self.statistics, first, strict=True))
         elif self.hash_instead_of_mprotect:
             drop_writes(self.memory)
 
     def load_statistics(self) -> None:
         """Gives the layers copies of the statistics: all shards of a step begin with the same."""
-        for name in self.statistics:
-            self.network.get_buffer(name).copy_(self.state[name])
+        buffers = [self.network.get_buffer(name) for name in self.statistics]
+        copy_tensors(buffers, [self.state[name] for name in self.statistics])
 
     def prepare_step(self) -> None:
         """Does nothing: bind has prepared the model."""
@@ -138,7 +147,8 @@ class TorchProgram(TorchModel):
         return {}
 
     def read_statistics(self) -> torch.Tensor:
-        return torch.cat([self.network.get_buffer(n).reshape(-1).float() for n in self.statistics])
+        buffers = transfer_tensors([self.network.get_buffer(n) for n in self.statistics], CPU)
+        return torch.cat([buffer.detach().reshape(-1).float() for buffer in buffers])
 
     def check_tensors(self, again: Callable[[], Any]) -> None:
         """Refuses what loss has done to the model, and the state would not have."""

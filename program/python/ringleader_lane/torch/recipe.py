@@ -16,6 +16,7 @@ from ..runtime.memory import drop_writes, release_memory
 from ..runtime.messages import Settings, ShardExtra, ShardRequest
 from ..state.keeper import State
 from ..step.spans import Spans
+from .bulk import clone_tensors, copy_tensors, transfer_tensors
 from .gradient import lay_out_dense
 from .model import TorchModel
 from .rows import Rows, list_declared
@@ -152,13 +153,15 @@ class TorchRecipe(TorchModel):
             self.release_first()
         tensors = list_tensors(self.network)[0]
         self.pristine, self.skips_tables = {}, False
+        cloned: Tensors = {}
         for name in buffers:
             if self.slots and name in stored:
                 self.pristine[name] = self.slots[name]
             elif self.device != CPU and name not in stored:
                 self.pristine[name] = self.first[name]
             elif self.hash_instead_of_mprotect or not self.slots:
-                self.pristine[name] = tensors[name].detach().clone()
+                cloned[name] = tensors[name].detach()
+        self.pristine.update(zip(cloned, clone_tensors(list(cloned.values())), strict=True))
         self.parameters = {name: tensors[name] for name in self.settings["summed"]}
         tables = self.settings.get("tables", ())
         self.tables = {n: p for n, p in self.parameters.items() if n in tables}
@@ -215,10 +218,9 @@ class TorchRecipe(TorchModel):
         self.skips_tables = True
         return True
 
-    def restore_buffers(self, names: Any) -> None:
+    def restore_buffers(self, names: Collection[str]) -> None:
         assert self.watch is not None
-        for name in names:
-            self.watch.held[name].copy_(self.pristine[name])
+        copy_tensors([self.watch.held[n] for n in names], [self.pristine[n] for n in names])
 
     def propagate(self, loss: Loss, _: Any, early: bool, /) -> None:
         self.run_backward(loss.total, early)
@@ -241,7 +243,7 @@ class TorchRecipe(TorchModel):
 
     def take_changes(self, again: Callable[[], Any]) -> dict[str, str]:
         """Returns the buffers' new values and undoes them. Refuses other changes of the model."""
-        function, buffers = self.function, {}
+        function = self.function
         for name, (p, flag) in self.flags.items():
             if p.requires_grad != flag or (p.grad is not None and name not in self.parameters):
                 p.requires_grad_(flag)
@@ -252,14 +254,18 @@ class TorchRecipe(TorchModel):
                 f"{function} changes get_extra_state() of a layer; want that in update", function
             )
         assert self.watch is not None
+        changed: Tensors = {}
         for name, now in self.watch.find_changes().items():
             held = self.watch.held.get(name)
             if now is None or held is None or not is_like(now, held) or name not in self.pristine:
                 raise self.refuse_change(self.explain_change(name), name, again)
-            if self.owns_buffers or name in self.running:
-                buffers[name] = base64.b64encode(store_tensor(now).read()).decode()
-            self.restore_buffers([name])
-            replace_tensor(self.network, name, held)
+            changed[name] = now
+        sent = [name for name in changed if self.owns_buffers or name in self.running]
+        values = zip(sent, transfer_tensors([changed[name] for name in sent], CPU), strict=True)
+        buffers = {name: base64.b64encode(store_tensor(t).read()).decode() for name, t in values}
+        self.restore_buffers(changed)
+        for name in changed:
+            replace_tensor(self.network, name, self.watch.held[name])
         return buffers
 
     def take_attached(self) -> list[bytes]:

@@ -11,6 +11,7 @@ import torch
 from ..runtime.errors import Refused
 from ..runtime.messages import Published, RowsRequest, ShardExtra, UpdateRequest
 from ..state.tensorfile import Stored, unpack_tensors
+from .bulk import CPU, clone_tensors, transfer_tensors
 from .keeper import TorchKeeper, refuse_unknown
 from .parts import TensorTable
 from .tables import SparseTable, add_rows, check_values, hash_rows
@@ -37,13 +38,12 @@ class RowKeeper(TorchKeeper):
         return hash_rows(self.list_tables(), self.rows, request["step"], self.device)
 
     def update(self, request: UpdateRequest) -> Published:
-        norms = [
-            torch.linalg.vector_norm(g.values().div_(request["count"])) for g in self.rows.values()
-        ]
+        means = [g.values().div_(request["count"]) for g in self.rows.values()]
+        norms = torch._foreach_norm(means) if means else ()
         for packed in request["attached"]:
             self.take_joint_buffers(unpack_tensors(packed)[0], request["shards"])
         answer = super().update(request)
-        if norms and math.isfinite(norm := math.hypot(*map(float, norms))):
+        if norms and math.isfinite(norm := math.hypot(*map(float, transfer_tensors(norms, CPU)))):
             answer["norm"] = norm
         self.rows = {}
         return answer
@@ -58,14 +58,14 @@ class RowKeeper(TorchKeeper):
         load_tensors(self.network, written)
 
     def dump(self, file: int, whole: bool) -> None:
-        for name, table in self.list_tables().items():  # update may write rows without a gradient
-            check_values(name, table.detach(), self.function)
+        check_values(self.list_tables(), self.function)  # update may write rows without a gradient
         super().dump(file, whole)
 
     @contextmanager
     def check_rows(self) -> Iterator[None]:
         """Surrounds an update, and is check_update for the rows that have a gradient."""
-        touched = {name: g.indices()[0].clone() for name, g in self.rows.items()}
+        indices = clone_tensors([g.indices()[0] for g in self.rows.values()])
+        touched = dict(zip(self.rows, indices, strict=True))
 
         def read(name: str) -> torch.Tensor:
             return self.tensors[name].detach().index_select(0, touched[name])
@@ -74,8 +74,7 @@ class RowKeeper(TorchKeeper):
         unknown = (n for n in touched if known is not None and id(self.tensors[n]) not in known)
         before = {name: read(name) for name in unknown if self.rows[name].values().any()}
         yield
-        for name in touched:
-            check_values(name, read(name), self.function)
+        check_values({name: read(name) for name in touched}, self.function)
         for name, values in before.items():
             is_known = id(self.tensors[name]) in (self.parts.list_known() or ())
             if not is_known and torch.equal(values, read(name)):

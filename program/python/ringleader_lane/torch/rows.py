@@ -9,7 +9,8 @@ import torch
 
 from ..runtime.errors import Refused
 from ..state.tensorfile import pack_tensors, unpack_tensors
-from .tensors import Tensors, store_tensor
+from .bulk import transfer_tensors
+from .tensors import CPU, Tensors, store_tensor
 
 INDICES, VALUES = "indices/", "values/"  # come before the name of a table in packed rows
 
@@ -69,13 +70,16 @@ class Rows:
         gradients = {name: p.grad for name, p in tables.items() if p.grad is not None}
         for p in tables.values():
             p.grad = None
-        stored = {}
+        parts: Tensors = {}
         for name, gradient in {**gradients, **self.aside}.items():
             if not gradient.is_sparse or (name in self.aside and name in self.dense):
                 raise refuse_dense(function, name)
-            indices, values = split_rows(gradient.detach().coalesce(), name, function)
-            stored[INDICES + name] = store_tensor(indices)
-            stored[VALUES + name] = store_tensor(values)
+            rows = gradient.detach().coalesce()
+            parts[INDICES + name], parts[VALUES + name] = split_rows(rows, name, function)
+        parts = dict(zip(parts, transfer_tensors(list(parts.values()), CPU), strict=True))
+        for name, gradient in {**gradients, **self.aside}.items():
+            check_rows(parts[INDICES + name], parts[VALUES + name], len(gradient), name, function)
+        stored = {key: store_tensor(t) for key, t in parts.items()}
         # Indices come first, so that all tensors are aligned.
         return pack_tensors(dict(sorted(stored.items()))) if stored else b""
 
@@ -91,18 +95,24 @@ def unpack_rows(packed: bytearray) -> dict[str, tuple[torch.Tensor, torch.Tensor
 
 
 def split_rows(rows: torch.Tensor, name: str, function: str) -> tuple[torch.Tensor, torch.Tensor]:
-    """Returns indices and values of a coalesced gradient, unless they would spoil the table."""
+    """Returns indices and values of a coalesced gradient."""
     if rows.sparse_dim() != 1:
         raise Refused(
             f"{function} gives {name} a gradient that is sparse in {rows.sparse_dim()} dimensions; "
             "want whole rows, as embeddings give, or a dense gradient",
             function,
         )
-    indices, values = rows.indices()[0], rows.values()
+    return rows.indices()[0], rows.values()
+
+
+def check_rows(
+    indices: torch.Tensor, values: torch.Tensor, length: int, name: str, function: str
+) -> None:
+    """Refuses rows that would spoil a table of this length."""
     for row in indices[[0, -1]].tolist() if len(indices) else ():
-        if not 0 <= row < len(rows):  # PyTorch does not check a gradient that a program has made
+        if not 0 <= row < length:  # PyTorch does not check a gradient that a program has made
             raise Refused(
-                f"{function} gives {name} a gradient in row {row}; want 0 to {len(rows) - 1}",
+                f"{function} gives {name} a gradient in row {row}; want 0 to {length - 1}",
                 function,
             )
     if (row := find_unfit(values)) is not None:
@@ -112,7 +122,6 @@ def split_rows(rows: torch.Tensor, name: str, function: str) -> tuple[torch.Tens
             "lower the learning rate",
             function,
         )
-    return indices, values
 
 
 def find_unfit(rows: torch.Tensor) -> int | None:

@@ -12,9 +12,10 @@ from ..checks.fingerprint import checksum
 from ..runtime.errors import Refused
 from ..state.keeper import Place
 from ..state.tensorfile import Stored
+from .bulk import clone_tensors, list_finite, transfer_tensors
 from .parts import TensorTable
 from .rows import find_unfit, unpack_rows
-from .tensors import Tensors, hash_tensors
+from .tensors import CPU, Tensors, hash_tensors
 
 SLICE_BYTES = 4 << 20  # of all tables together, which members compare in a step beside its rows
 
@@ -23,25 +24,32 @@ def add_rows(shards: list[bytearray], tensors: Tensors, device: torch.device) ->
     """Returns the sum of the shards' rows by table, as coalesced gradients.
 
     The order of the terms is that of the shards, so the bits depend only on the job. No row is
-    twice in a shard, so index_add_ has one result on any device.
+    twice in a shard, so index_add_ has one result. The host adds, which saves a GPU its waits.
     """
     terms: dict[str, list[tuple[torch.Tensor, torch.Tensor]]] = {}
     for shard in shards:
-        for name, (indices, values) in unpack_rows(shard).items():
-            terms.setdefault(name, []).append((indices.to(device), values.to(device)))
-    return {name: add_terms(terms[name], tensors[name].shape) for name in terms}
+        for name, term in unpack_rows(shard).items():
+            terms.setdefault(name, []).append(term)
+    sums = [t for name in terms for t in add_terms(terms[name])]
+    if device != CPU:  # an optimizer may keep a gradient, and its memory must be aligned
+        sums = clone_tensors(transfer_tensors(sums, device))
+    return {
+        name: torch.sparse_coo_tensor(
+            indices[None], values, tensors[name].shape, check_invariants=False, is_coalesced=True
+        )
+        for name, indices, values in zip(terms, sums[::2], sums[1::2], strict=True)
+    }
 
 
-def add_terms(terms: list[tuple[torch.Tensor, torch.Tensor]], shape: torch.Size) -> torch.Tensor:
+def add_terms(terms: list[tuple[torch.Tensor, torch.Tensor]]) -> tuple[torch.Tensor, torch.Tensor]:
+    """Returns the distinct rows, ascending, and their sums."""
     keys = torch.cat([indices for indices, _ in terms])
     distinct, places = keys.unique(return_inverse=True)
-    total = terms[0][1].new_zeros([len(distinct), *shape[1:]])
+    total = terms[0][1].new_zeros([len(distinct), *terms[0][1].shape[1:]])
     sizes = [len(indices) for indices, _ in terms]
     for (_, values), place in zip(terms, places.split(sizes), strict=True):
         total.index_add_(0, place, values)
-    return torch.sparse_coo_tensor(
-        distinct[None], total, shape, check_invariants=False, is_coalesced=True
-    )
+    return distinct, total
 
 
 def read_rows(table: torch.Tensor, gradient: torch.Tensor) -> torch.Tensor:
@@ -62,9 +70,11 @@ def hash_rows(tables: Tensors, gradients: Tensors, step: int, device: torch.devi
     return checksum(hash_tensors([part for part in parts if part.numel()], device))
 
 
-def check_values(name: str, rows: torch.Tensor, function: str) -> None:
-    """Refuses rows of a table after an update."""
-    if find_unfit(rows) is not None:
+def check_values(tables: Tensors, function: str) -> None:
+    """Refuses rows of tables after an update."""
+    for name, is_finite in zip(tables, list_finite(list(tables.values())), strict=True):
+        if is_finite or find_unfit(tables[name].detach()) is None:
+            continue
         raise Refused(
             f"{function} writes NaN or infinity to the table {name}; want finite numbers: lower "
             "the learning rate, or clip the gradient",

@@ -6,19 +6,17 @@ import math
 import mmap
 import os
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
-import numpy
 import torch
 
 from ..checks.fingerprint import split_tensor
 from ..runtime.errors import Refused
-from ..runtime.memory import KEYS, ROW, hash_memory, view_memory
+from ..runtime.memory import hash_memory, view_memory
 from ..state.tensorfile import OPTIMIZER, TYPES, Stored
-
-CPU = torch.device("cpu")
+from .bulk import CPU as CPU  # noqa: PLC0414  for the modules that import it from here
+from .devicehash import hash_on_device
 
 MAX_THREADS, THREAD_BYTES = 8, 16 << 20  # that hash a model, and the least that each gets
 
@@ -150,22 +148,7 @@ def hash_tensors(
         return [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
     if device == CPU:
         return hash_on_host(tensors, visit)
-    keys = torch.from_numpy(KEYS.view(numpy.int64)).to(device)
-    hashes = [hash_on_device(flat_bytes(t), keys) for t in tensors]
-    return list(torch.stack(hashes).to(CPU).tolist()) if hashes else []
-
-
-def hash_on_device(data: torch.Tensor, keys: torch.Tensor) -> torch.Tensor:
-    """Hashes bytes by the sums of their rows and columns, which need no copy of the bytes."""
-    if not len(data):
-        return keys.new_zeros(())
-    whole = len(data) // (8 * ROW) * 8 * ROW if data.storage_offset() % 8 == 0 else 0
-    rest = data[whole:].long()
-    if whole:
-        rows = data[:whole].view(torch.int64).view(-1, ROW)
-        rest = torch.cat([rest, rows.sum(0), rows.sum(1)])
-    rows = torch.nn.functional.pad(rest, (0, -len(rest) % ROW)).view(-1, ROW)
-    return ((rows * keys).sum(1) * torch.arange(1, 2 * len(rows), 2, device=keys.device)).sum()
+    return hash_on_device([flat_bytes(t).to(device) for t in tensors])
 
 
 def can_store(t: torch.Tensor) -> bool:
@@ -207,16 +190,3 @@ def load_tensors(
             t.detach().copy_(value)
         else:  # it may repeat its elements
             replace_tensor(network, name, value.to(t.device))
-
-
-def move_batch(value: Any, device: torch.device) -> Any:
-    """Returns a batch with its tensors on a device. Other values stay as they are."""
-    if hasattr(value, "to"):  # a tensor, or a batch of a library such as transformers
-        return value.to(device)
-    if isinstance(value, Mapping):
-        return {key: move_batch(part, device) for key, part in value.items()}
-    if isinstance(value, tuple) and hasattr(value, "_fields"):  # a namedtuple
-        return type(value)(*(move_batch(part, device) for part in value))
-    if isinstance(value, (list, tuple)):
-        return type(value)(move_batch(part, device) for part in value)
-    return value

@@ -11,7 +11,8 @@ import torch
 from ..runtime.functions import Loss
 from ..step.encoded import ROOT, flatten, unflatten
 from .model import TorchModel
-from .tensors import CPU, Tensors, move_batch, replace_tensor
+from .moving import move_batch
+from .tensors import CPU, Tensors, replace_tensor
 
 MAX_BUFFER = 1 << 20  # elements; a job lets no shard write a larger one cheaply, so few do
 

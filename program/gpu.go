@@ -1,0 +1,166 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// A GPU reports its faults late, and in the words of whichever library waits for it. So an error of
+// a process with a GPU ends the job only if it comes back in a new process. The process of a
+// program's own optimizer holds the state, which is copied to the host before that.
+
+// doubtedError is an *Error whose cause may be the GPU.
+type doubtedError struct{ cause *Error }
+
+func (e doubtedError) Error() string { return e.cause.Text }
+
+func (e doubtedError) Unwrap() error { return e.cause }
+
+func isDoubted(err error) bool { return errors.As(err, new(doubtedError)) }
+
+// explain tells the trainer why the keeper has failed outside of a shard and an update.
+func (k *keeper) explain(err error) error {
+	if isDoubted(err) {
+		return k.source.explainFailure(err, k.step, updateShard)
+	}
+	return asTrainingError(err)
+}
+
+// guardState lets the state of a keeper that is alone outlive its process, until the next update.
+func (k *keeper) guardState(ctx context.Context) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.explain(k.copyState(ctx))
+}
+
+// copyState is guardState for a caller that holds mu.
+func (k *keeper) copyState(ctx context.Context) (err error) {
+	if k.safe == nil {
+		k.safe, err = k.dumpState(ctx, true, nil)
+	}
+	return err
+}
+
+func (k *keeper) dropCopy() {
+	if k.safe != nil {
+		k.safe.Close()
+		k.safe = nil
+	}
+}
+
+// renewProcess moves the state to a new process. If that fails, the state is lost.
+func (k *keeper) renewProcess(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	if err := k.copyState(ctx); err != nil {
+		return err
+	}
+	return k.startProcess(ctx, k.safe, nil)
+}
+
+// compute is call for a request about shards. t may show their progress, and early may be nil. If
+// the error is doubted and the keeper holds its state, it has a new process for another attempt.
+func (k *keeper) compute(ctx context.Context, t *tally, early func(span int), request, answer any, files ...*os.File) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p := k.process
+	if p == nil {
+		return errNoState
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	p.tally, p.early = t, early
+	err := k.call(ctx, request, answer, files...)
+	p.tally, p.early = nil, nil
+	if isDoubted(err) || k.process == nil {
+		_ = k.renewProcess(ctx) // err says more
+	}
+	return err
+}
+
+// evaluateHere calls evaluate in the process that holds the state, since a GPU has room for one
+// model. Whatever evaluate does, a new process goes on with the state from before.
+func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(context.Context) (training.Evaluation, error), error) {
+	s := k.source
+	if err := k.copyState(ctx); err != nil {
+		return nil, k.explain(err)
+	}
+	defer k.dropCopy()
+	for attempt := 1; ; attempt++ {
+		var answer evaluated
+		call := s.program.folders.beginCall()
+		k.process.patience = s.program.options.evaluationPatience()
+		err := k.process.call(ctx, map[string]any{"op": "evaluate_here", "step": step, "outputs": call.path()}, &answer)
+		if err != nil && !errors.As(err, new(*Error)) {
+			err, k.process = k.process.endAfter(ctx, err), nil
+		}
+		if err != nil || answer.Spoiled {
+			if lost := k.renewProcess(ctx); lost != nil {
+				call.close()
+				return nil, k.explain(lost)
+			}
+		}
+		if attempt == 1 && isDoubted(err) {
+			call.close()
+			continue
+		}
+		call.findWritten()
+		return func(ctx context.Context) (training.Evaluation, error) {
+			return s.endEvaluation(ctx, call, answer.list(), err)
+		}, nil
+	}
+}
+
+func (o *Options) evaluationPatience() patience { return patience{o.Evaluate, "evaluate"} }
+
+// paces has how long the calls of a process with a GPU take, by operation. A GPU that hangs looks
+// like one that computes, and the program's patience includes the start of CUDA.
+type paces map[string]pace
+
+type pace struct {
+	calls   int
+	longest time.Duration // without the first call, if there are others
+}
+
+func (p paces) record(op string, took time.Duration) {
+	old := p[op]
+	if old.calls > 1 {
+		took = max(took, old.longest)
+	}
+	p[op] = pace{old.calls + 1, took}
+}
+
+// shorten returns the patience for an operation that the process has done before.
+func (p paces) shorten(op string, given patience, hang time.Duration) patience {
+	if known := p[op]; known.calls > 0 && given.deadline == "hang" {
+		given.limit = min(given.limit, max(slowShard*known.longest, busyHangs*hang))
+	}
+	return given
+}
+
+// nameOperation returns the field "op" of a request.
+func nameOperation(request any) string {
+	switch r := request.(type) {
+	case map[string]any:
+		op, _ := r["op"].(string)
+		return op
+	case shardRequest:
+		if r.Joint {
+			return "joint_loss"
+		}
+		return r.Op
+	case shardsRequest:
+		return r.Op
+	case updateRequest:
+		if r.Check {
+			return "checked update"
+		}
+		return r.Op
+	}
+	return ""
+}

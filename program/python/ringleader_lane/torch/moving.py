@@ -1,0 +1,128 @@
+"""Lets a program that was written for a CPU compute on a GPU: moves batches and stray tensors."""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+import inspect
+from collections.abc import Callable, Mapping, MutableMapping
+from typing import Any
+
+import torch
+from torch.nn import functional
+from torch.utils._pytree import tree_leaves, tree_map_only
+
+from .bulk import CPU
+
+READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory
+NORMS = (functional.batch_norm, functional.instance_norm)  # write their running statistics
+IN_PLACE = {f"__i{op}__" for op in ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow")}
+IN_PLACE |= {"__iand__", "__ior__", "__ixor__", "__ilshift__", "__irshift__", "__setitem__"}
+
+
+def move_batch(value: Any, device: torch.device, outer: tuple[int, ...] = ()) -> Any:
+    """Returns a batch with its tensors on a device. A part without tensors stays the same object.
+
+    outer has the ids of the parts that hold this one.
+    """
+    if id(value) in outer or inspect.isclass(value) or inspect.ismodule(value):
+        return value
+    if callable(getattr(type(value), "to", None)):  # a tensor, or a batch of a library
+        return value.to(device)
+    parts = list_parts(value)
+    moved = {key: move_batch(part, device, (*outer, id(value))) for key, part in parts.items()}
+    if all(moved[key] is part for key, part in parts.items()):
+        return value
+    return replace_parts(value, moved)
+
+
+def replace_parts(value: Any, moved: dict[Any, Any]) -> Any:
+    """Returns a copy of a value with other parts."""
+    if isinstance(value, tuple) and hasattr(value, "_fields"):  # a namedtuple
+        return type(value)(*moved.values())
+    if isinstance(value, (list, tuple)):
+        return type(value)(moved.values())
+    if isinstance(value, Mapping) and not isinstance(value, MutableMapping):
+        return moved
+    twin = copy.copy(value)
+    for key, part in moved.items():
+        if isinstance(twin, MutableMapping):
+            twin[key] = part
+        else:
+            object.__setattr__(twin, key, part)  # a dataclass may be frozen
+    return twin
+
+
+def list_parts(value: Any) -> dict[Any, Any]:
+    """Returns the items of a container, or the attributes of an object that has its own tensors."""
+    if isinstance(value, Mapping):
+        return dict(value.items())
+    if isinstance(value, (list, tuple)):
+        return dict(enumerate(value))
+    if dataclasses.is_dataclass(value):
+        names = [field.name for field in dataclasses.fields(value)]
+    else:
+        slots = (getattr(kind, "__slots__", ()) for kind in type(value).__mro__)
+        names = [n for some in slots for n in ([some] if isinstance(some, str) else some)]
+    parts = {name: getattr(value, name) for name in names if hasattr(value, name)}
+    parts = {name: part for name, part in parts.items() if not name.startswith("__")}
+    return {} if callable(value) else parts | getattr(value, "__dict__", {})
+
+
+class MoveStrays(torch.overrides.TorchFunctionMode):
+    """Repeats an operator that refuses a mix of devices, with all its tensors on one device.
+
+    So evaluate makes tensors and random numbers on the CPU, as dataset does. An operator that
+    accepts its arguments runs as in plain PyTorch.
+    """
+
+    def __init__(self, device: torch.device) -> None:
+        super().__init__()
+        self.device = device
+
+    def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
+        keywords = kwargs or {}
+        try:
+            return func(*args, **keywords)
+        except (RuntimeError, TypeError):
+            device = self.choose_device(func, args, keywords)
+            if device is None:
+                raise
+        args, keywords = tree_map_only(torch.Tensor, lambda t: t.to(device), (args, keywords))
+        if list_devices((args, keywords)) or "generator" not in keywords:
+            return func(*args, **keywords)
+        wanted = keywords.get("device") or device  # of a new tensor, which a generator fills
+        return func(*args, **{**keywords, "device": device}).to(wanted)
+
+    def choose_device(
+        self, func: Callable[..., Any], args: Any, keywords: dict[str, Any]
+    ) -> torch.device | None:
+        """Returns where to repeat a call that has failed, or None if devices were not the cause."""
+        kinds, generator = list_devices((args, keywords)), keywords.get("generator")
+        if func in READERS:
+            return CPU if "cuda" in kinds else None
+        if generator is not None and not kinds:
+            kinds = {torch.device(keywords.get("device") or CPU).type}
+        if generator is not None:
+            kinds.add(generator.device.type)
+        if kinds != {"cpu", "cuda"}:
+            return None
+        anchor = find_anchor(func, args, keywords)
+        if isinstance(anchor, torch.Tensor):
+            return anchor.device
+        return self.device if generator is None else generator.device
+
+
+def list_devices(values: Any) -> set[str]:
+    return {t.device.type for t in tree_leaves(values) if isinstance(t, torch.Tensor)}
+
+
+def find_anchor(func: Callable[..., Any], args: Any, keywords: dict[str, Any]) -> Any:
+    """Returns the tensor that must stay where it is: the call writes to it, or takes a view."""
+    name = getattr(func, "__name__", "")
+    if keywords.get("out") is not None:
+        return tree_leaves(keywords["out"])[0]
+    if func in NORMS:
+        return keywords.get("running_mean", args[1] if len(args) > 1 else None)
+    writes = name in IN_PLACE or (name.endswith("_") and not name.endswith("__"))
+    return tree_leaves(args[0])[0] if args and (writes or name == "__getitem__") else None

@@ -1,0 +1,245 @@
+"""The Python side on the strict device. make test-python runs this file with that device."""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import types
+from collections.abc import Callable
+from typing import Any
+
+import numpy
+import pytest
+from sums import Memory, WorkerSum
+
+from ringleader_lane.runtime import gpu
+from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.runtime.memory import KEYS, ROW
+from ringleader_lane.step.words import BLOCK, OneByOne, Words
+
+torch = pytest.importorskip("torch")
+
+from ringleader_lane.torch import devicehash, devicesum  # noqa: E402
+from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tensors  # noqa: E402
+from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
+from ringleader_lane.torch.moving import MoveStrays, move_batch  # noqa: E402
+from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
+
+pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
+
+GPU, F = torch.device("cuda"), torch.nn.functional
+
+
+def hash_as_released(data: Any) -> int:
+    """Is the hash of version 0.5, with whose workers a gang compares."""
+    whole = len(data) // (8 * ROW) * 8 * ROW if data.storage_offset() % 8 == 0 else 0
+    data = data.cpu().numpy()
+    rows = data[:whole].view(numpy.int64).reshape(-1, ROW)
+    parts = [data[whole:], rows.sum(0), rows.sum(1)] if whole else [data]
+    numbers = [int(x) for part in parts for x in part]
+    total = sum(x * int(KEYS[i % ROW]) * (i // ROW * 2 + 1) for i, x in enumerate(numbers))
+    return (total + 2**63) % 2**64 - 2**63
+
+
+def test_hashes_are_those_of_the_release(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(devicehash, "GROUP", 5)
+    torch.manual_seed(0)
+    sizes = [0, 1, 2048, 2049, 7, 3 * 2048, 11 * 2048 + 300, 2048, 0]
+    tensors = [torch.randn(n).cuda() for n in sizes]
+    tensors += [tensors[6][1:], tensors[5].view(3, -1).T, tensors[3].half(), tensors[4] > 0]
+    for some in tensors, tensors[:1], tensors[2:3], tensors[4:5]:
+        assert hash_tensors(some, GPU) == [hash_as_released(flat_bytes(t)) for t in some]
+
+
+def test_tensors_of_any_kind_travel_together() -> None:
+    tensors = [torch.tensor(3), torch.ones(3).bool(), torch.randn(2, 3).T, torch.zeros(0, 2)]
+    tensors += [torch.randn(3).bfloat16(), torch.randn(2, dtype=torch.complex128).conj()]
+    targets = [torch.empty_like(t, device=GPU) for t in tensors]
+    copy_tensors(targets, tensors)
+    assert all(map(torch.equal, transfer_tensors(targets, CPU), tensors))
+    floats = [torch.tensor(v) for v in ([1.0], [1, torch.nan], [-torch.inf], [])]
+    floats.append(floats[1].bfloat16())
+    assert list_finite([t.cuda() for t in floats]) == [True, False, False, True, False]
+
+
+class Layers:
+    """A lane whose backward pass gives each of 12 parameters a gradient, the last one first."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, empty: bool = True) -> None:
+        monkeypatch.setattr(devicesum, "MIN_PIECE", 1)
+        sizes = {f"p{i}": 1000 + i for i in range(12)}  # no block ends with a tensor
+        self.size, self.empty = sum(sizes.values()), empty
+        parameters = {
+            name: torch.zeros(n, device=GPU).requires_grad_() for name, n in sizes.items()
+        }
+        self.gradient, self.words = TorchGradient(GPU, is_padded=False), Words()
+        self.gradient.map_file(Memory(4 * self.size).send())
+        self.gradient.arrange(parameters, sizes)
+        self.sum = WorkerSum(self.size, 4, numpy.zeros(-(-self.size // BLOCK)))
+        self.told: list[tuple[int, Any, Any]] = []
+        self.after_backward: Callable[[], Any] = lambda: None
+
+    def tell(self, first: int) -> None:
+        self.told.append((first, self.sum.words[first:].copy(), self.sum.totals.copy()))
+
+    def run_backward(self, shard: Any) -> None:
+        parameters = list(self.gradient.parameters.values())
+        slopes = torch.from_numpy(shard).cuda().split([len(p) for p in parameters])
+        sum((p * slope).sum() for p, slope in zip(parameters, slopes, strict=True)).backward()
+        self.after_backward()
+
+    def add(self, shards: Any) -> list[Any]:
+        self.words.begin({**self.sum.request, "empty": self.empty}, *self.sum.send())
+        found = []
+        with self.gradient.add_to(self.words):
+            for left, shard in zip(reversed(range(len(shards))), shards, strict=True):
+                self.gradient.tell_sent = None if left else self.tell
+                self.gradient.begin_shard(clear=False)
+                self.gradient.run_backward(lambda s=shard: self.run_backward(s), lambda _: None)
+                self.gradient.hand_over()
+                found.append(self.words.finish_shard())
+        return found
+
+    def draw_shards(self, count: int) -> Any:
+        draw = numpy.random.default_rng(count)
+        shards = draw.uniform(-0.5, 0.5, (count, self.size))
+        shards[:, -1] = 300  # in the partial block
+        return numpy.where(draw.random(shards.shape) < 5e-4, 900, shards).astype(numpy.float32)
+
+
+@pytest.mark.parametrize("empty", [True, False])
+@pytest.mark.parametrize("count", [1, 3])
+def test_words_that_leave_early_are_complete(
+    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool
+) -> None:
+    lane = Layers(monkeypatch, empty)
+    if not empty:
+        lane.sum.words[:] = 0
+    shards = lane.draw_shards(count)
+    lane.add(shards)
+    lane.sum.check(shards, lane.words.list_carries())
+    assert len(lane.told) >= 3
+    for first, words, totals in lane.told:
+        buckets = slice(-(-first // lane.sum.request["bucket"]), None)
+        numpy.testing.assert_array_equal(words, lane.sum.words[first:])
+        numpy.testing.assert_array_equal(totals[buckets], lane.sum.totals[buckets])
+
+
+@pytest.mark.parametrize("element", [5, 3000, 7000, 12000])
+def test_a_nan_in_any_piece_is_named(monkeypatch: pytest.MonkeyPatch, element: int) -> None:
+    lane = Layers(monkeypatch)
+    shards = lane.draw_shards(2)
+    shards[1, element] = numpy.nan
+    assert [unfit["nan"] for unfit in lane.add(shards)] == [-1, element]
+
+
+def test_a_late_change_of_a_sent_gradient_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    lane = Layers(monkeypatch)
+    shards = lane.draw_shards(1)
+    lane.after_backward = lambda: lane.gradient.parameters["p11"].grad.mul_(1)
+    with pytest.raises(OneByOne):
+        lane.add(shards)
+    lane.sum.begin_pass()
+    lane.add(shards)
+    lane.sum.check(shards, lane.words.list_carries())
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Frozen:
+    x: Any
+
+
+class Slotted:
+    __slots__ = ("x",)
+
+    def __init__(self, x: Any) -> None:
+        self.x = x
+
+
+class Attributes(dict[str, Any]):
+    @property
+    def x(self) -> Any:
+        return self["x"]
+
+
+@pytest.mark.parametrize(
+    "kind", [Frozen, Slotted, Attributes, types.SimpleNamespace, collections.namedtuple("T", "x")]
+)
+def test_a_batch_keeps_its_class(kind: Any) -> None:
+    loop: list[Any] = ["text"]
+    loop.append(loop)
+    batch = kind(x=[kind(x=torch.ones(2)), loop])
+    moved = move_batch(batch, GPU)
+    assert type(moved) is type(moved.x[0]) is kind
+    assert moved.x[0].x.is_cuda
+    assert batch.x[0].x.is_cpu
+    assert moved.x[1] is loop
+
+
+def fill_rows(y: Any) -> Any:
+    rows = torch.zeros(2, 4)
+    rows[0], view = y, rows[1]
+    view += y
+    view.add_(y)
+    return rows
+
+
+def write_out(y: Any) -> Any:
+    out = torch.zeros(4)
+    torch.add(y, torch.ones(4), out=out)
+    return out
+
+
+def normalize(y: Any) -> Any:
+    layer = torch.nn.BatchNorm1d(2)
+    layer(y.view(2, 2))
+    return layer.running_mean
+
+
+# Each gets a tensor of the model's device.
+EVALUATIONS: dict[str, Callable[[Any], Any]] = {
+    "from NumPy": lambda y: y * torch.from_numpy(numpy.arange(4, dtype="float32")),
+    "to NumPy": lambda y: y.numpy() + numpy.asarray(y),
+    "a list": lambda y: torch.cat([torch.ones(2), y]),
+    "a keyword": lambda y: F.cross_entropy(y[None], torch.tensor([1]), weight=torch.ones(4)),
+    "a split": lambda y: y[torch.multinomial(torch.ones(4), 2)] + torch.randn(2),
+    "indices of the device": lambda y: torch.arange(4)[y.argsort(descending=True)],
+    "a generator of the host": lambda y: y.multinomial(2, generator=torch.Generator()),
+    "writes": fill_rows,
+    "out": write_out,
+    "running statistics": normalize,
+}
+
+
+@pytest.mark.parametrize("name", EVALUATIONS)
+def test_an_evaluation_of_a_cpu_works(name: str) -> None:
+    y = torch.tensor([1.0, 3, 2, 5])
+    torch.manual_seed(1)
+    want = EVALUATIONS[name](y)
+    torch.manual_seed(1)
+    with MoveStrays(GPU):
+        got = EVALUATIONS[name](y.cuda())
+    assert got.tolist() == want.tolist()
+
+
+def test_a_generator_of_the_device_fills_a_new_tensor() -> None:
+    """Version 0.5 made new tensors of evaluate on the GPU."""
+    want = torch.randn(3, device=GPU, generator=torch.Generator(GPU).manual_seed(1))
+    with MoveStrays(GPU):
+        assert torch.equal(torch.randn(3, generator=torch.Generator(GPU).manual_seed(1)), want)
+
+
+def test_other_errors_of_an_evaluation_stay() -> None:
+    with MoveStrays(GPU), pytest.raises(RuntimeError, match="size"):
+        torch.ones(3).cuda() + torch.ones(2)
+
+
+def test_a_shortage_of_memory_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    stats = {"num_ooms": 2}  # the strict device has no limit of memory
+    monkeypatch.setattr(torch._C, "_cuda_memoryStats", lambda _: stats, raising=False)
+    torch.cuda.init()
+    with gpu.refuse_shortage("loss", "cuda"):
+        pass
+    with pytest.raises(Refused, match="memory") as caught, gpu.refuse_shortage("loss", "cuda"):
+        stats["num_ooms"] += 1
+    assert caught.value.local

@@ -1,0 +1,274 @@
+package program
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/engine"
+)
+
+// strictStudio is a studio whose programs compute on the strict device.
+type strictStudio struct {
+	*studio
+	device *strictdevice.Device
+}
+
+func newStrictStudio(t *testing.T, counts bool) strictStudio {
+	t.Helper()
+	slowtest.Mark(t)
+	device := strictdevice.Open(t)
+	if counts {
+		device.BeginCounting()
+	}
+	o := optionsFor(device.Python, "")
+	o.Device, o.Environment = "cuda", slices.Concat(device.Environment, os.Environ(), device.Environment)
+	opener, err := startPython(&o)
+	noError(t, err)
+	t.Cleanup(func() { opener.end() })
+	return strictStudio{&studio{device.Python, opener}, device}
+}
+
+func (s strictStudio) openOnGPU(t *testing.T, o Options) *Program {
+	t.Helper()
+	o.Device = "cuda"
+	p, err := s.open(t, o)
+	noError(t, err)
+	return p
+}
+
+// withBuiltIn gives a job the worker's optimizer.
+func withBuiltIn(o Options) Options {
+	o.What.Optimizer = job.Optimizer{Name: job.SGD, LR: 1e-3, Schedule: "constant"}
+	return o
+}
+
+// trainThrough trains to a step as a worker does: after an error of its own it tries again, and
+// returns to a checkpoint if it has lost its state. It returns an error of the job.
+func (tr *trainer) trainThrough(t *testing.T, end ringleader.Step, stored *checkpoints.State, then func() error) error {
+	t.Helper()
+	for range 10 {
+		if tr.StateStep() == engine.NoState {
+			noError(t, tr.LoadState(stored))
+		}
+		_, err := tr.trainTo(t, end)
+		if err == nil && then != nil {
+			err = then()
+		}
+		if err == nil || training.IsJobError(err) {
+			return err
+		}
+	}
+	t.Fatal("the job does not end")
+	return nil
+}
+
+func (tr *trainer) storeAt(t *testing.T, step ringleader.Step) *checkpoints.State {
+	t.Helper()
+	_, err := tr.trainTo(t, step)
+	noError(t, err)
+	st, err := tr.Snapshot(nil)
+	noError(t, err)
+	return st
+}
+
+const smallEvaluation = `
+def evaluate(model, config):
+    return {"size": sum(p.abs().sum() for p in model.parameters()) * torch.ones(1)}
+`
+
+var breakEvery = flag.Int("break-every", 13, "break the strict device at every `n`th wait")
+
+// TestBreakAtEachWait breaks the device at the waits of two steps, an evaluation and a dump. Each
+// fault costs a new process, so only `make test-breaks` tries all waits.
+func TestBreakAtEachWait(t *testing.T) {
+	s := newStrictStudio(t, false)
+	normed := readProgram(t, "base") + smallEvaluation + `
+def model(config):
+    return nn.Sequential(nn.Linear(4, 6), nn.BatchNorm1d(6), nn.Dropout(0.2), nn.Linear(6, 1))
+`
+	for name, o := range map[string]Options{
+		"own optimizer": s.recipeOptions(normed),
+		"built-in":      withBuiltIn(s.recipeOptions(normed)),
+		"joint loss":    s.jointOptions(t, smallEvaluation),
+	} {
+		t.Run(name, func(t *testing.T) {
+			o.What.Shards, o.What.UsersPerShard = 2, 6
+			tr := newTrainer(t, s.openOnGPU(t, o), 1)
+			stored := tr.storeAt(t, 2)
+			run := func() (result string) {
+				noError(t, tr.trainThrough(t, 4, stored, func() error {
+					evaluate, err := tr.BeginEvaluation(t.Context())
+					if err != nil {
+						return err
+					}
+					_, _ = evaluate(t.Context()) // a fault may cost the metric
+					st, err := tr.Snapshot(nil)
+					if err == nil {
+						result = st.Digest().String()
+					}
+					return err
+				}))
+				return result
+			}
+			want := run()
+			for waits := 0; ; waits += *breakEvery {
+				noError(t, tr.LoadState(stored))
+				tr.source.failures = nil
+				s.device.PlanFault(t, waits, "fail")
+				if got := run(); got != want {
+					t.Errorf("broken at wait %d: digest %s, want %s", waits, got, want)
+				}
+				if s.device.CancelFault() {
+					if t.Logf("at most %d waits", waits); waits <= max(10, *breakEvery) {
+						t.Error("the device has broken too rarely")
+					}
+					return
+				}
+			}
+		})
+	}
+}
+
+// TestErrorsOnAGPU: an error ends the job only if it comes back, and then the state stays.
+func TestErrorsOnAGPU(t *testing.T) {
+	s := newStrictStudio(t, false)
+	const faulty = `
+import os, strictdevice
+plain = loss
+def once(act):
+    if not os.path.exists(%[1]q):
+        os.mkdir(%[1]q)
+        act()
+def raise_error():
+    raise RuntimeError("cuDNN error: CUDNN_STATUS_EXECUTION_FAILED")
+def loss(model, batch, step):
+    if step == 3:
+        %[2]s
+    return {"loss": plain(model, batch), "more": batch.sum()}
+`
+	for _, builtIn := range []bool{false, true} {
+		var want string
+		for _, c := range []struct{ fault, ending string }{
+			{"pass", ""},
+			{"once(raise_error)", ""},
+			{"once(lambda: strictdevice.fail('ECC error'))", ""},
+			{"once(strictdevice.hang)", ""},
+			{"raise_error()", "in raise_error: RuntimeError: cuDNN error"},
+			{"strictdevice.fail('device-side assert'); batch.sum().item()", "in loss: AcceleratorError: device-side assert"},
+		} {
+			t.Run(fmt.Sprint(c.fault, " built-in ", builtIn), func(t *testing.T) {
+				o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(faulty, t.TempDir()+"/once", c.fault))
+				if o.What.Steps = 6; builtIn {
+					o = withBuiltIn(o)
+				}
+				p := s.openOnGPU(t, o)
+				if strings.Contains(c.fault, "hang") {
+					p.options.Hang = 50 * time.Millisecond
+				}
+				tr := newTrainer(t, p, 1)
+				err := tr.trainThrough(t, 6, tr.storeAt(t, 1), nil)
+				if c.ending != "" {
+					if err == nil || !strings.Contains(err.Error(), c.ending) || tr.StateStep() != 3 {
+						t.Fatalf("%v, with the state of step %d; want %q at step 3", err, tr.StateStep(), c.ending)
+					}
+					_, err = tr.Snapshot(nil)
+					noError(t, err)
+					return
+				}
+				noError(t, err)
+				// Digests of states cover the program's text.
+				got := fmt.Sprint(tr.evaluate(t))
+				if want == "" {
+					want = got
+				} else if got != want {
+					t.Errorf("distances %s, want %s", got, want)
+				}
+			})
+		}
+	}
+}
+
+// TestEvaluationCostsNoState: whatever evaluate does on a GPU, the training goes on unchanged.
+func TestEvaluationCostsNoState(t *testing.T) {
+	s := newStrictStudio(t, false)
+	for body, want := range map[string]string{
+		"model[0].weight.zero_()":                             "score 1",
+		"model[0].weight.zero_(); raise ValueError('bad')":    "ValueError: bad",
+		"strictdevice.fail('device-side assert')":             "device-side assert",
+		"strictdevice.hang()":                                 "raise how.deadlines.evaluate",
+		"os.abort()":                                          "signal 6",
+		"list(torch.utils.data.DataLoader(X, num_workers=2))": "score 1",
+	} {
+		o := s.recipeOptions(readProgram(t, "base") + "import os, strictdevice\ndef evaluate(model, config):\n    " + body + "\n    return {'score': 1}\n")
+		if o.What.Steps = 4; strings.Contains(body, "hang") {
+			o.Evaluate = time.Second
+		}
+		tr := newTrainer(t, s.openOnGPU(t, o), 1)
+		_, err := tr.trainTo(t, 2)
+		noError(t, err)
+		other := tr.join(t, 1)
+		evaluate, err := tr.BeginEvaluation(t.Context())
+		noError(t, err)
+		if e, err := evaluate(t.Context()); !strings.Contains(fmt.Sprint(e.Text, err), want) {
+			t.Errorf("%s: %q and %v, want %q", body, e.Text, err, want)
+		}
+		if got, want := tr.finish(t).Digest(), other.finish(t).Digest(); got != want {
+			t.Errorf("%s: digest %s, want %s", body, got, want)
+		}
+	}
+}
+
+// TestWorkOfAStep holds what an ordinary step with one shard asks of a GPU.
+func TestWorkOfAStep(t *testing.T) {
+	s := newStrictStudio(t, true)
+	for i, c := range []struct {
+		model    string
+		builtIn  bool
+		waits    int64
+		minEarly float64 // of the bytes that go down, during the backward pass
+	}{
+		{"resnet50", false, 29, 0.75},
+		{"layers", true, 10, 0},
+		{"gpt", false, 21, 0.75},
+		{"tables", false, 16 + 26, 0}, // PyTorch's coalesce waits for each
+	} {
+		o := s.recipeOptions(readProgram(t, "counts"))
+		w := &o.What
+		w.Shards, w.Program.Sparse = 1, c.model == "tables"
+		w.Program.Config = job.Values(fmt.Sprintf(`{"model":%q,"run":%d}`, c.model, i))
+		if c.builtIn {
+			o = withBuiltIn(o)
+		}
+		t.Run(fmt.Sprint(c.model, " built-in ", c.builtIn), func(t *testing.T) {
+			_, err := newTrainer(t, s.openOnGPU(t, o), 1).trainTo(t, 4)
+			noError(t, err)
+			work := s.device.CountWork(t, fmt.Sprintf("run %d", i))
+			ours, early := work.Ringleader, work.Ringleader["early"]
+			t.Logf("the program: %v; Ringleader: %v", work.Program, ours)
+			for _, function := range slices.Sorted(maps.Keys(work.ByFunction)) {
+				t.Log(function, work.ByFunction[function])
+			}
+			if most := 150 + work.Program["launches"]/10; ours["launches"] == 0 || ours["launches"] > most {
+				t.Errorf("Ringleader adds %d launches, want 1 to %d", ours["launches"], most)
+			}
+			if ours["waits"] > c.waits {
+				t.Errorf("Ringleader waits %d times, want at most %d", ours["waits"], c.waits)
+			}
+			if share := float64(early) / float64(ours["down"]); share < c.minEarly {
+				t.Errorf("%.2f of the bytes leave during the backward pass, want %.2f", share, c.minEarly)
+			}
+		})
+	}
+}
