@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes the archive that checks a machine with a GPU. It contains gpu-check, two programs, the
-# imported data set of the demo and the PyTorch programs for comparisons.
+# imported data set of the demo, the examples, and the PyTorch programs for comparisons.
 #
 #   gpu-archive.sh RINGLEADER DIRECTORY ARCHIVE
 #
@@ -18,14 +18,15 @@ if [ ! -e "$folder/data/dataset.json" ] || [ -n "$(find $source dataset -newer "
     --duration quantity --positive 'full price,discounted' --items $source/products.parquet --item-id product_id \
     --item-text department,product_category,product_type,product_type,brand --interest product_category --cut 2017-11-15 --eval-days 14 --holdout 0.25
 fi
-rm -rf "$folder/peers"
+rm -rf "$folder"/{peers,scripts,examples}
 mkdir "$folder/peers"
+cp --parents scripts/bench/{examples,programs,plain,turns,page}.py scripts/bench/race/*.py examples/programs/*.{py,yaml} "$folder"
 cp scripts/peers/*.py "$folder/peers"
 cp scripts/gpu-check "$folder/gpu-check"
 cp examples/retail.yaml "$folder/job.yaml"
 
 mkdir -p "$(dirname "$archive")"
-tar -C "$folder" --transform 's,^,gpu-check/,' --owner=0 --group=0 -czf "$archive.part" gpu-check ringleader conformance data job.yaml peers
+tar -C "$folder" --transform 's,^,gpu-check/,' --owner=0 --group=0 -czf "$archive.part" gpu-check ringleader conformance data job.yaml peers scripts examples
 size=$(stat -c %s "$archive.part")
 if [ "$size" -gt $((limit << 20)) ]; then
   rm "$archive.part"

@@ -1,4 +1,4 @@
-"""Trains a program with PyTorch alone: a plain loop, or DistributedDataParallel over Gloo.
+"""Trains a program with PyTorch alone: a plain loop, or DistributedDataParallel over Gloo or NCCL.
 
     python plain.py FOLDER
 
@@ -24,6 +24,7 @@ class Setting(NamedTuple):
     batches: int  # of a process in a step, whose gradients it accumulates
     examples: int  # of a batch
     keeps_gradients: bool  # zero_grad writes zeros
+    device: str  # cpu or cuda
 
 
 def read_batches(program: dict[str, Any], setting: Setting, rank: int) -> Iterator[Any]:
@@ -47,14 +48,19 @@ def read_batches(program: dict[str, Any], setting: Setting, rank: int) -> Iterat
 
 def train(folder: pathlib.Path, setting: Setting, rank: int) -> None:
     import torch
+    from torch.utils._pytree import tree_map_only
 
     torch.set_num_threads(1)
     torch.manual_seed(1)
     program = runpy.run_path(str(folder / "program.py"))
-    wrapped = model = program["model"](setting.config)
+    on_gpu = setting.device == "cuda"
+    if on_gpu:
+        torch.cuda.set_device(rank)
+    wrapped = model = program["model"](setting.config).to(setting.device)
     if setting.processes > 1:
         meeting = f"file://{folder}/meeting"
-        torch.distributed.init_process_group("gloo", meeting, None, setting.processes, rank)
+        backend = "nccl" if on_gpu else "gloo"
+        torch.distributed.init_process_group(backend, meeting, None, setting.processes, rank)
         wrapped = torch.nn.parallel.DistributedDataParallel(
             model, broadcast_buffers=False, gradient_as_bucket_view=True
         )
@@ -69,7 +75,11 @@ def train(folder: pathlib.Path, setting: Setting, rank: int) -> None:
             optimizer.zero_grad(set_to_none=not setting.keeps_gradients)
         for left in reversed(range(setting.batches)):
             with wrapped.no_sync() if left and wrapped is not model else contextlib.nullcontext():
-                answer = program["loss"](wrapped, next(batches), step)
+                batch = next(batches)
+                if on_gpu:
+                    batch = tree_map_only(torch.Tensor, torch.Tensor.cuda, batch)
+                with torch.device("cuda") if on_gpu else contextlib.nullcontext():
+                    answer = program["loss"](wrapped, batch, step)
                 total, count = answer if isinstance(answer, tuple) else (answer, setting.examples)
                 (total / (count * setting.batches)).backward()
         if "optimizer" not in program:  # as the built-in optimizer does

@@ -5,7 +5,8 @@
 
 All have the same global batch and the same optimizer, and a CPU and a thread for each process.
 Ringleader's job is that of `ringleader job init`. PyTorch computes its share of a step as one
-batch, and also in batches of the size of a shard. Without --only, the table goes to the manual.
+batch, and also in batches of the size of a shard. Without options, the table goes to the manual.
+With --gpus N, each process has a GPU and all CPUs, and DistributedDataParallel uses NCCL.
 """
 
 from __future__ import annotations
@@ -38,6 +39,10 @@ class Race(NamedTuple):
     seconds: float  # of each training's turns
     config: dict[str, Any] = {}  # noqa: RUF012
     keeps_gradients: bool = False  # with one batch, which is then PyTorch's best
+    device: str = "cpu"
+
+    def count_cpus(self, workers: int) -> int | None:
+        return workers if self.device == "cpu" else None
 
 
 RACES = {
@@ -70,9 +75,10 @@ def prepare_folder(stack: contextlib.ExitStack, race: Race) -> pathlib.Path:
 def start_pytorch(stack: contextlib.ExitStack, race: Race, workers: int, shards: int) -> Training:
     folder, batches = prepare_folder(stack, race), shards // workers
     keeps = race.keeps_gradients and batches == 1
-    setting = Setting(race.config, workers, batches, race.examples // shards, keeps)
+    setting = Setting(race.config, workers, batches, race.examples // shards, keeps, race.device)
     (folder / "plain.json").write_text(json.dumps(setting._asdict()))
-    training = Training(folder, [sys.executable, str(HERE / "plain.py"), str(folder)], workers)
+    command = [sys.executable, str(HERE / "plain.py"), str(folder)]
+    training = Training(folder, command, race.count_cpus(workers))
     stack.callback(training.end)
     return training
 
@@ -92,26 +98,29 @@ def start_ringleader(
         "what.examples_per_shard": race.examples // shards,
         "how.evaluate.every": 0,
         "how.python": sys.executable,
+        "how.device": race.device,
         "how.deadlines.hang": "1m",
         "how.deadlines.assemble": "5m",
     }
-    command = [ringleader, "local", "job.yaml", "--dir=run", f"--workers={workers}", "--lanes=1"]
-    training = Training(folder, command + [f"--set={k}={v}" for k, v in settings.items()], workers)
+    command = [ringleader, "local", "job.yaml", "--dir=run", f"--workers={workers}"]
+    command += ["--lanes=1"] if race.device == "cpu" else []
+    command += (f"--set={field}={value}" for field, value in settings.items())
+    training = Training(folder, command, race.count_cpus(workers))
     stack.callback(training.end)
     return training
 
 
-def run_race(ringleader: str, name: str, workers: int) -> list[str]:
+def run_race(ringleader: str, name: str, workers: int, device: str) -> list[str]:
     """Returns rows of the table. The trainings start one after the other, to time their starts."""
-    race, ours, theirs, starts = RACES[name], {}, {}, {}
+    race, ours, theirs, starts = RACES[name]._replace(device=device), {}, {}, {}
     with contextlib.ExitStack() as stack:
-        for shards in workers, SHARDS:
+        for shards in sorted({workers, SHARDS}):
             theirs[shards] = peer = start_pytorch(stack, race, workers, shards)
             starts[peer] = peer.await_step(1)
             peer.await_step(race.warm_steps)
             peer.send_signal(signal.SIGSTOP)
         # A worker that is stopped for long would lose its lease. So only the first starts alone.
-        for shards in (SHARDS, workers)[:workers]:
+        for shards in sorted({SHARDS, workers} - {1}, reverse=True):
             ours[shards] = training = start_ringleader(stack, ringleader, race, workers, shards)
             starts[training] = training.await_step(1)
             training.await_step(race.warm_steps)
@@ -135,15 +144,17 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--ringleader", default=str(ROOT / "bin" / "ringleader"))
     parser.add_argument("--only", action="append", metavar="PROGRAM:WORKERS", help="as in wide:2")
+    parser.add_argument("--gpus", type=int, choices=(1, 2, 4, 8), help="race on 1 and on N GPUs")
     options = parser.parse_args()
+    device, gangs = ("cuda", sorted({1, options.gpus})) if options.gpus else ("cpu", [1, 2])
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # ends the trainings
     ringleader, rows = str(pathlib.Path(options.ringleader).resolve()), [HEAD]
     print(HEAD)
-    for entry in options.only or [f"{name}:{workers}" for name in RACES for workers in (1, 2)]:
+    for entry in options.only or [f"{name}:{workers}" for name in RACES for workers in gangs]:
         name, workers = entry.split(":")
-        rows.append("\n".join(run_race(ringleader, name, int(workers))))
+        rows.append("\n".join(run_race(ringleader, name, int(workers), device)))
         print(rows[-1], flush=True)
-    if not options.only:
+    if not options.only and not options.gpus:
         torch = importlib.metadata.version("torch")
         measured = f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {torch}."
         page.write(

@@ -46,7 +46,8 @@ def find_family(root: int) -> list[int]:
 class Training:
     """A running training whose program leaves its stamps in a folder."""
 
-    def __init__(self, folder: pathlib.Path, command: list[str], cpus: int) -> None:
+    def __init__(self, folder: pathlib.Path, command: list[str], cpus: int | None) -> None:
+        """cpus: how many the training may use; None: all."""
         self.folder, self.began = folder, time.monotonic()
         self.turns: list[tuple[float, float]] = []  # when each began and ended
         self.family: list[int] = []

@@ -72,6 +72,9 @@ def main():
         print("\n".join([f"### {title}", "", *(lines or ["Nothing of Ringleader's was measured.", ""])]))
     print("Medians of interleaved rounds, in parentheses the range. Utilisation is of the GPU's products in bfloat16 on tensor cores, in float32 without them, by NVIDIA's figures for the\n"
           "model; operations are counted as on this page. PyTorch's batch is on the GPU before the first step; Ringleader draws and uploads its own in every step.\n")
+    for stage, title in (("programs", "Examples through faults"), ("race", "Steps of programs: PyTorch's time divided by Ringleader's")):
+        if (out / stage / "table.md").exists():
+            print(f"### {title}\n\n{(out / stage / 'table.md').read_text()}")
     print("| stage | verdict | seconds | |\n|---|---|---|---|")
     for s in json.loads((out / "summary.json").read_text()):
         print(f"| {s['stage']} | {s['verdict']} | {s['seconds']} | {s['text'].strip()} |")
