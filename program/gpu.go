@@ -105,7 +105,7 @@ func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(c
 				return nil, k.explain(lost)
 			}
 		}
-		if attempt == 1 && isDoubted(err) {
+		if attempt == 1 && isDoubted(err) || attempt < maxAttempts && mayRepeatValidation(ctx, err) {
 			call.close()
 			continue
 		}

@@ -230,6 +230,27 @@ func TestEvaluationCostsNoState(t *testing.T) {
 	}
 }
 
+// TestValidationOnAGPU: the training depends on a validation, so it comes again if its process dies.
+func TestValidationOnAGPU(t *testing.T) {
+	s := newStrictStudio(t, false)
+	o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(`import os
+def evaluate(model, config):
+    if not os.path.exists(%[1]q):
+        os.mkdir(%[1]q)
+        os.abort()
+    return {"score": 1}
+`, t.TempDir()+"/once"))
+	tr := newTrainer(t, s.openOnGPU(t, o), 1)
+	_, err := tr.trainTo(t, 1)
+	noError(t, err)
+	ctx := training.WithValidation(t.Context(), true)
+	evaluate, err := tr.BeginEvaluation(ctx)
+	noError(t, err)
+	if e, err := evaluate(ctx); err != nil || e.Numbers["score"] != 1 {
+		t.Errorf("%v and %v, want the score 1", e.Numbers, err)
+	}
+}
+
 // TestWorkOfAStep holds what an ordinary step with one shard asks of a GPU.
 func TestWorkOfAStep(t *testing.T) {
 	s := newStrictStudio(t, true)
