@@ -20,7 +20,7 @@ func TestWholeExamples(t *testing.T) {
 	}
 	python := pythontest.Torch(t)
 	limit = 15 * time.Minute // LoRA
-	for _, name := range []string{"regression", "regression_jax", "digits", "lightning_digits", "resnet", "chars", "gpt", "gan", "timm_digits", "flax_digits", "lora"} {
+	for _, name := range []string{"regression", "regression_jax", "digits", "lightning_digits", "transformers_digits", "resnet", "chars", "gpt", "gan", "timm_digits", "flax_digits", "lora"} {
 		t.Run(name, func(t *testing.T) {
 			want := digestOf(t, trainTwice(t, name+".yaml", python))
 			dir, _ := runLocal(t, "../examples/programs/"+name+".yaml", "--workers", "3",

@@ -90,6 +90,10 @@ func TestTorchPrograms(t *testing.T) {
 			runLocal(t, "../examples/programs/"+name+".yaml", flagsOfExample(python, "what."+length)...)
 		})
 	}
+	t.Run("transformers_digits", func(t *testing.T) {
+		t.Parallel()
+		runLocal(t, "../examples/programs/transformers_digits.yaml", flagsOfExample(python, "what.steps=7", "what.program.waive=[max_steps]")...)
+	})
 }
 
 // TestProgramOnData trains SASRec on a data set of Ringleader, and computes with its checkpoint.

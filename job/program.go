@@ -29,6 +29,9 @@ type Program struct {
 	Sparse bool `yaml:"sparse" json:"sparse,omitzero"`
 	// the rate of a fork with its own optimizer: ForkRateNew or ForkRateSource; empty: as observed
 	ForkRate string `yaml:"fork_rate" json:"fork_rate,omitzero"`
+	// Hooks, callbacks and arguments of the program's trainer that the job may leave out. It trains
+	// without them or not at all, so the field is not part of the digest.
+	Waive Patterns `yaml:"waive" json:"waive,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
 	// and the next four are not part of the digest.
 	Project string   `yaml:"project" json:"project,omitzero"`

@@ -302,6 +302,7 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 		"device": o.torchDevice(), "recipe": o.What.HasOwnOptimizer(), "withheld": o.listWithheld(),
 		"project": w.Project, "files": project.ReadHashes(w.Files), "sparse": w.Sparse, "shards": o.What.Shards,
 	}
+	request["plan"] = describePlan(&o.What)
 	if w.Stream {
 		request["stream"] = describeStream(o)
 	}

@@ -39,7 +39,9 @@ what:
   shards: {{printf "%-16d" .Shards}} # micro-batches of a step, and the most workers
   examples_per_shard: {{printf "%-4d" .ExamplesPerShard}} # a step has shards x examples_per_shard examples
   optimizer:
-{{- if index .Functions "optimizer"}}
+{{- if and (index .Functions "trainer") (not (index .Functions "dataset"))}}
+    name: program          # the trainer's; give the job its steps and its batch size
+{{- else if index .Functions "optimizer"}}
     name: program          # the program's function optimizer
 {{- else}}
     name: adamw            # or adam, sgd, lion

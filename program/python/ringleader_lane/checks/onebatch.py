@@ -56,7 +56,18 @@ def list_constant(once: Trial, twice: Trial) -> list[str]:
     ]
 
 
+def compare_trainer(trials: Trials, first: list[int], second: list[int]) -> Difference | None:
+    """A trainer's loss is a mean, perhaps with weights. Only shards with other examples show them."""
+    a, b, batch = (trials.compute(pieces) for pieces in ([first], [second], [first, second]))
+    if batch.is_random or not a.divisor or not b.divisor:
+        return None
+    sums = {n: a.gradients.get(n, 0) + b.gradients.get(n, 0) for n in a.gradients | b.gradients}
+    return Difference(list_differing(a._replace(gradients=sums), batch, 1), False)
+
+
 def compare_pieces(trials: Trials, first: list[int], second: list[int]) -> Difference | None:
+    if trials.program.functions.has_trainer():
+        return compare_trainer(trials, first, second)
     is_joint = trials.program.is_joint
     shards = trials.compute([first], [second]) if is_joint else trials.compute([first])
     if shards.is_random or not shards.divisor:
@@ -106,6 +117,12 @@ def explain_difference(program: Program, tensors: list[str]) -> tuple[str, str]:
             f"encode gives {list_some(tensors)} another gradient for two shards than for their examples "
             "as one batch; shards are joined along the first dimension, so want the examples there, "
             "each view as a tensor of its own, and labels and statistics of the batch made in joint_loss"
+        )
+    if program.functions.has_trainer():
+        return "trainer", (
+            f"trainer has a loss that gives {list_some(tensors)} another gradient for two shards than for "
+            "their examples as one batch; a job averages its shards, as DistributedDataParallel does, so "
+            "want a mean in which all examples count alike, or what.shards: 1"
         )
     function = program.network.function
     return function, (

@@ -41,6 +41,7 @@ class Functions:
 
     def __init__(self, module: ModuleType, seed: int) -> None:
         self.module = module
+        self.owner: Any = module  # has the functions: the module, or the adapter of its trainer
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
         self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.outputs = ""  # the folder for the files of the next call of evaluate
@@ -49,7 +50,11 @@ class Functions:
         self.wanted: dict[str, list[str]] = {}  # by function
 
     def has(self, name: str) -> bool:
-        return callable(getattr(self.module, name, None))
+        return callable(getattr(self.owner, name, None))
+
+    def has_trainer(self) -> bool:
+        """Tells whether the functions are those of an adapter."""
+        return self.owner is not self.module
 
     def has_arrays(self) -> bool:
         """Tells whether the program computes its gradients itself. It may import numpy.gradient."""
@@ -60,21 +65,21 @@ class Functions:
         return self.has("joint_loss") and not self.has("loss") and not self.has_arrays()
 
     def uses_epochs(self) -> bool:
-        wanted = (list_optional(n, getattr(self.module, n), 1) for n in CALLED if self.has(n))
+        wanted = (list_optional(n, getattr(self.owner, n), 1) for n in CALLED if self.has(n))
         return any(name in OF_EPOCHS for names in wanted for name in names)
 
     def has_schedule(self) -> bool:
         """Tells whether the program's own optimizer asks for the number of steps."""
         names = (name for name in ("optimizer", "update") if self.has(name))
-        return any("steps" in list_optional(n, getattr(self.module, n), 1) for n in names)
+        return any("steps" in list_optional(n, getattr(self.owner, n), 1) for n in names)
 
     def follows_step(self, name: str) -> bool:
         """Tells whether a function of the loss gets the step or the epoch."""
-        wanted = list_optional(name, getattr(self.module, name), 2) if self.has(name) else []
+        wanted = list_optional(name, getattr(self.owner, name), 2) if self.has(name) else []
         return "step" in wanted or "epoch" in wanted
 
     def call(self, name: str, *arguments: Any) -> Any:
-        function, process = getattr(self.module, name), os.getpid()
+        function, process = getattr(self.owner, name), os.getpid()
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         answer = function(*arguments, **{n: self.offer(n, name) for n in self.wanted[name]})

@@ -42,7 +42,20 @@ class DebugRequest(TypedDict):
     on_error: bool
 
 
+class Plan(TypedDict):
+    """What a trainer must agree with. See describePlan in plan.go."""
+
+    batch: int  # examples of a step
+    seed: int  # what.seed
+    shuffle: str
+    drop_last: bool
+    validate: int  # steps between validations; 0: none; -1: an epoch
+    stop: dict[str, Any]  # what.stop
+    waive: list[str]
+
+
 class _OpenOptions(TypedDict, total=False):
+    plan: Plan
     stream: StreamRequest
     data: str  # the digest of a data set of Ringleader
     items: int  # the size of its catalogue

@@ -23,6 +23,7 @@ from ..data.dataset import IndexedData
 from ..data.listing import Listing
 from ..data.streammessages import StreamRequest
 from ..data.streams import NoExamples, Stream, bind_read
+from ..trainers.opening import open_trainer
 from .channel import map_memory
 from .copies import offer_to_children
 from .errors import MODULE, Refused, refuse_state
@@ -88,6 +89,8 @@ class Program:
         with seed_imports(self.seed), watch_paths():
             self.module = run_file(self.file, request["source"])
             self.functions = Functions(self.module, self.seed)
+            if self.functions.has("trainer") and not self.functions.has("dataset"):
+                self.functions.owner = open_trainer(self.functions, request)
             self.is_joint = self.functions.has_joint_loss()
             self.check_functions("stream" in request)
             self.restore_generators = save_generators(self.seed)
@@ -144,7 +147,7 @@ class Program:
             )
 
     def open_data(self, stream: StreamRequest | None) -> IndexedData | Stream:
-        dataset = functools.partial(self.module.dataset, self.config, *self.sequences)
+        dataset = functools.partial(self.functions.owner.dataset, self.config, *self.sequences)
         if stream is None:
             return IndexedData(dataset(), self.report_example)
         parts = call_apart(dataset, self.module) if stream["apart"] else dataset()

@@ -312,7 +312,8 @@ class TorchKeeper(Keeper):
                 raise refuse_unknown(name)
 
     def list_monitors(self) -> list[str]:
-        return [] if self.functions.has("update") else list(self.parts.monitors.values())
+        is_users = self.functions.has("update") and not self.functions.has_trainer()
+        return [] if is_users else list(self.parts.monitors.values())
 
     def undo_modes(self) -> None:
         apply_settings(self.network, self.settings)

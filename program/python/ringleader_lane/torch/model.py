@@ -16,6 +16,7 @@ from ..runtime.functions import Functions, Loss, split_loss
 from ..runtime.messages import Outline
 from ..state.tensorfile import Stored
 from ..step.spans import Spans
+from ..trainers.opening import note_wrapped
 from .batches import select_batch
 from .export import outline_state_dict
 from .gradient import TorchGradient
@@ -84,12 +85,14 @@ class TorchModel:
         # Frozen parts keep their mode, but the bits of jobs with a built-in optimizer must stay.
         kept = list_frozen_parts(self.network) if self.has_recipe else []
         was_training = self.network.training
-        self.network.train()
-        for layer in kept:
-            layer.eval()
+        if not (functions.has_trainer() and functions.owner.keeps_modes):
+            self.network.train()
+            for layer in kept:
+                layer.eval()
         # with the function that each is about
         self.notes = note_woken(self.network, resting) if was_training else []
         self.notes += note_unstored(self.network)
+        self.notes += [] if functions.has_trainer() else note_wrapped(self.network)
         named = self.network.named_parameters()
         self.parameters: dict[str, torch.Tensor] = {n: p for n, p in named if p.requires_grad}
         for name, p in self.parameters.items():

@@ -1,0 +1,1 @@
+"""Makes an ordinary program of a LightningModule or a transformers.Trainer."""
