@@ -82,6 +82,7 @@ class TorchKeeper(Keeper):
         returned = self.functions.call("optimizer", self.network, recipe.config)
         self.parts = Parts(returned, self.network)
         if not self.functions.has("update"):
+            self.parts.check_steps(self.functions)
             recipe.notes += note_missing_interval(
                 returned, {*self.parts.intervals, *self.parts.monitors}
             )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
@@ -37,6 +38,23 @@ class Parts:
         for part in self.parts.values():
             if metrics and id(part) in self.monitors:
                 part.step(metrics[self.monitors[id(part)]])
+
+    def check_steps(self, functions: Functions) -> None:
+        """Refuses a scheduler whose step() will fail for lack of an argument, maybe after hours."""
+        for part in self.parts.values():
+            interval = self.intervals.get(id(part))
+            if not interval or (id(part) in self.monitors and functions.validates):
+                continue
+            first = interval.frequency * (functions.steps_per_epoch if interval.by_epoch else 1)
+            is_reached = 0 < first <= functions.steps
+            if not is_reached or not interval.is_due(first - 1, functions.steps_per_epoch):
+                continue
+            if needs_argument(getattr(part, "step", None)):
+                raise Refused(
+                    f"optimizer returned a {type(part).__name__} whose step() needs an argument; "
+                    'want a "monitor" beside it and what.validate.every, or a function update',
+                    "optimizer",
+                )
 
     def step(self, functions: Functions) -> None:
         """Is the update of a program that has no function update."""
@@ -128,6 +146,18 @@ class Parts:
                 pending.extend(value.values())
             elif isinstance(value, (list, tuple)):
                 pending.extend(value)
+
+
+def needs_argument(function: Any) -> bool:
+    try:
+        signature = inspect.signature(function, follow_wrapped=False)
+    except (TypeError, ValueError):  # it is no function, or a compiled one
+        return False
+    try:
+        signature.bind()
+    except TypeError:
+        return True
+    return False
 
 
 def list_parts(value: Any, name: str) -> Iterator[tuple[str, Any]]:
