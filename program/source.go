@@ -292,5 +292,5 @@ func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleade
 	if s.failures[shard]++; s.failures[shard] == 1 || failed.Local && s.failures[shard] < maxFailures {
 		return err
 	}
-	return &training.JobError{Err: err}
+	return &training.JobError{Err: s.nameParts(err, shard)}
 }
