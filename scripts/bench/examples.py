@@ -42,7 +42,16 @@ EXAMPLES = {
     "gpt": Example("gpt", "accuracy", evaluates=False),
     "gan": Example("gan", "distance"),
     "lightning_digits": Example(
-        "lightning_digits", "loss", ("lightning", "sklearn"), evaluates=False
+        "lightning_digits",
+        "val_accuracy",
+        ("lightning", "sklearn"),
+        ("what.examples_per_shard=32",),
+    ),
+    "transformers_digits": Example(
+        "transformers_digits",
+        "eval_accuracy",
+        ("transformers", "accelerate", "sklearn"),
+        ("what.examples_per_shard=16", "what.program.waive=[max_steps]"),
     ),
     "lora": Example("lora", "loss", ("transformers", "peft"), evaluates=False),
     "timm_digits": Example("timm_digits", "accuracy", ("timm", "sklearn")),
