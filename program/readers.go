@@ -139,10 +139,11 @@ func (r *readers) awaitBatch(ctx context.Context, step ringleader.Step, s ringle
 }
 
 // stepsAhead returns for how many steps each shard must be read ahead to occupy all readers.
+// One of them reads the batch that is awaited.
 func (r *readers) stepsAhead() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return (len(r.pool) + len(r.shards) - 1) / len(r.shards)
+	return max(1, (len(r.pool)-1+len(r.shards)-1)/len(r.shards))
 }
 
 // chooseReader returns the reader for a shard's next batch. Without a stream they take turns.
