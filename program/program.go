@@ -172,29 +172,6 @@ type Program struct {
 	longest atomic.Int64 // nanoseconds of the longest shard so far, or of the inspection
 }
 
-// A shard counts as an endless loop if it takes slowShard times as long as the longest one so
-// far, and busyHangs times Options.Hang. Options.Assemble explains slowOpen.
-const (
-	slowShard = 100
-	busyHangs = 60
-	slowOpen  = 30
-)
-
-// findPatience returns how long a shard may compute.
-func (p *Program) findPatience() patience {
-	if p.options.Hang == 0 {
-		return patience{}
-	}
-	return patience{max(slowShard*time.Duration(p.longest.Load()), busyHangs*p.options.Hang), "hang"}
-}
-
-// recordShard records how long a shard has taken.
-func (p *Program) recordShard(took time.Duration) {
-	for old := p.longest.Load(); int64(took) > old && !p.longest.CompareAndSwap(old, int64(took)); {
-		old = p.longest.Load()
-	}
-}
-
 // openLimit is how long a program may wait while it is opened, for example for a download.
 const openLimit = time.Minute
 

@@ -230,7 +230,7 @@ func TestEvaluationCostsNoState(t *testing.T) {
 	}
 }
 
-// TestValidationOnAGPU: the training depends on a validation, so it comes again if its process dies.
+// TestValidationOnAGPU: a worker repeats a validation whose process dies.
 func TestValidationOnAGPU(t *testing.T) {
 	s := newStrictStudio(t, false)
 	o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(`import os
