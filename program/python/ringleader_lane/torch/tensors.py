@@ -148,7 +148,8 @@ def hash_tensors(
         return [sum(hash_tensors(split_tensor(t), device, visit)) for t in tensors]
     if device == CPU:
         return hash_on_host(tensors, visit)
-    return hash_on_device([flat_bytes(t).to(device) for t in tensors])
+    moved = (t if t.device.type == device.type else t.to(device) for t in tensors)
+    return hash_on_device([flat_bytes(t) for t in moved])
 
 
 def can_store(t: torch.Tensor) -> bool:
