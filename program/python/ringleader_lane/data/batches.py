@@ -62,7 +62,8 @@ def view_tensor(memory: Any, dtype: Any, shape: tuple[int, ...]) -> Any:
 def pack_batch(batch: Batch) -> memoryview:
     """Returns a pickle, its large tensors, their places and sizes, and their number."""
     content = io.BytesIO()
-    pickler, places = BatchPickler(content), []
+    pickler = BatchPickler(content)
+    places: list[int] = []
     try:
         pickler.dump(batch)
     except (pickle.PicklingError, TypeError, AttributeError) as error:

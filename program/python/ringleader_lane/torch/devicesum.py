@@ -117,7 +117,7 @@ def open_stream(device: torch.device) -> Any:
     """Returns a stream for copies beside the kernels, or None if the device has only one."""
     if device.type == "cuda":
         with suppress(RuntimeError):
-            return torch.cuda.Stream()  # type: ignore[no-untyped-call]
+            return torch.cuda.Stream()
     return None
 
 
