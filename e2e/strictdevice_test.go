@@ -55,7 +55,7 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 		t.Errorf("the program has %d launches, want at least %d", got, least)
 	}
 	// Lower these bounds when the step becomes cheaper.
-	for kind, most := range (strictdevice.Counts{"launches": 10203, "waits": 342}) {
+	for kind, most := range (strictdevice.Counts{"launches": 67, "waits": 19}) {
 		if got := w.Ringleader[kind]; got == 0 || got > most {
 			t.Errorf("Ringleader adds %d %s to a step, want 1 to %d", got, kind, most)
 		}

@@ -94,7 +94,7 @@ class Run:
 
     def evaluate(self, step: int) -> dict[str, int]:
         answer = self.lane.evaluate_here({"step": step, "outputs": ""})
-        assert "spoiled" not in answer
+        assert not answer["spoiled"]
         return {number["name"]: number["bits"] for number in answer["numbers"]}
 
     def read_numbers(self) -> dict[str, float]:
