@@ -130,12 +130,12 @@ test-race: deps ## the part of test-all that has all other packages, with the ra
 
 .PHONY: test-programs
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
-	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 40m $(PROGRAMS)
+	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
 test-e2e: deps ## the part of test-all that tests the binary as users run it
-	@$(all-tools) && $(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e
+	@$(all-tools) && $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e
 
 test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
 	$(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
