@@ -18,11 +18,11 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from typing import Any, NamedTuple
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 STEPS, LAST_FAULT = 12, 5
+NEVER = 10**9  # waits of the strict device
 
 
 class Example(NamedTuple):
@@ -66,17 +66,11 @@ class FailedError(Exception):
     """An example has not done what it should."""
 
 
-def break_device(process: subprocess.Popen[str], store: pathlib.Path, plan: pathlib.Path) -> None:
-    """Plans a fault of the strict device once a store has a checkpoint."""
-    while not any(store.glob("step-*")) and process.poll() is None:
-        time.sleep(0.01)
-    plan.write_text("3 fail")
-
-
 class Trainer:
     def __init__(self, ringleader: str, data: str, folder: pathlib.Path) -> None:
         self.ringleader, self.data, self.folder = ringleader, data, folder
         self.is_strict = importlib.util.find_spec("strictdevice") is not None
+        self.waits = 0  # of the last run without faults. Three workers wait more often.
 
     def train(self, name: str, has_faults: bool) -> Any:
         """Returns the summary of a run, as `ringleader runs compare` prints it."""
@@ -101,18 +95,14 @@ class Trainer:
             command += ["--workers=2", f"--fault=kill:worker:1@{first + 2}"]
             command += [f"--fault=join:worker@{first + LAST_FAULT}"]
         environment = os.environ | {"STRICT_DEVICE_PLAN": str(plan)}
-        with tempfile.TemporaryFile("w+") as log:
-            process = subprocess.Popen(command, env=environment, stdout=log, stderr=log, text=True)
-            if has_faults and self.is_strict:
-                break_device(process, run / "store", plan)
-            status = process.wait()
-            was_broken = not plan.exists()
-            plan.unlink(missing_ok=True)
-            if status:
-                log.seek(0)
-                print(text := log.read(), file=sys.stderr)
-                raise FailedError(text.splitlines()[-1])
-        if not was_broken:
+        plan.write_text(f"{self.waits if has_faults else NEVER} fail")
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        if done.returncode:
+            print(done.stdout, done.stderr, file=sys.stderr)
+            raise FailedError(done.stderr.splitlines()[-1])
+        if not has_faults:
+            self.waits = NEVER - int(plan.read_text().split()[0])
+        elif self.is_strict and (plan.exists() or not self.waits):
             raise FailedError("the job has ended before its device broke")
         compare = [self.ringleader, "runs", "compare", str(run), "--json"]
         return json.loads(subprocess.check_output(compare))["runs"][0]
