@@ -83,7 +83,7 @@ func (k *keeper) compute(ctx context.Context, t *tally, early func(span int), re
 }
 
 // evaluateHere calls evaluate in the process that holds the state, since a GPU has room for one
-// model. Whatever evaluate does, a new process goes on with the state from before.
+// model. If evaluate fails or changes the state, a new process loads a copy of the earlier state.
 func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(context.Context) (training.Evaluation, error), error) {
 	s := k.source
 	if err := k.copyState(ctx); err != nil {

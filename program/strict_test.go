@@ -200,7 +200,7 @@ def loss(model, batch, step):
 	}
 }
 
-// TestEvaluationCostsNoState: whatever evaluate does on a GPU, the training goes on unchanged.
+// TestEvaluationCostsNoState checks that a faulty evaluate on a GPU does not change the training.
 func TestEvaluationCostsNoState(t *testing.T) {
 	s := newStrictStudio(t, false)
 	for body, want := range map[string]string{

@@ -83,7 +83,7 @@ var (
 	errLeftUncommitted = errors.New("asked to leave before the checkpoint was committed")
 )
 
-// awaitCommit waits until so many members know that the checkpoint is committed, the job is
+// awaitCommit waits until enough members know that the checkpoint is committed, the job is
 // cancelled or the gang regroups. There are no steps meanwhile, and so no trailers. Instead the
 // members make small sums, so that all leave at the same time, and a dead or hung member is noticed
 // as in a step.

@@ -69,7 +69,7 @@ func (s *Session) Compare(ctx context.Context) error {
 	return printDistances(s.Out, slices.DeleteFunc(rows, func(d distances) bool { return d.apart == 0 && d.moved == 0 }))
 }
 
-// measure returns the distance of a tensor from its namesake, or 0 if there is none.
+// measure returns the distance between two tensors of one name. It returns 0 if one is missing.
 func measure(t checkpoints.RawTensor, others []checkpoints.RawTensor) float64 {
 	i := slices.IndexFunc(others, func(o checkpoints.RawTensor) bool { return o.Name == t.Name })
 	if i < 0 {

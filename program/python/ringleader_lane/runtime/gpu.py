@@ -1,4 +1,4 @@
-"""What a process observes of its GPU, whatever the library."""
+"""Checks the GPU of a process, for PyTorch and JAX."""
 
 from __future__ import annotations
 
