@@ -5,6 +5,26 @@ copy of itself (a fork) for each lane. The copies compute gradients. A copy that
 by another fork, which opens nothing again but calls init, if the program has one.
 """
 
-from ringleader_lane.runtime.processes import main
+import importlib
+import os
+import sys
+import zipimport
 
-main()
+ARCHIVE = sys.path[0]
+
+
+class ArchiveImporter(zipimport.zipimporter):
+    """Imports this package. zipimporter would compile each module once more, to name its file."""
+
+    def __init__(self, path: str) -> None:
+        if not f"{path}/".startswith(f"{ARCHIVE}/"):
+            raise ImportError(f"{path} is outside of {ARCHIVE}")
+        super().__init__(path)
+
+    def get_filename(self, fullname: str) -> str:
+        ending = "/__init__.py" if self.is_package(fullname) else ".py"
+        return os.path.join(self.archive, self.prefix, fullname.rpartition(".")[2] + ending)
+
+
+sys.path_hooks.insert(0, ArchiveImporter)
+importlib.import_module("ringleader_lane.runtime.processes").main()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import gc
 import os
 import random
 import sys
@@ -61,13 +62,21 @@ def seed_imports(seed: int) -> Iterator[None]:
     """
     plain_import = builtins.__import__
 
-    def import_and_seed(*args: Any, **keywords: Any) -> Any:
-        missing = [name for name in unseeded if name not in sys.modules]
-        module = plain_import(*args, **keywords)
-        for name in missing:
-            if name in unseeded and name in sys.modules:
-                unseeded.remove(name)
-                LIBRARIES[name](sys.modules[name], seed)
+    def import_and_seed(name: str, *args: Any, **keywords: Any) -> Any:
+        missing = [library for library in unseeded if library not in sys.modules]
+        # The objects that PyTorch makes stay. Collections would add a sixth to its import.
+        pauses = name.partition(".")[0] == "torch" and name not in sys.modules and gc.isenabled()
+        try:
+            if pauses:
+                gc.disable()
+            module = plain_import(name, *args, **keywords)
+        finally:
+            if pauses:
+                gc.enable()
+        for library in missing:
+            if library in unseeded and library in sys.modules:
+                unseeded.remove(library)
+                LIBRARIES[library](sys.modules[library], seed)
         return module
 
     unseeded = set(LIBRARIES)
