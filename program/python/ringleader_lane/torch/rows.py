@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cmath
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 
@@ -108,8 +109,8 @@ def split_rows(rows: torch.Tensor, name: str, function: str) -> tuple[torch.Tens
 def check_rows(
     indices: torch.Tensor, values: torch.Tensor, length: int, name: str, function: str
 ) -> None:
-    """Refuses rows that would spoil a table of this length."""
-    for row in indices[[0, -1]].tolist() if len(indices) else ():
+    """Refuses rows that would spoil a table of this length. They are in the host's memory."""
+    for row in indices.numpy()[[0, -1]].tolist() if len(indices) else ():
         if not 0 <= row < length:  # PyTorch does not check a gradient that a program has made
             raise Refused(
                 f"{function} gives {name} a gradient in row {row}; want 0 to {length - 1}",
@@ -126,7 +127,7 @@ def check_rows(
 
 def find_unfit(rows: torch.Tensor) -> int | None:
     """Returns the first row with NaN or infinity."""
-    if rows.sum().isfinite():  # needs no memory of the size of rows
+    if cmath.isfinite(rows.sum().item()):  # needs no memory of the size of rows
         return None
     unfit = (~rows.isfinite()).reshape(len(rows), -1).any(1).nonzero()
     return int(unfit[0]) if len(unfit) else None
