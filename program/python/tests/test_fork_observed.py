@@ -168,6 +168,35 @@ def test_learned_factor_stays_without_another_part(name: str) -> None:
     assert Job(make(0.4), 10, source, rate="new").train(7).rates == [[0.4]]
 
 
+def test_new_warm_up_keeps_the_factor_of_a_plateau() -> None:
+    def make(rate: float, *more: Any) -> dict[str, Any]:
+        def after(model: Any, parts: Any, step: int) -> None:
+            LEARNED["a plateau"](model, parts, step)
+            for scheduler in parts[2:]:
+                scheduler.step()
+
+        return make_program(
+            after,
+            lambda o, _: [lr.ReduceLROnPlateau(o, factor=0.5, patience=0), *(f(o) for f in more)],
+            rate,
+        )
+
+    new = make(0.4, lambda o: lr.ConstantLR(o, 0.25, total_iters=1))
+    fork = Job(new, 10, Job(make(0.1), 6).train(6)).train(10)
+    assert fork.rates == run_loop(new, 10)[6:] == [[0.1]] * 4
+
+
+@pytest.mark.parametrize("parts", [lambda o, _: [], lambda o, _: [lr.StepLR(o, 9)]])
+def test_curve_has_the_rate_that_the_optimizer_applies(parts: Any) -> None:
+    def update(model: Any, parts: Any, step: int) -> None:
+        halve(parts[0])
+        parts[0].step()
+        halve(parts[0])
+
+    keeper = Job({**make_program(None, parts), "update": update}, 6).keeper
+    assert [keeper.apply_gradient() for _ in range(2)] == [0.05, 0.0125]
+
+
 def step_if(condition: Any) -> Any:
     def after(model: Any, parts: Any, step: int) -> None:
         if condition(torch.nn.utils.clip_grad_norm_(model.parameters(), 1e9)):

@@ -192,6 +192,28 @@ def test_refused_unless_waived(name: str, rest: str, reason: str) -> None:
     Run(BASE + rest, waive=[name])
 
 
+@pytest.mark.parametrize(
+    "hook",
+    [
+        "def on_validation_epoch_end(self): self.scale *= 0.5",
+        "def on_validation_start(self): self.scale = 1 + (self.current_epoch > 1)",
+        "def validation_step(self, batch): self.net[0].weight.mul_(0.9)",
+    ],
+)
+def test_validation_that_steers_the_training_is_refused(hook: str) -> None:
+    source = f"""{BASE}
+    scale = 1.0
+    def training_step(self, batch):
+        return self.scale * super().training_step(batch, 0)
+    {hook}"""
+    assert read_refusal(source).endswith("what.program.waive: [validation]")
+    assert list_notes(source, waive=["validation"]) == ""
+
+
+def test_validation_may_remember_what_no_step_reads() -> None:
+    assert list_notes(BASE + "    def on_validation_epoch_end(self): self.best = 1") == ""
+
+
 def test_early_stopping_that_the_job_has() -> None:
     stop = {"min": "val_loss", "patience": 4}
     assert list_notes(BASE + STOP, validate=3, stop=stop) == ""

@@ -106,6 +106,18 @@ WRONG = {
         loss("errors(m, x).sum() + m.first.bias.sum()", "dataset = lambda c: Augmented(torch.randn(64, 8))"),
         DIFFERS,
     ),
+    "negatives from the batch": (loss("match(m(x), m(-x))"), "sees only its shard"),
+    "partners from the batch": (loss("errors(m, 0.7 * x + 0.3 * x.flip(0)).sum()"), DIFFERS),
+    "a weighted mean": (loss("(errors(m, x) @ x[:, 0].softmax(0), 1)"), "no weighted mean"),
+    "a root of the mean": (loss("errors(m, x).mean().sqrt() * len(x)"), DIFFERS),
+    "a penalty after a warm-up": (
+        f"{NETWORK}loss = lambda m, x, step: errors(m, x).sum() + step * m.first.weight.square().sum()",
+        "once for each of the 4 shards",
+    ),
+    "a feature that drowns the others": (
+        loss("m.first(x * torch.tensor([1e9, *[1] * 7])).sum()"),
+        "rounds most of the gradient of first.weight",
+    ),
     "stacked views": (joint("m(torch.cat([x, x.flip(1)]))", "match(*e.chunk(2))"), DIFFERS),
     "labels of a shard": (joint("(m(x), m(-x), torch.arange(len(x)))", "match(*e)"), DIFFERS),
     "time first": (joint("torch.stack([m(x), m(-x)])", "match(e[0], e[-1])"), DIFFERS),
@@ -117,7 +129,7 @@ WRONG = {
         loss("errors(m, x).sum() + m.table.weight[::16].sum() * len(x) + 1e-9 * len(x) * m.table.weight.square().sum()"),
         "rounds most of the gradient of table.weight to 0",
     ),
-    "a lost tensor": (loss("(m.first(x) * 1e-9 + m.norm.bias + m.last.bias).sum()"), "rounds most of the gradient of first.bias"),
+    "a lost tensor": (loss("(m.first(x) * 1e-9 + m.norm.bias + m.last.bias).sum()"), "rounds most of the gradient of first.weight, first.bias"),
     "a lost joint penalty": (
         joint("m.table(torch.arange(0, 500, 16)).sum() * x.abs()", "e.sum() + 1e-9 * m.table.weight.square().sum()"),
         ROUNDS,
@@ -130,8 +142,8 @@ RIGHT = {
     "a count of tokens": loss("((m(x) * (x > 0)).square().sum(), (x > 0).sum())"),
     "a penalty for each example": loss("(errors(m, x) + m.table.weight.square().sum()).sum()"),
     "bfloat16": loss("in_bfloat16(m, x)"),
-    "negatives from the batch": loss("match(m(x), m(-x))"),
-    "mixup": loss("errors(m, 0.7 * x + 0.3 * x.flip(0)).sum()"),
+    "mixup": loss("errors(m, 0.7 * x + 0.3 * x[torch.randperm(len(x))]).sum()"),
+    "a weighted sum": loss("errors(m, x) @ x[:, 0].exp()"),
     "noise": loss("errors(m, x + torch.randn_like(x)).sum()"),
     "rare noise": loss("errors(m, x * torch.tensor(np.random.rand(len(x), 1) > 0.1)).sum()"),
     "noise of its own generator": loss(
@@ -141,7 +153,6 @@ RIGHT = {
         "m(x + torch.randn(x.shape, generator=torch.Generator().manual_seed(1)))", "match(e, e.flip(1))"
     ),
     "noise of NumPy's new generator": arrays("descend(p, x + np.random.default_rng(1).random(x.shape, 'f4'))"),
-    "a loss that calls train": loss("errors(m.train(), x).sum()"),
     "a reentrant checkpoint": loss("checkpoint(m.last, m.first(x), use_reentrant=True).sin().sum()"),
     "a gradient of rounding errors": loss("(m.first(x) + m.norm.bias.sum()).softmax(1)[:, 0].sum()"),
     "only full batches": loss("errors(m, x.view(8, 8)).sum()"),
@@ -164,7 +175,7 @@ def open_job(
     """Returns the notes."""
     request: Any = {
         **{"file": "/program.py", "source": source, "config": {}, "seed": 1, "device": "cpu"},
-        **{"recipe": recipe and "torch" in source, "sparse": False, "shards": shards},
+        **{"recipe": recipe and "def optimizer" in source, "sparse": False, "shards": shards},
         **{"withheld": [], "project": "", "files": {}},
     }
     program = Program(request, [])
@@ -206,6 +217,42 @@ def test_wrong_port_is_named(name: str) -> None:
 def test_right_port_has_no_note(name: str) -> None:
     assert open_job(RIGHT[name]) == ""
     assert "joint_loss" in RIGHT[name] or open_job(RIGHT[name], recipe=False) == ""
+
+
+def test_noise_of_attention_is_no_lost_gradient() -> None:
+    source = loss(
+        "m.last(m.first(x)[:, :, None] * x[:, None]).softmax(1).square().sum()",
+        "model = lambda c: nn.ModuleDict({'first': nn.Linear(8, 8), 'last': nn.Linear(8, 64)})",
+    )
+    assert open_job(source, size=16) == ""
+
+
+@pytest.mark.parametrize(
+    ("updates", "kept", "is_dropped"),
+    [
+        ("g * (n % 4 == 3)", "0", True),
+        ("g * (n % 2 == 1)", "0", True),
+        ("g * (n % 2 == 0)", "0", True),
+        ("(kept + g) * (n % 4 == 3)", "(kept + g) * (n % 4 != 3)", False),
+        ("np.sign(g) * n", "0", False),
+    ],
+)
+def test_update_of_arrays_that_skips_gradients(updates: str, kept: str, is_dropped: bool) -> None:
+    source = f"""{arrays("descend(p, x)")}
+class Optimizer:
+    def init(self, p):
+        return np.zeros(()), np.zeros_like(p["w"])
+    def update(self, gradients, state, p):
+        (n, kept), g = state, gradients["w"]
+        return {{"w": -({updates}), "v": 0 * p["v"]}}, (n + 1, 0 * g + {kept})
+def optimizer(config): return Optimizer()"""
+    assert ("leaves a gradient unused" in open_job(source)) == is_dropped
+
+
+@pytest.mark.parametrize(("term", "differs"), [("rows.sin()", False), ("rows.cumsum(0)", True)])
+def test_rows_of_a_sparse_table_are_compared(term: str, differs: bool) -> None:
+    rows = "F.embedding((x.abs() * 200).long() % 500, m.table.weight, sparse=True)"
+    assert (DIFFERS in open_job(loss(f"(lambda rows: {term}.sum())({rows})"))) == differs
 
 
 def test_one_shard_is_one_batch() -> None:

@@ -22,12 +22,13 @@ torch = pytest.importorskip("torch")
 from ringleader_lane.torch import devicehash, devicesum  # noqa: E402
 from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tensors  # noqa: E402
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
-from ringleader_lane.torch.moving import MoveStrays, move_batch  # noqa: E402
+from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
 from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
 
 GPU, F = torch.device("cuda"), torch.nn.functional
+checkpoint = pytest.importorskip("torch.utils.checkpoint").checkpoint
 
 
 def hash_as_released(data: Any) -> int:
@@ -220,6 +221,51 @@ def test_an_evaluation_of_a_cpu_works(name: str) -> None:
     with MoveStrays(GPU):
         got = EVALUATIONS[name](y.cuda())
     assert got.tolist() == want.tolist()
+
+
+SCALES, PRIOR = {"x": torch.arange(4.0)}, torch.distributions.Normal(torch.zeros(4), torch.ones(4))
+CRITERION = torch.nn.CrossEntropyLoss(weight=torch.arange(1.0, 5))
+
+
+def pack_rows(y: Any) -> Any:
+    lengths = (y[:2] > 2).long() + 1
+    rnn = torch.nn.utils.rnn
+    packed = rnn.pack_padded_sequence(y.view(2, 2, 1), lengths, enforce_sorted=False)
+    return rnn.pad_packed_sequence(packed)[0]
+
+
+LOSSES: dict[str, Callable[[Any], Any]] = {
+    "a global": lambda y: y * SCALES["x"],
+    "a distribution": PRIOR.log_prob,
+    "a criterion": lambda y: CRITERION(y[None], torch.tensor([1])),
+    "a table of the host": lambda y: y * SCALES["x"][y.argsort()],
+    "NumPy": lambda y: y * torch.from_numpy(y.detach().numpy() + 1),
+    "a generator of the host": lambda y: y * torch.rand(4, generator=torch.Generator()),
+    "lengths": pack_rows,
+    "a checkpoint": lambda y: checkpoint(lambda z: (z * SCALES["x"]).sin(), y, use_reentrant=False),
+}
+
+
+@pytest.mark.parametrize("name", LOSSES)
+def test_a_loss_of_a_cpu_works(name: str) -> None:
+    y = torch.tensor([1.0, 3, 2, 5], requires_grad=True)
+    moved = y.detach().cuda().requires_grad_()
+    LOSSES[name](y).sum().backward()
+    with compute_on(GPU):
+        torch.autograd.backward(LOSSES[name](moved).sum())
+    assert moved.grad.tolist() == y.grad.tolist()
+
+
+def test_a_write_to_an_array_of_the_device_is_refused() -> None:
+    with compute_on(GPU), pytest.raises(ValueError, match="read-only"):
+        torch.ones(2).numpy()[0] = 2
+
+
+def test_the_compiler_gets_one_graph() -> None:
+    y = torch.ones(2, device=GPU)
+    with compute_on(GPU):
+        compiled = torch.compile(lambda x: x.sin() + torch.ones(2), backend="eager", fullgraph=True)
+        assert torch.equal(compiled(y), y.sin() + 1)
 
 
 def test_a_generator_of_the_device_fills_a_new_tensor() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import math
 import os
 import sys
@@ -11,6 +12,7 @@ from typing import Any
 import numpy
 
 from ..checks.hidden import Survey
+from ..checks.trial import probe_program
 from ..fork.arrays import carry_leaves, check_classes, check_degrees, list_classes, measure_degrees
 from ..fork.carryover import Fork, refuse_fork
 from ..runtime.channel import map_memory
@@ -22,6 +24,11 @@ from ..state.trees import refuse_value
 from .program import Arrays, cut, list_names
 from .pytrees import map_leaves, name_leaves
 from .recipe import ArrayRecipe
+
+UNUSED = (
+    "optimizer has an update that leaves a gradient unused, and the job drops it: gradients do not "
+    "add up over steps; to accumulate, raise what.shards"
+)
 
 
 class ArrayKeeper(Keeper):
@@ -70,13 +77,31 @@ class ArrayKeeper(Keeper):
 
     def measure_degrees(self) -> dict[str, int]:
         """Only Optax' updates are pure. Any other must get no call that a step does not make."""
-
-        def fill(value: float) -> Any:
-            shapes = self.recipe.shapes.items()
-            return self.fill_trained({n: numpy.full([1] * len(s), value, "f4") for n, s in shapes})
-
         with contextlib.redirect_stdout(None):
-            return measure_degrees(self.optimizer, fill) if self.is_optax else {}
+            return measure_degrees(self.optimizer, self.fill_small) if self.is_optax else {}
+
+    def fill_small(self, value: float) -> Any:
+        """Returns a tree like that of the parameters, with one element in each leaf."""
+        shapes = self.recipe.shapes.items()
+        return self.fill_trained({n: numpy.full([1] * len(s), value, "f4") for n, s in shapes})
+
+    def probe_updates(self) -> list[tuple[str, str]]:
+        def update(state: Any, gradient: float) -> Any:
+            own = copy.deepcopy(state)  # an update may write to it
+            return self.optimizer.update(self.fill_small(gradient), own, self.fill_small(1))
+
+        def is_same(*answers: Any) -> bool:
+            leaves = (name_leaves(answer, "optimizer").values() for answer in answers)
+            return all(numpy.array_equal(a, b) for a, b in zip(*leaves, strict=True))
+
+        with probe_program():
+            # A warm-up may begin with the rate 0, so the first step proves nothing.
+            state = update(self.optimizer.init(self.fill_small(1)), 1)[1]
+            for _ in range(2):
+                if is_same(answer := update(state, 1), update(state, -2)):
+                    return [("optimizer", UNUSED)]
+                state = answer[1]
+        return []
 
     def carry_over(self, state: State, fork: Fork) -> None:
         shapes = self.recipe.shapes

@@ -29,6 +29,7 @@ from .fingerprint import checksum, checksum_globals, fingerprint
 from .hidden import Survey, list_changes
 from .imports import hash_package
 from .notes import list_notes
+from .trial import Trials, probe_program
 from .variables import read_past_caches
 
 if TYPE_CHECKING:
@@ -79,7 +80,25 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     if request["advise"] or request["sample"]:
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
+    if request["advise"] and program.functions.has_trainer():
+        probe_validation(program, request["shards"][0])
     return answer
+
+
+def probe_validation(program: Program, shard: ShardRequest) -> None:
+    """Refuses a trainer whose validation changes the next gradient. That spoils this process."""
+    adapter, step = program.functions.owner, program.functions.steps - 1
+    trials, objections = Trials(program, {**shard, "step": step}), adapter.make_objections()
+    if not adapter.has_validation_hooks():
+        return
+    with probe_program():
+        before = checksum(trials.compute([shard["indices"]]).gradients)
+        with trials.expose_faults(), cast("TorchRecipe", program.network).move_strays(trains=False):
+            adapter.validate_briefly(step)
+        if checksum(trials.compute([shard["indices"]]).gradients) != before:
+            reason = "it changes what the next steps compute; want values that follow from the step"
+            objections.add("validation", reason)
+    objections.refuse()
 
 
 def list_embeddings(program: Program) -> list[str]:
@@ -137,6 +156,8 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     )
     model = keeper.collect_state(whole=True)[0]  # refuses a state that cannot be stored
     answer["outline"] = {"beginning": keeper.beginning}
+    if request["advise"]:
+        network.notes += keeper.probe_updates()
     answer["monitors"] = keeper.list_monitors()
     answer["summed"] = summed = keeper.describe()["summed"]
     answer["tensors"] = [{"name": t["name"], "shape": model[t["name"]].shape} for t in summed]

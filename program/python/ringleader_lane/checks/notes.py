@@ -43,6 +43,9 @@ def list_notes(
         with probe_program():
             racing.update(list_racing_buffers(program, [{**s, "step": step} for s in shards]))
     difference = compare_with_batch(program, request["shards"][0])
+    if steps[1:] and difference and not difference.tensors:
+        last: ShardRequest = {**request["shards"][0], "step": steps[1]}
+        difference = compare_with_batch(program, last) or difference
     for step in steps:  # from here on, buffers keep what loss writes
         with probe_program():
             probed: ShardRequest = {**shards[0], "step": step}
@@ -65,9 +68,10 @@ def list_notes(
             )
     if rounded:
         notes.append(f"{find_function(file, function)}: {explain_rounding(rounded)}")
-    differing = difference.tensors if difference and not difference.is_mean else []
-    if differing and program.shards > 1:
-        at, text = explain_difference(program, differing)
+    is_mean_of_sum = difference and difference.is_mean and not program.functions.has_trainer()
+    differing = difference.tensors if difference and not is_mean_of_sum else []
+    if difference and differing and program.shards > 1:
+        at, text = explain_difference(program, difference)
         notes.append(f"{find_function(file, at)}: {text}")
     # encode is compared with one batch, and joint_loss is not.
     is_open = difference is None or bool(differing) != program.is_joint
@@ -76,7 +80,7 @@ def list_notes(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
             "shards; a step in which nothing counts has no loss"
         )
-    elif (difference and difference.is_mean) or (is_open and is_mean(program, shards[0])):
+    elif is_mean_of_sum or (is_open and is_mean(program, shards[0])):
         notes.append(
             f"{find_function(file, function)}: {function} seems to return the mean over the "
             "examples, which makes loss and gradient too small; want the sum, or (mean, 1)"

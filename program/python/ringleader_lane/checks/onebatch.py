@@ -1,6 +1,5 @@
 """Compares what a job makes of two shards with the gradient of their examples as one batch.
 
-For loss, the two shards have the same examples, so that negatives from the batch make no difference.
 No batch here is larger than a shard, which may be all that fits into memory.
 """
 
@@ -25,7 +24,8 @@ MAX_CONSTANT = 100  # elements that may stay the same by chance when the count d
 
 class Difference(NamedTuple):
     tensors: list[str]  # none: the shards give the gradient of one batch
-    is_mean: bool  # the loss does not grow with the batch, and its count does
+    is_mean: bool = False  # the loss does not grow with the batch, and its count does
+    is_mutual: bool = False  # only other examples make a difference, and not the same ones again
 
 
 def measure(x: Any) -> float:
@@ -47,39 +47,40 @@ def list_differing(a: Trial, b: Trial, scale: float) -> list[str]:
     ]
 
 
-def list_constant(once: Trial, twice: Trial) -> list[str]:
+def list_constant(first: Trial, second: Trial, batch: Trial) -> list[str]:
     """Finds a small penalty, which is all that the unused rows of a table get."""
-    return [
-        name
-        for name, x in once.gradients.items()
-        if numpy.count_nonzero((x == twice.gradients.get(name)) & (x != 0)) > MAX_CONSTANT
-    ]
+
+    def count_equal(name: str, x: Any) -> int:
+        others = second.gradients.get(name), batch.gradients.get(name)
+        return int(numpy.count_nonzero((x == others[0]) & (x == others[1]) & (x != 0)))
+
+    return [name for name, x in first.gradients.items() if count_equal(name, x) > MAX_CONSTANT]
 
 
-def compare_trainer(trials: Trials, first: list[int], second: list[int]) -> Difference | None:
-    """A trainer's loss is a mean, perhaps with weights. Only shards with other examples show them."""
-    a, b, batch = (trials.compute(pieces) for pieces in ([first], [second], [first, second]))
-    if batch.is_random or not a.divisor or not b.divisor:
-        return None
+def add_trials(a: Trial, b: Trial) -> Trial:
     sums = {n: a.gradients.get(n, 0) + b.gradients.get(n, 0) for n in a.gradients | b.gradients}
-    return Difference(list_differing(a._replace(gradients=sums), batch, 1), False)
+    return a._replace(gradients=sums, divisor=a.divisor + b.divisor)
 
 
 def compare_pieces(trials: Trials, first: list[int], second: list[int]) -> Difference | None:
-    if trials.program.functions.has_trainer():
-        return compare_trainer(trials, first, second)
     is_joint = trials.program.is_joint
-    shards = trials.compute([first], [second]) if is_joint else trials.compute([first])
-    if shards.is_random or not shards.divisor:
+    a = trials.compute([first], [second]) if is_joint else trials.compute([first])
+    if a.is_random or not a.divisor:
         return None
-    batch = trials.compute([first, second if is_joint else first])
+    batch = trials.compute([first, second])
     if batch.is_random or not any(x.any() for x in batch.gradients.values()):
         return None
+    if is_joint:
+        return Difference(list_differing(a, batch, batch.divisor / a.divisor))
+    b = trials.compute([second])
+    shards = add_trials(a, b)
     tensors = list_differing(shards, batch, batch.divisor / shards.divisor)
-    if is_joint or batch.divisor == shards.divisor:
-        return Difference(tensors, False)
-    is_mean = bool(tensors) and not list_differing(shards, batch, 1)
-    return Difference(tensors or list_constant(shards, batch), is_mean)
+    if not tensors:
+        return Difference(list_constant(a, b, batch) if batch.divisor > a.divisor else [])
+    twice = trials.compute([first, first])
+    if not list_differing(a, twice, twice.divisor / a.divisor):
+        return Difference(tensors, is_mutual=True)
+    return Difference(tensors, is_mean=not list_differing(a, twice, 1))
 
 
 def follows_order(trials: Trials, first: list[int], second: list[int]) -> bool:
@@ -102,16 +103,17 @@ def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | No
         if not found or not found.tensors:
             return found
         # One rounding at the kink of a ReLU may make a difference, but not with other examples too.
-        rest = indices[2 * n : 4 * n] if program.is_joint and len(indices) >= 4 * n else []
+        rest = indices[2 * n : 4 * n] if len(indices) >= 4 * n else []
         again = compare_pieces(trials, rest[:n] or second, rest[n:] or first)
         if again and not follows_order(trials, first, second):
             tensors = [name for name in found.tensors if name in again.tensors]
-            return Difference(tensors, found.is_mean and again.is_mean)
+            return Difference(tensors, found.is_mean and again.is_mean, found.is_mutual)
     return None
 
 
-def explain_difference(program: Program, tensors: list[str]) -> tuple[str, str]:
+def explain_difference(program: Program, difference: Difference) -> tuple[str, str]:
     """Returns a function, and a note about it."""
+    tensors = difference.tensors
     if program.is_joint:
         return "encode", (
             f"encode gives {list_some(tensors)} another gradient for two shards than for their examples "
@@ -125,9 +127,14 @@ def explain_difference(program: Program, tensors: list[str]) -> tuple[str, str]:
             "want a mean in which all examples count alike, or what.shards: 1"
         )
     function = program.network.function
+    cause = (
+        f"a penalty beside the sum counts once for each of the {program.shards} shards: unless you have "
+        "divided it by them, multiply it by the count, or move it to the optimizer"
+    )
+    if difference.is_mutual:
+        cause = "want a sum of one term for each example, and no weighted mean"
     return function, (
         f"{function} gives {list_some(tensors)} another gradient for two shards than for their examples "
-        f"as one batch; a penalty beside the sum counts once for each of the {program.shards} shards: unless "
-        "you have divided it by them, multiply it by the count, or move it to the optimizer; a term that "
-        "compares examples sees only its shard, and all of them in joint_loss"
+        f"as one batch; {cause}; a term that compares examples sees only its shard, as with "
+        "DistributedDataParallel, and all of them in joint_loss"
     )

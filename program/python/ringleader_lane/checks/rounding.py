@@ -1,7 +1,7 @@
 """Finds gradients that exact32 or exact16 rounds to 0, because their neighbours are far larger.
 
 A count of zeros alone would name tensors whose true gradient is 0, such as the bias of attention's
-keys: they have only rounding errors. Those change their sign with the examples.
+keys: they have only rounding errors. Those change their sign with the examples, and do not add up.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from .trial import Trials, probe_program
 
 MIN_LOST = 8  # elements of a tensor
 PIECES, MAX_EXAMPLES = 4, 4  # batches that must agree on a sign, and the examples of each
+TOLERANCE = 1e-3  # of an element, between two batches and their examples as one
 MAX_BLOCKS = 1 << 12  # of a tensor that are looked at
 
 
@@ -40,6 +41,28 @@ def find_lost(vector: Any, start: int, size: int, bits: int) -> tuple[Any, int]:
     return places[counted & (values <= half)] - start, int(counted.sum())
 
 
+def count_real(trials: list[Trials], lost: dict[str, Any], sizes: dict[str, int]) -> dict[str, int]:
+    """Counts the lost places of each tensor whose gradient is more than a rounding error."""
+
+    def compute(trial: Trials, *pieces: list[int]) -> dict[str, Any]:
+        found = trial.compute(list(pieces)).gradients
+        dense = {name: x for name, x in found.items() if len(x) == sizes.get(name)}
+        return {n: dense[n][at] if n in dense else numpy.zeros(len(at)) for n, at in lost.items()}
+
+    n = max(1, min(len(trials[0].shard["indices"]) // PIECES, MAX_EXAMPLES))
+    pieces = [
+        (t, t.shard["indices"][at : at + n])
+        for t in trials
+        for at in range(0, min(len(t.shard["indices"]), PIECES * n), n)
+    ][:PIECES]
+    parts = [compute(*piece) for piece in pieces]
+    real = {name: abs(sum(numpy.sign(part[name]) for part in parts)) == PIECES for name in lost}
+    if pieces[1:] and pieces[1][0] is trials[0]:
+        for name, x in compute(trials[0], pieces[0][1], pieces[1][1]).items():
+            real[name] |= abs(parts[0][name] + parts[1][name] - x) < TOLERANCE * abs(x)
+    return {name: int(places.sum()) for name, places in real.items()}
+
+
 def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> list[str]:
     """Returns the tensors that lose most of their gradient in a sum that keeps so many bits.
 
@@ -58,18 +81,9 @@ def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> lis
                     vector[starts[name] :][: len(x)] = x
         found = {n: find_lost(vector, starts[n], size, bits) for n, size in sizes.items() if size}
         needed = {name: max(MIN_LOST, counted // 2 + 1) for name, (_, counted) in found.items()}
-        signs: dict[str, Any] = {n: 0 for n in found if len(found[n][0]) >= needed[n]}
-        n = max(1, min(len(shards[0]["indices"]) // PIECES, MAX_EXAMPLES))
-        pieces = [
-            (t, t.shard["indices"][at : at + n])
-            for t in trials
-            for at in range(0, min(len(t.shard["indices"]), PIECES * n), n)
-        ]
-        for trial, indices in pieces[:PIECES] if signs else ():
-            for name, x in trial.compute([indices]).gradients.items():
-                if name in signs and len(x) == sizes[name]:
-                    signs[name] += numpy.sign(x[found[name][0]])
-        return [n for n, s in signs.items() if numpy.sum(abs(s) == PIECES) >= needed[n]]
+        lost = {n: places for n, (places, _) in found.items() if len(places) >= needed[n]}
+        real = count_real(trials, lost, sizes) if lost else {}
+        return [name for name, count in real.items() if count >= needed[name]]
     return []
 
 

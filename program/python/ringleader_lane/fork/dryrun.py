@@ -177,8 +177,13 @@ def load_beginning(carrier: Carrier, schedulers: list[Path]) -> bool:
     """Gives the parts the source's first values. Returns False if their schedules cannot be its."""
     if any(is_schedule(carrier.source.first[name]) for name in carrier.dropped):
         return False
+    plateaus = (p for p, x in carrier.objects.items() if isinstance(x, ReduceLROnPlateau))
+    had_plateau = any(carrier.find_old(path)[0] for path in plateaus)
     for path in schedulers:
         live, first = carrier.objects[path], carrier.find_old(path)[0]
+        if first is None and had_plateau:  # its factor shows in a run without the new scheduler
+            live.__class__ = type("Muted", (type(live),), {"step": lambda *_, **__: None})
+            continue
         own = live.state_dict()
         if list_keys(first) != list_keys(own):
             return False

@@ -156,6 +156,10 @@ class Keeper(abc.ABC):
     def undo_modes(self) -> None:  # noqa: B027  only PyTorch has modes
         """Ends the eval mode of a model that was evaluated in this process."""
 
+    def probe_updates(self) -> list[tuple[str, str]]:
+        """Returns notes, each with its function. It makes calls that no step makes."""
+        return []
+
     def list_monitors(self) -> list[str]:
         """Returns the numbers of a validation by which the job steps schedulers."""
         return []

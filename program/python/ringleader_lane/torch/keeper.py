@@ -280,10 +280,14 @@ class TorchKeeper(Keeper):
         if not self.functions.has("update"):
             self.parts.follow_metrics(self.functions.metrics)
         rate = self.parts.read_rate()
+        applied: list[float | None] = []  # the rate whenever update steps an optimizer
         made_dense = set() if self.recipe.rows else self.sparse_layers
         with explain_dense(self.function, made_dense):
             if self.functions.has("update"):
-                with self.accumulation.watch_update():
+                watch = self.accumulation.watch_update(
+                    lambda: applied.append(self.parts.read_rate())
+                )
+                with watch, self.recipe.move_strays(trains=True):
                     self.recipe.call_function("update", self.parts.returned)
             else:
                 self.parts.step(self.functions)
@@ -291,6 +295,8 @@ class TorchKeeper(Keeper):
         vector = self.recipe.gradient.vector
         begin, end = vector.data_ptr(), vector.data_ptr() + vector.nbytes
         self.parts.copy_views(lambda address: begin <= address < end)
+        if applied:
+            return applied[0]
         # A scheduler has set the rate of the next step by now.
         return rate if self.parts.has_scheduler else self.parts.read_rate()
 

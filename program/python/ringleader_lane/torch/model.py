@@ -20,7 +20,7 @@ from ..trainers.opening import note_wrapped
 from .batches import select_batch
 from .export import outline_state_dict
 from .gradient import TorchGradient
-from .moving import MoveStrays, move_batch
+from .moving import MoveStrays, compute_on, move_batch
 from .notes import note_outsiders, note_views
 from .rows import note_sparse
 from .tensors import (
@@ -157,7 +157,11 @@ class TorchModel:
     def make_tensors(self) -> AbstractContextManager[Any]:
         """Lets the program make new tensors where the network is."""
         torch.backends.cudnn.benchmark = False  # it would choose kernels by their time
-        return nullcontext() if self.device == CPU else self.device
+        return nullcontext() if self.device == CPU else compute_on(self.device)
+
+    def move_strays(self, trains: bool) -> AbstractContextManager[Any]:
+        """Is make_tensors for a function whose new tensors are on the CPU."""
+        return nullcontext() if self.device == CPU else MoveStrays(self.device, trains)
 
     def collate(self, examples: list[Any]) -> Any:
         return torch.utils.data.default_collate(examples)
@@ -240,7 +244,7 @@ class TorchModel:
     def evaluate(self, config: Any) -> Any:
         self.network.eval()
         torch.backends.cudnn.benchmark = False
-        with torch.no_grad(), nullcontext() if self.device == CPU else MoveStrays(self.device):
+        with torch.no_grad(), self.move_strays(trains=False):
             return self.functions.call("evaluate", self.network, config)
 
     def export(self, directory: str) -> None:

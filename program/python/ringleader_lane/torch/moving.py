@@ -5,7 +5,8 @@ from __future__ import annotations
 import copy
 import dataclasses
 import inspect
-from collections.abc import Callable, Mapping, MutableMapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from contextlib import contextmanager
 from typing import Any
 
 import torch
@@ -15,6 +16,7 @@ from torch.utils._pytree import tree_leaves, tree_map_only
 from .bulk import CPU
 
 READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory
+PACK = torch._pack_padded_sequence  # wants the lengths in the host's memory
 NORMS = (functional.batch_norm, functional.instance_norm)  # write their running statistics
 IN_PLACE = {f"__i{op}__" for op in ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow")}
 IN_PLACE |= {"__iand__", "__ior__", "__ixor__", "__ilshift__", "__irshift__", "__setitem__"}
@@ -72,16 +74,21 @@ def list_parts(value: Any) -> dict[Any, Any]:
 class MoveStrays(torch.overrides.TorchFunctionMode):
     """Repeats an operator that refuses a mix of devices, with all its tensors on one device.
 
-    So evaluate makes tensors and random numbers on the CPU, as dataset does. An operator that
-    accepts its arguments runs as in plain PyTorch.
+    So a program can use global tensors, and evaluate makes tensors and random numbers on the CPU,
+    as dataset does. An operator that accepts its arguments runs as in plain PyTorch.
     """
 
-    def __init__(self, device: torch.device) -> None:
+    def __init__(self, device: torch.device, trains: bool = False) -> None:
+        """trains: an array of a GPU's tensor is read-only, since a write would not reach it."""
         super().__init__()
-        self.device = device
+        self.device, self.trains = device, trains
 
     def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
         keywords = kwargs or {}
+        if torch.compiler.is_compiling():
+            return func(*args, **keywords)
+        if func is PACK:
+            args = (args[0], args[1].cpu(), *args[2:])
         try:
             return func(*args, **keywords)
         except (RuntimeError, TypeError):
@@ -89,6 +96,10 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
             if device is None:
                 raise
         args, keywords = tree_map_only(torch.Tensor, lambda t: t.to(device), (args, keywords))
+        if func in READERS and self.trains:
+            array = func(*args, **keywords)
+            array.flags.writeable = False
+            return array
         if list_devices((args, keywords)) or "generator" not in keywords:
             return func(*args, **keywords)
         wanted = keywords.get("device") or device  # of a new tensor, which a generator fills
@@ -102,7 +113,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         if func in READERS:
             return CPU if "cuda" in kinds else None
         if generator is not None and not kinds:
-            kinds = {torch.device(keywords.get("device") or CPU).type}
+            kinds = {torch.device(keywords.get("device") or torch.get_default_device()).type}
         if generator is not None:
             kinds.add(generator.device.type)
         if kinds != {"cpu", "cuda"}:
@@ -111,6 +122,13 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         if isinstance(anchor, torch.Tensor):
             return anchor.device
         return self.device if generator is None else generator.device
+
+
+@contextmanager
+def compute_on(device: torch.device) -> Iterator[None]:
+    """Makes new tensors on a GPU, and moves those of the host where an operator needs that."""
+    with device, MoveStrays(device, trains=True):
+        yield
 
 
 def list_devices(values: Any) -> set[str]:

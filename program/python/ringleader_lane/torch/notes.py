@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import Any
 
@@ -130,9 +130,13 @@ class Accumulation:
         self.stepped: list[Any] = []  # the optimizers of the last update
 
     @contextlib.contextmanager
-    def watch_update(self) -> Iterator[None]:
+    def watch_update(self, before_step: Callable[[], None]) -> Iterator[None]:
+        def add_optimizer(optimizer: Any, *_: Any) -> None:
+            before_step()
+            self.stepped.append(optimizer)
+
         self.stepped = []
-        with register_optimizer_step_pre_hook(lambda optimizer, *_: self.stepped.append(optimizer)):
+        with register_optimizer_step_pre_hook(add_optimizer):
             yield
 
     def is_left(self, parameters: Tensors, changed: set[str], takes_turns: bool) -> bool:

@@ -14,6 +14,7 @@ from .model import TorchModel
 from .moving import move_batch
 from .tensors import CPU, Tensors, replace_tensor
 
+FOLDED_ROWS = 251
 MAX_BUFFER = 1 << 20  # elements; a job lets no shard write a larger one cheaply, so few do
 
 
@@ -59,6 +60,13 @@ def lend_model(network: torch.nn.Module) -> Iterator[None]:
             buffers[name].data.copy_(value)
 
 
+def fold_rows(gradient: torch.Tensor) -> Any:
+    """Adds a table's rows to a fixed number of rows, so that any two batches can be compared."""
+    values = gradient._values().detach().cpu()
+    folded = values.new_zeros([FOLDED_ROWS, *values.shape[1:]])
+    return folded.index_add_(0, gradient._indices()[0].cpu() % FOLDED_ROWS, values).ravel().numpy()
+
+
 def differentiate(model: TorchModel, batches: list[Any]) -> tuple[Loss, dict[str, Any], bool]:
     """Returns the loss, the dense gradients, and whether they may be coarse."""
     with lend_model(model.network):
@@ -68,8 +76,7 @@ def differentiate(model: TorchModel, batches: list[Any]) -> tuple[Loss, dict[str
             torch.autograd.backward(loss.total)
         found = {name: p.grad for name, p in model.parameters.items() if p.grad is not None}
     dense = {n: g.detach().cpu().reshape(-1).numpy() for n, g in found.items() if not g.is_sparse}
-    # The rows that occur do not depend on how often they do.
-    rows = {n: g.coalesce().values().cpu().ravel().numpy() for n, g in found.items() if g.is_sparse}
+    rows = {n: fold_rows(g) for n, g in found.items() if g.is_sparse}
     # A GPU may round the factors of a product to 10 bits.
     return loss, {**dense, **rows}, watch.is_coarse or model.device != CPU
 

@@ -58,6 +58,14 @@ class Adapter(abc.ABC):
     def step_scheduler(self, scheduler: Any, metric: float | None) -> None:
         scheduler.step(*(() if metric is None else (metric,)))
 
+    def has_validation_hooks(self) -> bool:
+        """Tells whether a validation runs code of the network's own class."""
+        return False
+
+    def validate_briefly(self, step: int) -> None:
+        """Calls these hooks, with few batches."""
+        raise NotImplementedError
+
     def make_objections(self) -> Objections:
         return Objections(self.plan, self.functions.steps, self.functions.steps_per_epoch)
 

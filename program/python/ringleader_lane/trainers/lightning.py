@@ -318,6 +318,14 @@ class LightningAdapter(Adapter):
         finally:
             self.trainer.training, self.trainer.validating = True, False
 
+    def has_validation_hooks(self) -> bool:
+        return bool(self.val_loaders)
+
+    def validate_briefly(self, step: int) -> None:
+        self.arguments["limit_val_batches"] = 2  # as in Lightning's sanity check
+        with torch.no_grad():
+            self.validate(self.network, None, step)
+
     def validate_loader(self, number: int) -> None:
         loader, device = self.val_loaders[number], self.find_device()
         which = [number] if len(self.val_loaders) > 1 else []
