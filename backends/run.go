@@ -30,6 +30,13 @@ const (
 func (o Opener) OpenRun(ctx context.Context, runURL string) (store checkpoints.Store, dir string, err error) {
 	runURL = strings.TrimRight(runURL, "/")
 	if parent, name := splitURL(runURL); checkpoints.IsDir(name) {
+		// A run's directory has its checkpoints in a store. Other folders may have them directly.
+		if path, err := LocalPath(runURL); err == nil && IsLocal(runURL) && !o.isRelayed(runURL) {
+			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+				found, _ := storeOfRun(parent)
+				parent = cmp.Or(found, parent)
+			}
+		}
 		store, err = o.OpenStore(ctx, parent)
 		return store, name, err
 	}

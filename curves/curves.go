@@ -41,6 +41,25 @@ func IsScore(name string) bool {
 	return !slices.Contains(ofSteps, name) && !strings.HasSuffix(name, Low) && !strings.HasSuffix(name, High)
 }
 
+// SumPrefix begins the names of the curves of a loss's named sums.
+const SumPrefix = "train/"
+
+// FindUnevaluated returns the last step of a run and that of its last evaluation. found is false if
+// they are equal, or if the run has no evaluation.
+func FindUnevaluated(all []Series) (last, evaluated ringleader.Step, found bool) {
+	for _, s := range all {
+		if len(s.Steps) == 0 {
+			continue
+		}
+		if end := slices.Max(s.Steps); s.Name == Loss {
+			last = end
+		} else if IsScore(s.Name) && !strings.HasPrefix(s.Name, SumPrefix) {
+			evaluated = max(evaluated, end)
+		}
+	}
+	return last, evaluated, 0 < evaluated && evaluated < last
+}
+
 // NameEvaluated returns the name of the curve of a number that an evaluation returns. It differs
 // from the number's name if each run has another curve of that name.
 func NameEvaluated(number string) string {

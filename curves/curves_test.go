@@ -227,3 +227,29 @@ func BenchmarkRead(b *testing.B) {
 		}
 	}
 }
+
+// TestEvaluationsAreStoredAtOnce: a crash of all workers loses none, and many make few files.
+func TestEvaluationsAreStoredAtOnce(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		m := &member{store: mem.New()}
+		m.Begin("job-a", 0)
+		defer m.Wait()
+		defer m.Store(Target{Open: func(context.Context) (checkpoints.Store, error) { return m.store, nil },
+			Limit: time.Second, Generation: 1, Log: slog.New(slog.DiscardHandler)}).End()
+		for step := ringleader.Step(1); step <= 2000; step++ {
+			m.AddStep(Entry{Step: step, Time: time.Now(), Values: []Value{{Loss, 1}}})
+			m.AddEvaluation(Entry{Step: step, Time: time.Now(), Values: []Value{{Recall, 1}}})
+			time.Sleep(time.Millisecond)
+			if step <= 3 {
+				list, err := Read(t.Context(), m.store)
+				noError(t, err)
+				if len(list) != 2 || len(list[1].Steps) != int(step) {
+					t.Fatalf("after %d evaluations: %+v", step, list)
+				}
+			}
+		}
+		if files, err := m.store.List(t.Context(), Dir+"/"); err != nil || len(files) > 400 {
+			t.Errorf("%d files and %v, want at most 400", len(files), err)
+		}
+	})
+}

@@ -59,6 +59,9 @@ func (r *Recorder) AddEvaluation(e Entry) {
 	if len(r.evaluations) < maxEvaluations {
 		r.evaluations = append(r.evaluations, e)
 	}
+	if r.storing != nil {
+		r.storing.countEvaluation()
+	}
 }
 
 // entriesAfter returns the steps after a step, and the evaluations.

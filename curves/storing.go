@@ -46,6 +46,8 @@ type Storing struct {
 	end      chan struct{}
 	done     chan struct{}
 
+	evaluations, nextEvaluation int // as steps and nextFile
+
 	// used by the goroutine only
 	found  bool            // what follows is known
 	newest int64           // number in the name of the newest file
@@ -102,6 +104,15 @@ func (s *Storing) countStep() {
 	}
 	s.nextFile = s.steps + min(max(fileSteps, s.steps/fileShare), maxSteps/2)
 	s.signal()
+}
+
+// countEvaluation stores an evaluation at once, since no other member remembers it. After the first
+// hundred, a file has a hundredth of them. The caller holds the Recorder's mu.
+func (s *Storing) countEvaluation() {
+	if s.evaluations++; s.evaluations >= s.nextEvaluation {
+		s.nextEvaluation = s.evaluations + min(1+s.evaluations/fileShare, maxEvaluations/2)
+		s.signal()
+	}
 }
 
 func (s *Storing) signal() {

@@ -99,4 +99,9 @@ gradient = lambda params, x, step: (lambda g, count: (1.0, {"w": g}, count))(`+b
 			t.Errorf("%s: want %q in\n%s", body, want, shown)
 		}
 	}
+	job, ended := writeProgram(t, overfitting, "steps: 2", ""), filepath.Join(t.TempDir(), "run")
+	mustRun(t, "local", job, "--dir", ended)
+	if _, stderr, err := runProgram(t, "debug", job, "--compare", "--resume", ended); err == nil || !strings.Contains(stderr, "ends at step 2, where it begins") {
+		t.Errorf("a comparison without steps: %v, %s", err, stderr)
+	}
 }

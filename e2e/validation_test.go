@@ -182,6 +182,15 @@ def evaluate(params, config, step, outputs):
 	told, err = run("job", "outputs", "s:seed=1")
 	noError(t, err)
 	want(told, "all outputs are of earlier steps", "KeyError")
+	trained := filepath.Join(t.TempDir(), "run")
+	mustRun(t, "local", job, "--dir", trained)
+	for _, command := range [][]string{{"job", "outputs", trained}, {"runs", "compare", trained}, {"runs", "compare", "s:seed=1"}} {
+		told, err = run(command...)
+		noError(t, err)
+		want(told, "has trained 9 steps, and its last evaluation is of step 8")
+	}
+	stored, _ := filepath.Glob(filepath.Join(trained, "store", "step-00000009-*"))
+	mustRun(t, "checkpoint", "digest", filepath.Join(trained, filepath.Base(stored[0])))
 
 	set := []string{"--wait", "--key", "both", "--set", "how.checkpoint.keep_best=1", "--set", "how.evaluate.required=true"}
 	for _, retry := range []string{"--retry=false", "--retry"} {

@@ -193,9 +193,6 @@ func (s *Source) chooseScore(numbers []Number) (score float64, m training.Metric
 
 func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
-// sumPrefix begins the names of the curves of a loss's named sums.
-const sumPrefix = "train/"
-
 // averageSums implements training.Model.Figures. It adds the named sums in the order of the shards,
 // and divides them as the loss is divided.
 func averageSums(extras []string, count int64) map[string]float64 {
@@ -204,7 +201,7 @@ func averageSums(extras []string, count int64) map[string]float64 {
 		var shard struct{ Sums map[string]uint64 } // bits of float64
 		_ = json.Unmarshal([]byte(extra), &shard)  // a shard without examples has no extra
 		for name, bits := range shard.Sums {
-			figures[sumPrefix+name] += math.Float64frombits(bits)
+			figures[curves.SumPrefix+name] += math.Float64frombits(bits)
 		}
 	}
 	for name, sum := range figures {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/gateway/api"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/outputs"
@@ -62,6 +63,10 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}
+			if run.job == nil && len(files) > 0 {
+				all, _ := curves.Read(ctx, store) // the outputs do not need them
+				noteUnevaluated(cmd.ErrOrStderr(), args[0], all)
+			}
 			if files, err = selectOutputs(files, only); err != nil {
 				return exitcode.With(exitcode.Input, err)
 			}
@@ -92,6 +97,15 @@ each file, up to %d files and %s.`, outputs.MaxFiles, printable.Bytes(outputs.Ma
 	cluster.registerFlags(cmd)
 	cmd.ValidArgsFunction = completeID(&cluster, listJobIDs)
 	return cmd
+}
+
+// noteUnevaluated says if a run's results are of an earlier step than its last. A store does not
+// know why.
+func noteUnevaluated(w io.Writer, run string, all []curves.Series) {
+	if last, evaluated, found := curves.FindUnevaluated(all); found {
+		printNotes(w, []string{printable.Escape(fmt.Sprintf(
+			"%s has trained %d steps, and its last evaluation is of step %d: a later one has failed, or has not ended", run, last, evaluated))})
+	}
 }
 
 // selectOutputs returns the files that have one of these names, or lie in such a folder. Without

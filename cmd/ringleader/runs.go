@@ -106,6 +106,9 @@ func summarizeRun(cmd *cobra.Command, coordinators *connection, run string) (*ru
 	if err != nil {
 		return nil, err
 	}
+	if found.job == nil || api.DescribeJob(found.job).HasFailedEvaluation() {
+		noteUnevaluated(cmd.ErrOrStderr(), run, s.Curves)
+	}
 	if s.Run = run; found.job != nil {
 		s.ShowAs(found.job.Spec)
 	}

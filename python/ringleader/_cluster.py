@@ -1,6 +1,7 @@
 """Jobs and sweeps on a cluster."""
 
 import json
+import math
 import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
@@ -9,8 +10,8 @@ from typing import Any, cast
 
 from ringleader._command import StrPath, format_assignments, format_grid, parse_lines, run_command
 from ringleader._documents import JobInfo, RankedJob, State
-from ringleader._errors import Failed
-from ringleader._run import Run, name_run
+from ringleader._errors import Failed, InputError
+from ringleader._run import Run, name_run, name_source
 
 
 class Job(Run):
@@ -36,14 +37,19 @@ class Job(Run):
             Unreachable: the time is over, or no coordinator leads. The job goes on.
             KeyboardInterrupt: the job goes on.
         """
-        # To the command, a timeout of 0 means none.
-        limit = None if timeout is None else f"{max(timeout, 0.001):.3f}s"
+        limit = None
+        # The time to connect counts too, so an ended job gets no limit.
+        if timeout is not None and timeout < math.inf and not self._has_ended():
+            limit = f"{max(timeout, 0.001):.3f}s"  # to the command, 0 means none
         run_command("job watch", self.id, self._env, timeout=limit)
         return self
 
     def cancel(self) -> None:
         """Tells the job to end. Its checkpoints stay. Raises InputError if it has ended."""
         self._ask("job cancel")
+
+    def _has_ended(self) -> bool:
+        return "ended" in self.info()
 
 
 @dataclass(frozen=True)
@@ -76,12 +82,22 @@ class Sweep:
         return self
 
     def ranking(self) -> list[RankedJob]:
-        """Returns the jobs, best first: by their metric, or else by their last loss."""
-        return cast(list[RankedJob], self.cluster._ask("runs compare", sweep=self.key)["jobs"])
+        """Returns the jobs, best first: by their metric, or else by their last loss.
+
+        A rank counts all jobs with the key, also those of an earlier grid.
+        """
+        rows: list[RankedJob] = self.cluster._ask("runs compare", sweep=self.key)["jobs"]
+        own = {job.id for job in self.jobs}
+        return [row for row in rows if row["id"] in own]
 
     def cancel(self) -> None:
-        """Tells all jobs to end that have not ended. Their checkpoints stay."""
-        self.cluster._ask("job cancel", sweep=self.key)
+        """Tells those of `jobs` to end that have not ended. Their checkpoints stay."""
+        for job in reversed(self.jobs):  # a waiting job would start in the place of a running one
+            try:
+                job.cancel()
+            except InputError:
+                if not job._has_ended():
+                    raise
 
 
 class Cluster:
@@ -136,7 +152,7 @@ class Cluster:
             file,
             key=key,
             set=format_assignments(set),
-            resume=name_run(resume),
+            resume=name_source(resume, fork),
             fork=fork,
             start_from=name_run(start_from),
             retry=retry,
@@ -174,7 +190,7 @@ class Cluster:
             sweep=format_grid(grid),
             key=key,
             set=format_assignments(set),
-            resume=name_run(resume),
+            resume=name_source(resume, fork),
             fork=fork,
             start_from=name_run(start_from),
             retry=retry,

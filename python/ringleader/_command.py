@@ -18,6 +18,9 @@ StrPath = str | os.PathLike[str]
 # A word that YAML reads as a text, also without quotes.
 PLAIN_WORD = re.compile(r"(?!(true|false|null)\Z)[a-z_][\w.+-]*", re.ASCII | re.IGNORECASE)
 
+# JSON takes these characters as they are. YAML refuses them, or reads them as line breaks.
+UNPRINTABLE = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
+
 
 def find_binary() -> Path:
     """Returns the binary of the wheel, or that of the clone in which this package lies."""
@@ -144,9 +147,10 @@ def format_value(field: str, value: Any) -> str:
     if isinstance(value, str) and PLAIN_WORD.fullmatch(value):
         return value
     try:
-        return json.dumps(value, default=simplify, ensure_ascii=False, allow_nan=False)
+        text = json.dumps(value, default=simplify, ensure_ascii=False, allow_nan=False)
     except ValueError:
         raise ValueError(f"{field} has the value {value!r}; want finite numbers") from None
+    return UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
 
 
 def parse_lines(output: str) -> list[Any]:

@@ -41,7 +41,8 @@ class Run:
         """Returns the curves as a table, which pandas.DataFrame and polars.DataFrame take.
 
         The column "step" has each step at which some curve has a point, in order. Each curve, such
-        as "loss", is a column of the same length, with NaN where it has no point.
+        as "loss", is a column of the same length, with NaN where it has no point. The steps of a
+        running job reach the curves within a minute, or later in a very long one.
 
         Args:
             points: at most so many points of each curve, among them its peaks. Default: all.
@@ -102,6 +103,12 @@ def name_run(run: Run | StrPath | None) -> StrPath | None:
     return run.name if isinstance(run, Run) else run
 
 
+def name_source(resume: Run | StrPath | None, fork: bool) -> StrPath | None:
+    if fork and not resume:
+        raise ValueError(f"resume is {resume!r}; want the job, run or checkpoint to fork")
+    return name_run(resume)
+
+
 def local(  # noqa: PLR0913
     file: StrPath,
     dir: StrPath,
@@ -130,6 +137,8 @@ def local(  # noqa: PLR0913
         Failed: the training has failed.
         KeyboardInterrupt: the workers have ended, and `dir` keeps the last checkpoint.
     """
+    if stop_at is not None and stop_at < 1:  # to the command, 0 means the end
+        raise ValueError(f"stop_at is {stop_at}; want a step from 1 on, or None")
     source = resume or start_from
     run_command(
         "local",
@@ -138,7 +147,7 @@ def local(  # noqa: PLR0913
         dir=dir,
         workers=workers,
         set=format_assignments(set),
-        resume=name_run(resume),
+        resume=name_source(resume, fork),
         fork=fork,
         start_from=name_run(start_from),
         stop_at=stop_at,

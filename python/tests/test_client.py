@@ -55,11 +55,12 @@ def job_file(tmp_path: Path) -> None:
 
 def test_results(cluster: ringleader.Cluster) -> None:
     config = {"number": "1", "word": "true", "text": 'a: "b", c', "list": [1, None], "small": 1e-7}
+    config["rare"] = ["it\x92s \x85 \u2028 \uffff \U0001f600"]
     fields: dict[str, Any] = {f"what.program.config.{name}": v for name, v in config.items()}
     fields |= {"name": "a: b", "what.seed": np.int64(3), "what.program.file": Path("train.py")}
     job = cluster.submit("job.yaml", key="--results", set=fields).wait()
 
-    info = job.info()
+    info = job.wait(timeout=0).info()
     assert (info["name"], info["state"], info["spec"]["what"]["seed"]) == ("a: b", "succeeded", 3)
     assert ringleader.JobInfo.__required_keys__ <= info.keys()
     assert cluster.job("--results").id == job.id
@@ -118,7 +119,8 @@ def test_interruption_and_timeout_leave_the_job(
         sweep.wait(timeout=0)
     assert job.info()["state"] == "queued"
 
-    job.cancel()
+    cluster.sweep("job.yaml", {"what.seed": [0]}, key="waits", set=NO_WORKER).cancel()
+    assert [j["state"] for j in cluster.jobs(sweep="waits")] == ["cancelled", "queued"]
     with pytest.raises(ringleader.Failed, match="was cancelled"):
         job.wait()
     sweep.cancel()
@@ -137,6 +139,10 @@ def test_bad_input_submits_nothing(cluster: ringleader.Cluster) -> None:
         cluster.job("no-such-key")
     with pytest.raises(TypeError, match=r"what\.seed has the value '12'; want a list"):
         cluster.sweep("job.yaml", {"what.seed": "12"}, key="wrong")
+    with pytest.raises(ValueError, match="resume is None; want"):
+        cluster.submit("job.yaml", fork=True)
+    with pytest.raises(ValueError, match="stop_at is 0; want"):
+        ringleader.local("job.yaml", "run", stop_at=0)
     with pytest.raises(ValueError, match="grid is empty"):
         cluster.sweep("job.yaml", {}, key="wrong")
     with pytest.raises(TypeError, match=r"what\.seed has the value <built-in function len>"):

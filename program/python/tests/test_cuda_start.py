@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import os
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,6 +12,7 @@ import pytest
 torch = pytest.importorskip("torch")
 
 from ringleader_lane.runtime.seeds import seed_libraries  # noqa: E402
+from ringleader_lane.runtime.withheld import VISIBLE, watch_environment  # noqa: E402
 from ringleader_lane.torch.devicesum import Pin  # noqa: E402
 
 
@@ -48,3 +51,18 @@ def test_a_failed_pinning_leaves_no_error(monkeypatch: pytest.MonkeyPatch, wante
 
     pin.hold(torch.zeros(4)) if wanted else pin.release()
     assert not errors
+
+
+def test_the_gpu_outlasts_a_cleared_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(VISIBLE, "3")
+    monkeypatch.setattr(os, "putenv", os.putenv)
+    monkeypatch.setattr(os, "environ", copy.copy(os.environ))
+    asked, before = watch_environment([], "/program.py", has_gpu=True), dict(os.environ)
+    try:
+        os.environ.clear()
+        assert dict(os.environ) == {VISIBLE: "3"}
+    finally:
+        os.environ.update(before)
+    assert not asked
+    os.environ[VISIBLE] = "0"
+    assert (os.environ[VISIBLE], asked) == ("3", {VISIBLE})

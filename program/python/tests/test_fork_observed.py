@@ -168,6 +168,18 @@ def test_learned_factor_stays_without_another_part(name: str) -> None:
     assert Job(make(0.4), 10, source, rate="new").train(7).rates == [[0.4]]
 
 
+def test_plateau_of_another_metric_can_begin_anew() -> None:
+    def make(scale: float) -> dict[str, Any]:
+        return make_program(
+            lambda m, parts, step: parts[1].step(scale / (1 + step)),
+            lambda o, _: [lr.ReduceLROnPlateau(o, patience=0)],
+        )
+
+    source = Job(make(1), 4).train(4)
+    assert "keeps its best value 0.25" in Job(make(100), 8, source).notes
+    assert Job(make(100), 8, source, rate="new").train(8).rates == [[0.1]] * 4
+
+
 def test_new_warm_up_keeps_the_factor_of_a_plateau() -> None:
     def make(rate: float, *more: Any) -> dict[str, Any]:
         def after(model: Any, parts: Any, step: int) -> None:

@@ -222,6 +222,7 @@ def test_early_stopping_that_the_job_has() -> None:
 
 IMPOSSIBLE = {
     "manual optimization": "    automatic_optimization = False",
+    "with manual optimization": "    def setup(self, stage): self.automatic_optimization = False",
     "takes dataloader_iter": "    def training_step(self, dataloader_iter): pass",
     "NoneType as its loss": "    def training_step(self, batch): pass",
     "self.trainer.callback_metrics": "    def training_step(self, b): self.trainer.callback_metrics",

@@ -249,7 +249,9 @@ def optimizer(config): return Optimizer()"""
     assert ("leaves a gradient unused" in open_job(source)) == is_dropped
 
 
-@pytest.mark.parametrize(("term", "differs"), [("rows.sin()", False), ("rows.cumsum(0)", True)])
+@pytest.mark.parametrize(
+    ("term", "differs"), [("rows.sin()", False), ("rows.cumsum(0).sin()", True)]
+)
 def test_rows_of_a_sparse_table_are_compared(term: str, differs: bool) -> None:
     rows = "F.embedding((x.abs() * 200).long() % 500, m.table.weight, sparse=True)"
     assert (DIFFERS in open_job(loss(f"(lambda rows: {term}.sum())({rows})"))) == differs

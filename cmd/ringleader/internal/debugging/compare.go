@@ -48,6 +48,9 @@ func (s *Session) Compare(ctx context.Context) error {
 			s.noted.Store(forkNote, true)
 		}
 		err := s.withTrainer(ctx, spec, debug, func(t *trainer) (err error) {
+			if t.StateStep() >= t.LastStep(0) {
+				return exitcode.With(exitcode.Input, fmt.Errorf("--compare: the job ends at step %d, where it begins; want an earlier checkpoint, or more steps", t.StateStep()))
+			}
 			if i == 0 {
 				first, err = t.readWeights()
 			}

@@ -140,8 +140,18 @@ class Carrier:
 
     def merge_state(self, path: Path) -> Any:
         first, now, new = self.read_versions(path)
-        if now is None:
+        is_plateau = isinstance(self.objects[path], ReduceLROnPlateau)
+        if now is None or (is_plateau and self.fork.rate == "new"):
             return new
+        if (
+            is_plateau
+            and not self.fork.is_same_program
+            and first["best"] == new["best"] != now["best"]
+        ):
+            self.fork.notes.append(
+                f"ReduceLROnPlateau keeps its best value {show(now['best'])}; if its metric is another "
+                "one now, set what.program.fork_rate to new"
+            )
         if len(path) == 1:
             partner = self.partners[path[0]]
             own = describe_tables(self.parts.network, {partner: new})

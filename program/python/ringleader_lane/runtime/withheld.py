@@ -17,6 +17,8 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
     folder, asked = os.path.dirname(file) + os.sep, set()
 
     class Watched(type(os.environ)):  # type: ignore[misc]
+        was_cleared = False
+
         def __getitem__(self, name: str) -> Any:
             if name in withheld:
                 frame: Any = sys._getframe(1)
@@ -28,10 +30,16 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:
-            if has_gpu and name == VISIBLE:
-                os.putenv(name, value)
-            else:
+            if not has_gpu or name != VISIBLE:
                 super().__setitem__(name, value)
+            elif not self.was_cleared or value != self[name]:
+                asked.add(VISIBLE)
+
+        def clear(self) -> None:
+            """Keeps VISIBLE. Accelerate clears the environment, and then puts it back."""
+            self.was_cleared = True
+            for name in [name for name in self if not has_gpu or name != VISIBLE]:
+                del self[name]
 
         def __delitem__(self, name: str) -> None:
             if has_gpu and name == VISIBLE:

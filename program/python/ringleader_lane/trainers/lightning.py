@@ -54,6 +54,7 @@ class LightningAdapter(Adapter):
                 if owner is not None:
                     getattr(owner, hook)(**arguments)
         self.network.configure_model()
+        self.check_form(data)  # a hook may have chosen manual optimization
         self.attach_layers()
         self.open_loaders(data)
 
