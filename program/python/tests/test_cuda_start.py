@@ -56,7 +56,7 @@ def test_a_failed_pinning_leaves_no_error(monkeypatch: pytest.MonkeyPatch, wante
 def test_the_gpu_outlasts_a_cleared_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VISIBLE, "3")
     monkeypatch.setattr(os, "putenv", os.putenv)
-    monkeypatch.setattr(os, "environ", copy.copy(os.environ))
+    monkeypatch.setattr(os, "environ", copy.copy(os.environ))  # noqa: PLW1507  keeps the class
     asked, before = watch_environment([], "/program.py", has_gpu=True), dict(os.environ)
     try:
         os.environ.clear()

@@ -250,7 +250,7 @@ def optimizer(config): return Optimizer()"""
 
 
 @pytest.mark.parametrize(
-    ("term", "differs"), [("rows.sin()", False), ("rows.cumsum(0).sin()", True)]
+    ("term", "differs"), [("rows.sin()", False), ("(rows - rows.mean(0)).sin()", True)]
 )
 def test_rows_of_a_sparse_table_are_compared(term: str, differs: bool) -> None:
     rows = "F.embedding((x.abs() * 200).long() % 500, m.table.weight, sparse=True)"
