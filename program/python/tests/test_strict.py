@@ -14,6 +14,7 @@ from sums import Memory, WorkerSum
 
 from ringleader_lane.runtime import gpu
 from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.runtime.functions import split_loss
 from ringleader_lane.runtime.memory import KEYS, ROW
 from ringleader_lane.step.words import BLOCK, OneByOne, Words
 
@@ -24,6 +25,7 @@ from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tenso
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
 from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
+from ringleader_lane.trainers.attached import Logged  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
 
@@ -259,6 +261,21 @@ def test_a_loss_of_a_cpu_works(name: str) -> None:
 def test_a_write_to_an_array_of_the_device_is_refused() -> None:
     with compute_on(GPU), pytest.raises(ValueError, match="read-only"):
         torch.ones(2).numpy()[0] = 2
+
+
+def test_logged_values_of_both_devices() -> None:
+    logged, value = Logged(torch.nn.Module), torch.ones(1, device=GPU)
+    for name, x in ("a", value), ("b", 5), ("a", torch.tensor(2.0)), ("c", value * 7):
+        logged.add(name, x, {})
+    value += 1
+    assert logged.reduce() == {"a": 1.5, "b": 5, "c": 7}
+
+
+def test_named_sums_of_any_type() -> None:
+    named = {"a": torch.tensor([2**40 + 1]).cuda(), "b": 2, "c": torch.tensor(0.5).half().cuda()}
+    assert split_loss((0, named), "loss").sums == {"a": 2**40 + 1, "b": 2, "c": 0.5}
+    with pytest.raises(Refused, match=r"d as a Tensor of shape \[2\]"):
+        split_loss((0, {**named, "d": torch.ones(2).cuda()}), "loss")
 
 
 def test_the_compiler_gets_one_graph() -> None:

@@ -177,7 +177,21 @@ def split_loss(answer: Any, function: str) -> Loss:
             f"want at most {MAX_SUMS} texts of up to {MAX_NAME} printable characters",
             function,
         )
-    return Loss(total, count, {name: read_number(v, name, function) for name, v in named.items()})
+    values = zip(named, fetch_numbers(list(named.values())), strict=True)
+    return Loss(total, count, {name: read_number(v, name, function) for name, v in values})
+
+
+def fetch_numbers(values: list[Any]) -> list[Any]:
+    """Replaces the single numbers that lie on a GPU by floats, with one wait for all."""
+    torch: Any = sys.modules.get("torch")
+    held = {
+        i: x.detach().reshape(()).double()
+        for i, x in enumerate(values)
+        if torch and isinstance(x, torch.Tensor) and x.is_cuda
+        if x.numel() == 1 and not x.is_complex() and not x.is_sparse
+    }
+    read = dict(zip(held, torch.stack([*held.values()]).tolist(), strict=True)) if held else {}
+    return [read.get(i, x) for i, x in enumerate(values)]
 
 
 def is_name(name: Any) -> bool:

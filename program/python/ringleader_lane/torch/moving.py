@@ -21,6 +21,9 @@ NORMS = (functional.batch_norm, functional.instance_norm)  # write their running
 IN_PLACE = {f"__i{op}__" for op in ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow")}
 IN_PLACE |= {"__iand__", "__ior__", "__ixor__", "__ilshift__", "__irshift__", "__setitem__"}
 
+# PyTorch has this function since 2.3.
+is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
+
 
 def move_batch(value: Any, device: torch.device, outer: tuple[int, ...] = ()) -> Any:
     """Returns a batch with its tensors on a device. A part without tensors stays the same object.
@@ -85,7 +88,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
 
     def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
         keywords = kwargs or {}
-        if torch.compiler.is_compiling():
+        if is_compiling():
             return func(*args, **keywords)
         if func is PACK:
             args = (args[0], args[1].cpu(), *args[2:])
@@ -113,7 +116,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         if func in READERS:
             return CPU if "cuda" in kinds else None
         if generator is not None and not kinds:
-            kinds = {torch.device(keywords.get("device") or torch.get_default_device()).type}
+            kinds = {torch.device(keywords.get("device") or torch.empty(0).device).type}
         if generator is not None:
             kinds.add(generator.device.type)
         if kinds != {"cpu", "cuda"}:

@@ -9,6 +9,7 @@ from typing import Any
 import torch
 
 from ..runtime.errors import Refused
+from ..runtime.functions import fetch_numbers
 
 REDUCTIONS: dict[str, Callable[[list[float]], float]] = {"sum": sum, "max": max, "min": min}
 
@@ -52,14 +53,19 @@ class Logged:
             )
         self.reductions[name], size = reduction, None
         if not isinstance(value, self.metric):
-            value = float(value.detach() if isinstance(value, torch.Tensor) else value)
+            if isinstance(value, torch.Tensor) and value.is_cuda:  # reduce waits once for all
+                value = value.detach().reshape(()).clone()
+            else:
+                value = float(value.detach() if isinstance(value, torch.Tensor) else value)
             size = options.get("batch_size") or (self.count_batch() if reduction == "mean" else 1)
         self.entries[name].append((value, size))
 
     def reduce(self) -> dict[str, float]:
         """Returns a number for each name, as Lightning does at the end of an epoch."""
         numbers = {}
-        for name, entries in self.entries.items():
+        values = iter(fetch_numbers([x for some in self.entries.values() for x, _ in some]))
+        for name, held in self.entries.items():
+            entries = [(next(values), size) for _, size in held]
             if entries[-1][1] is None:
                 numbers[name] = float(entries[-1][0].compute())
             elif self.reductions[name] == "mean":
