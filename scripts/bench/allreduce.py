@@ -4,21 +4,24 @@
   python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
                       [--codec exact32,exact64,exact16,float32]
                       [--laps 3] [--rounds 7] [--json FILE]
-                      [--place "one machine,between machines,slow links"]
+                      [--place "one machine,between machines,with TLS,slow links"]
 
 Sums between machines run in network namespaces that are joined by veth links, so that no memory is
 shared. They need root, and are left out without it. Slow links are the same, limited to 1 Gbit/s.
+The place "with TLS" compares with Gloo's TLS transport, in another PyTorch (tls-requirements.txt).
+The first run installs that PyTorch and OpenSSL 1.1, the only version that the transport can load.
 
 Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
 """
-import argparse, collections, contextlib, datetime, importlib.metadata, json, os, pathlib, resource, shutil, signal, statistics, subprocess, sys, tempfile, time
+import argparse, collections, contextlib, datetime, json, os, pathlib, resource, shutil, signal, statistics, subprocess, sys, tempfile, time
 
 import page
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-LINKS = {"between machines": None, "slow links": "1gbit"}  # rates, as tc names them
+WITH_TLS = "with TLS"
+LINKS = {"between machines": None, WITH_TLS: None, "slow links": "1gbit"}  # rates, as tc names them
 
 
 def arguments():
@@ -105,7 +108,7 @@ def gloo_member(rank, o, folder):
             rounds.append((took[0].item(), took[1].item()))
         wall, cpu = zip(*rounds[1:])
         rows.append(dict(workers=size, mib=mib, codec="float32", path="tcp", rounds=o.rounds, median_s=statistics.median(wall), min_s=min(wall),
-                         max_s=max(wall), cpu_s=statistics.median(cpu)))
+                         max_s=max(wall), cpu_s=statistics.median(cpu), torch=torch.__version__.partition("+")[0]))
     if rank == 0:
         print(json.dumps(dict(rows=rows)), flush=True)
     dist.destroy_process_group()
@@ -123,23 +126,44 @@ def run(command, env):
     return json.loads(done.stdout[done.stdout.index("{") :])["rows"]
 
 
+def set_up_tls(folder: str) -> tuple[str, dict[str, str]]:
+    """Returns a Python whose Gloo has the TLS transport, and the variables that select it."""
+    def install(script: str, *arguments: str) -> str:
+        return subprocess.check_output([ROOT / "scripts" / script, *arguments], text=True).strip()
+
+    python = install("python-venv.sh", str(HERE / "tls-requirements.txt"))
+    openssl = pathlib.Path(install("conda-program.sh", "openssl", "openssl", "1.1.1w"))
+    key, certificate = f"{folder}/key.pem", f"{folder}/certificate.pem"
+    request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=gloo"]
+    subprocess.run([openssl, *request, "-keyout", key, "-out", certificate], check=True, capture_output=True)
+    return python, {
+        "LD_LIBRARY_PATH": str(openssl.parents[1] / "lib"),
+        "GLOO_DEVICE_TRANSPORT": "TCP_TLS",
+        "GLOO_DEVICE_TRANSPORT_TCP_TLS_PKEY": key,
+        "GLOO_DEVICE_TRANSPORT_TCP_TLS_CERT": certificate,
+        "GLOO_DEVICE_TRANSPORT_TCP_TLS_CA_FILE": certificate,
+    }
+
+
 def measure(o, where, shim, spaces, found):
     """Adds a result for each lap to found, by (where, workers, MiB) and program."""
+    python, transport = set_up_tls(os.path.dirname(shim)) if where == WITH_TLS else (sys.executable, {})
     mib = o.mib if not LINKS.get(where) else [statistics.median_low(o.mib)]  # there the size hardly matters
     sizes = ["--mib", ",".join(map(str, mib)), "--rounds", str(o.rounds)]
     for _ in range(o.laps):
         for n in o.workers:
             apart = ["--namespaces", ",".join(spaces[:n])] if spaces else []
-            peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
+            peer = [python, __file__, "--gloo", "--workers", str(n)] + sizes + apart
             ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
             if spaces:
                 codecs = ["--codec", "exact32,exact64,exact16"]
-                programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {}),
-                            ("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
+                programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {})]
+                if not transport:
+                    programs += [("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
             else:
                 programs = [("Gloo, cubic", peer, {"LD_PRELOAD": shim}),
                             ("Ringleader, {codec}", ours + ["--codec", o.codec, "--path", "memory"], {})]
-            for label, command, env in [("Gloo", peer, {}), *programs]:
+            for label, command, env in [("Gloo", peer, transport), *programs]:
                 for row in run(command, os.environ | env):
                     found[where, n, row["mib"]][label.format(**row)].append(row)
 
@@ -190,7 +214,8 @@ def main():
         pathlib.Path(o.json).write_text(json.dumps([dict(where=key[0], program=name, **row) for key, programs in found.items() for name, rows in programs.items() for row in rows], indent=1))
     for where in sorted({key[0] for key in found}):
         laps = max(len(rows) for key, programs in found.items() if key[0] == where for rows in programs.values())
-        page.write(o.out, where, f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {importlib.metadata.version('torch')}. Medians of {laps} interleaved laps of {o.rounds} sums.\n\n{table(found, where)}")
+        version = next(programs["Gloo"][0]["torch"] for key, programs in found.items() if key[0] == where)
+        page.write(o.out, where, f"Measured on {datetime.date.today()}: {page.machine()}; PyTorch {version}. Medians of {laps} interleaved laps of {o.rounds} sums.\n\n{table(found, where)}")
 
 
 if __name__ == "__main__":

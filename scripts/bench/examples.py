@@ -39,7 +39,7 @@ EXAMPLES = {
     "digits": Example("digits", "accuracy", ("sklearn",)),
     "resnet": Example("resnet", "accuracy", ("sklearn",)),
     "chars": Example("chars", "loss", evaluates=False),
-    "gpt": Example("gpt", "accuracy", evaluates=False),
+    "gpt": Example("gpt", "train/accuracy", evaluates=False),
     "gan": Example("gan", "distance"),
     "lightning_digits": Example(
         "lightning_digits",

@@ -1,6 +1,7 @@
 """Connects torch.cuda to the library of the strict device. README.md has its rules."""
 
 import ctypes
+import fcntl
 import os
 import sys
 from contextlib import nullcontext
@@ -25,13 +26,19 @@ def hang() -> None:
 
 def follow_plan(path: Path) -> None:
     """Counts down the waits in a file, which has a number and "fail" or "hang", and acts at 0."""
-    if not path.exists():
+    try:
+        file = path.open("r+")
+    except FileNotFoundError:
         return
-    waits, fault = path.read_text().split()
-    if int(waits):
-        path.write_text(f"{int(waits) - 1} {fault}")
-        return
-    path.unlink()
+    with file:
+        fcntl.flock(file, fcntl.LOCK_EX)  # the workers of a machine share the file
+        if not path.exists():
+            return
+        waits, fault = file.read().split()
+        if int(waits):
+            os.pwrite(file.fileno(), f"{int(waits) - 1:0{len(waits)}}".encode(), 0)
+            return
+        path.unlink()
     hang() if fault == "hang" else fail("the planned fault")
 
 
