@@ -58,7 +58,7 @@ EXAMPLES = {
     "sasrec": Example("sasrec", "recall@10"),
     "towers": Example("towers", "recall@10"),
     "clicks": Example("clicks", "auc", ("pyarrow",), CLICKS),
-    "fork": Example("clicks", "auc", ("pyarrow",), (*CLICKS, "what.seed=2"), "clicks"),
+    "fork": Example("clicks", "auc", ("pyarrow",), CLICKS, "clicks"),
 }
 
 
