@@ -60,7 +60,7 @@ def count_real(trials: list[Trials], lost: dict[str, Any], sizes: dict[str, int]
     if pieces[1:] and pieces[1][0] is trials[0]:
         for name, x in compute(trials[0], pieces[0][1], pieces[1][1]).items():
             real[name] |= abs(parts[0][name] + parts[1][name] - x) < TOLERANCE * abs(x)
-    return {name: int(places.sum()) for name, places in real.items()}
+    return {name: int(numpy.sum(places)) for name, places in real.items()}
 
 
 def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> list[str]:
