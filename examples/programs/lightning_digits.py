@@ -17,7 +17,7 @@ class Digits(lightning.LightningModule):
     def training_step(self, batch, batch_idx):
         x, y = batch
         scores = self.net(x)
-        self.log("accuracy", self.accuracy(scores, y))
+        self.log("accuracy", (scores.argmax(1) == y).float().mean())
         return nn.functional.cross_entropy(scores, y)
 
     def validation_step(self, batch, batch_idx):
