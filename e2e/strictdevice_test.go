@@ -62,11 +62,15 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 	}
 }
 
-// TestStrictDeviceRefuses: a tensor that stays on the host fails the job, as it would on a GPU.
+// TestStrictDeviceRefuses: a tensor of the host is moved, but a write that would miss the GPU fails.
 func TestStrictDeviceRefuses(t *testing.T) {
-	_, job := writeStrictJob(t, "MEAN = torch.zeros(8, 1, 1)\ndef loss(model, batch): return model(batch - MEAN).sum()\n")
+	_, job := writeStrictJob(t, `MEAN = torch.zeros(8, 1, 1)
+def loss(model, batch, step):
+    if step == 2: batch.numpy()[0] = 0
+    return model(batch - MEAN).sum()
+`)
 	_, stderr, err := runProgram(t, "local", job, "--dir", t.TempDir())
-	if err == nil || !strings.Contains(stderr, "in loss: RuntimeError: Expected all tensors to be on the same device") {
+	if err == nil || !strings.Contains(stderr, "in loss: ValueError: assignment destination is read-only") || !strings.Contains(stderr, "step 3") {
 		t.Errorf("%v\n%s", err, stderr)
 	}
 }

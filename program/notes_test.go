@@ -44,7 +44,7 @@ func TestNotesOfPyTorch(t *testing.T) {
 		{"late = [nn.Linear(1, 1, bias=False)]\ninner = loss\nloss = lambda m, x, step: (late[0] if step > 5 else abs)(inner(m, x)[None])[0]",
 			"gives a gradient to late[0].weight"},
 		{fill(withLoss, softmax+")"), "seems to return the mean"},
-		{fill(withLoss, softmax+", reduction='sum')"), ""},
+		{fill(withLoss, softmax+", reduction='sum')"), "sees only its shard"},
 		{fill(withLoss, softmax+") # large"), "seems to return the mean"},
 		{fill(withLoss, softmax+", reduction='sum') # large"), ""},
 	} {

@@ -75,6 +75,7 @@ def list_notes(
         notes.append(f"{find_function(file, at)}: {text}")
     # encode is compared with one batch, and joint_loss is not.
     is_open = difference is None or bool(differing) != program.is_joint
+    is_open |= program.functions.has_arrays()  # its loss need not fit its gradient
     if not any(result["count"] for result in results):
         notes.append(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
