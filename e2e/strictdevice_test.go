@@ -62,7 +62,7 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 	}
 }
 
-// TestStrictDeviceRefuses: a tensor of the host is moved, but a write that would miss the GPU fails.
+// TestStrictDeviceRefuses: a tensor of the host is moved. A write that misses the GPU fails.
 func TestStrictDeviceRefuses(t *testing.T) {
 	_, job := writeStrictJob(t, `MEAN = torch.zeros(8, 1, 1)
 def loss(model, batch, step):
