@@ -109,6 +109,7 @@ func (g *gradients) addPart(ctx context.Context, shards []shardRequest, sum trai
 		}
 		// Each shard watches its spans, so that what is refused does not depend on the cluster.
 		request.parts, shards[i].Early = append(request.parts, shards[i].parts...), true
+		shards[i].Doubts = g.doubtsNumbers()
 	}
 	shards[0].Load, shards[0].Settings = g.reload, g.takeSettings()
 	spans := g.listSpans()

@@ -22,6 +22,10 @@ func (e doubtedError) Unwrap() error { return e.cause }
 
 func isDoubted(err error) bool { return errors.As(err, new(doubtedError)) }
 
+// doubtsNumbers tells whether a NaN or an infinity must come back in a new process. A model that
+// has diverged has them in all shards, so a pass tries only one new process.
+func (l *Lane) doubtsNumbers() bool { return !l.program.options.isOnHost() && !l.hasRetried }
+
 // explain tells the trainer why the keeper has failed outside of a shard and an update.
 func (k *keeper) explain(err error) error {
 	if isDoubted(err) {

@@ -31,6 +31,7 @@ type Lane struct {
 	patience     patience          // of the present request
 	progress     *tally            // of the present request; may be nil
 	diedIn       *ringleader.Shard // a process, during AddShards; nil: none has
+	hasRetried   bool              // a new process has taken over after an error, since Reload
 	reload       bool              // the parameters may have changed since the last gradient
 
 	// an error that ends the job, and its shard; Reload forgets it
@@ -63,6 +64,9 @@ type shardRequest struct {
 	Load    bool   `json:"load"`  // the parameters have changed since the last request
 	Clear   bool   `json:"clear"` // the gradient has what a dead process has added
 	Early   bool   `json:"early"` // the process tells which spans are complete
+
+	// NaN or infinity is a doubted error. Otherwise the trainer names shard and tensor.
+	Doubts bool `json:"doubts"`
 
 	Shard    ringleader.Shard     `json:"shard"`
 	Position checkpoints.Position `json:"position"` // in a stream
@@ -130,6 +134,7 @@ func (l *Lane) attemptShard(ctx context.Context, request shardRequest, early fun
 	request.Load, l.reload, l.patience = l.reload, false, l.program.findPatience()
 	for attempt := 1 + l.takeDeaths(request.Shard); ; attempt++ {
 		began := time.Now()
+		request.Doubts = l.doubtsNumbers()
 		answer, err := l.computeShard(ctx, request, batch...)
 		if err == nil {
 			l.program.recordShard(time.Since(began))
@@ -172,6 +177,7 @@ func (l *Lane) judgeAttempt(ctx context.Context, err error, request shardRequest
 			"step", request.Step, "shard", request.Shard, "attempt", attempt, "error", err)
 	}
 	if attempt < maxAttempts {
+		l.hasRetried = true
 		return true, nil
 	}
 	if !errors.As(err, new(*Error)) {
@@ -256,7 +262,7 @@ func (l *Lane) bindProcess(ctx context.Context) error {
 }
 
 // Reload implements training.Reloader.
-func (l *Lane) Reload() { l.reload, l.failure, l.diedIn = true, nil, nil }
+func (l *Lane) Reload() { l.reload, l.failure, l.diedIn, l.hasRetried = true, nil, nil, false }
 
 // Close ends the lane's process.
 func (l *Lane) Close() {

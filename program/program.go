@@ -333,7 +333,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 			return d, nil, err
 		}
 		if len(indices) > 0 && (start == nil || !start[s].HasEnded()) {
-			shards = append(shards, newShardRequest(&o.What, 0, s, indices))
+			shard := newShardRequest(&o.What, 0, s, indices)
+			shard.Doubts = !o.isOnHost()
+			shards = append(shards, shard)
 		}
 	}
 	lane, err := p.fork(o)
@@ -353,6 +355,9 @@ func (p *process) open(ctx context.Context, o *Options) (d Description, first []
 			return d, nil, err
 		}
 		lane.patience = p.patience
+		for i := range shards {
+			shards[i].Doubts = false
+		}
 		err = lane.call(ctx, request, &d, file)
 	}
 	if err != nil {

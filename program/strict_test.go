@@ -200,6 +200,71 @@ def loss(model, batch, step):
 	}
 }
 
+// TestNaNOnAGPU: a NaN or an infinity ends the job only if it comes back, and then has its place.
+func TestNaNOnAGPU(t *testing.T) {
+	s := newStrictStudio(t, false)
+	// The file "once" spoils one call, and "always" all calls at that step.
+	const spoil = `
+import os
+def spoil(step, value="nan"):
+    plan = os.listdir(%[1]q) if step == %[2]d else []
+    if "once" in plan:
+        os.remove(%[1]q + "/once")
+    return float(value) if plan else 1.0
+`
+	inLoss := func(line string) string {
+		return "plain = loss\ndef loss(model, batch, step):\n    total = call(plain, model, batch, step=step)\n    " + line + "\n    return total\n"
+	}
+	inGradient := inLoss("total.register_hook(lambda g: g * spoil(step))")
+	const inUpdate = "def update(model, parts, step):\n    parts[0].step()\n    model[0].bias.data *= spoil(step)\n"
+	const inJointLoss = "plain = joint_loss\ndef joint_loss(model, e, step):\n    return plain(model, e)['loss'] * spoil(step)\n"
+	const named = "NaN in the gradient of shard 0, first in tensor 0.weight"
+	for _, c := range []struct {
+		name, program, code string
+		step                int
+		ending              string
+	}{
+		{"loss", "base", inLoss("total = total + spoil(step)"), 2, "NaN in the loss of shard 0"},
+		{"gradient", "base", inGradient, 2, named},
+		{"built-in", "base", inGradient, 2, named},
+		{"exact64", "base", inGradient, 2, named},
+		{"checked step", "base", inGradient, 3, named},
+		{"infinity", "base", inLoss("total = total + model[0].bias.sum() * spoil(step, 'inf')"), 2, "of shard 0"},
+		{"update", "base", inUpdate, 2, "update writes NaN or infinity to 0.bias"},
+		{"rows", "tables", inGradient, 2, "NaN or infinity in the gradient of users.weight"},
+		{"encode", "joint", afterEncode("e['pair'].user.mul_(spoil(step))"), 2, "is not finite in row 0 of shard 0"},
+		{"joint loss", "joint", inJointLoss, 2, "joint_loss returned nan"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			plan := t.TempDir()
+			o := s.recipeOptions(readProgram(t, "base", c.program) + fmt.Sprintf(spoil, plan, c.step) + c.code)
+			o.What.Steps, o.What.Program.Sparse = 4, c.program != "base"
+			switch c.name {
+			case "built-in":
+				o = withBuiltIn(o)
+			case "exact64":
+				o.What.Reduction = c.name
+			}
+			tr := newTrainer(t, s.openOnGPU(t, o), 1)
+			stored := tr.storeAt(t, 1)
+			want := tr.finish(t).Digest()
+			trainWith := func(file string) error {
+				noError(t, tr.LoadState(stored))
+				tr.source.failures = nil
+				noError(t, os.WriteFile(plan+"/"+file, nil, 0o600))
+				return tr.trainThrough(t, 4, stored, nil)
+			}
+			noError(t, trainWith("once"))
+			if got := tr.finish(t).Digest(); got != want {
+				t.Errorf("digest %s, want %s", got, want)
+			}
+			if err := trainWith("always"); err == nil || !strings.Contains(err.Error(), c.ending) {
+				t.Errorf("%v, want %q", err, c.ending)
+			}
+		})
+	}
+}
+
 // TestEvaluationCostsNoState checks that a faulty evaluate on a GPU does not change the training.
 func TestEvaluationCostsNoState(t *testing.T) {
 	s := newStrictStudio(t, false)

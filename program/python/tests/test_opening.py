@@ -181,7 +181,7 @@ def open_job(
     program = Program(request, [])
     program.open_network({"steps": 9, "steps_per_epoch": 2})
     flags = dict.fromkeys(
-        ("load", "clear", "early", "repeated", "owns_buffers", "joint", "keep"), False
+        ("load", "clear", "early", "doubts", "repeated", "owns_buffers", "joint", "keep"), False
     )
     asked = [
         {

@@ -139,6 +139,7 @@ def ask(shard: int) -> Any:
     return {
         **{"step": 1, "seed": shard, "shard": shard, "indices": [*range(8 * shard, 8 * shard + 8)]},
         **{"load": not shard, "clear": False, "early": True, "repeated": False, "want": None},
+        "doubts": False,
         **{"owns_buffers": not shard, "settings": None, "joint": False, "attached": []},
     }
 

@@ -45,6 +45,7 @@ def list_shards(program: Program, step: int) -> list[Any]:
     return [
         {
             **{**flags, "step": step, "seed": step, "shard": shard, "indices": indices},
+            "doubts": False,
             **{"load": not shard, "owns_buffers": not shard, "settings": None, "attached": []},
         }
         for shard in range(SHARDS)

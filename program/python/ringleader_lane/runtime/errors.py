@@ -39,6 +39,10 @@ class Refused(Exception):
         self.function, self.local, self.line = function, local, line
 
 
+class NotFinite(Refused):
+    """A number is NaN or infinite. Unlike other refusals, this may be the fault of a GPU."""
+
+
 class ExampleError(Exception):
     """The data set or collate has raised an error. which names the examples."""
 

@@ -152,6 +152,7 @@ class ShardRequest(TypedDict):
     load: bool
     clear: bool
     early: bool
+    doubts: bool
     repeated: bool
     want: int | None
     owns_buffers: bool

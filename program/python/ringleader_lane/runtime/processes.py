@@ -23,6 +23,7 @@ from .errors import (
     DO_NOT_EXIT,
     USE_LESS_MEMORY,
     ExampleError,
+    NotFinite,
     Refused,
     describe_error,
     is_away,
@@ -227,12 +228,13 @@ def serve(
                 end_copy(error, file())
             computes = has_gpu and request["op"] not in ("read", "survey")
             broken = computes and is_gpu_broken()
+            is_certain = isinstance(error, (Refused, ExampleError)) and type(error) is not NotFinite
             shown = examine_error(error, file())
             reply = Failure(
                 error=describe_error(shown, file()),
                 local=broken or is_local(shown),
                 away=is_away(shown, opening=request["op"] == "open"),
-                doubted=broken or (computes and not isinstance(error, (Refused, ExampleError))),
+                doubted=broken or (computes and not is_certain),
             )
         if os.getpid() != own:
             os._exit(0)  # a copy that the program has made of itself must not answer

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import linecache
+import math
 import os
 import struct
 import sys
@@ -26,7 +27,7 @@ from ..data.streams import NoExamples, Stream, bind_read
 from ..trainers.opening import open_trainer
 from .channel import map_memory
 from .copies import offer_to_children
-from .errors import MODULE, Refused, refuse_state
+from .errors import MODULE, NotFinite, Refused, refuse_state
 from .functions import Functions, Gathered, Loss, read_number
 from .gpu import refuse_shortage
 from .messages import (
@@ -276,8 +277,9 @@ class Program:
         examples = (
             cast("TorchJoint", network).examples if request["joint"] else len(request["indices"])
         )
+        total = read_number(loss.total, "the loss", network.function)
         result: ShardAnswer = {
-            "loss": float_bits(read_number(loss.total, "the loss", network.function)),
+            "loss": float_bits(total),
             "count": examples if loss.divisor is None else self.check_count(loss),
         }
         if batch.position is not None:
@@ -291,9 +293,11 @@ class Program:
             result["attached"] = attached
         if repeated:
             result["checksum"] = checksum([result, network.checksum_gradient()])
-            if request["want"] not in (None, result["checksum"]):
-                raise refuse_state(network.function)
-        network.gradient.hand_over()
+        is_finite = network.gradient.hand_over() and math.isfinite(total)
+        if request["doubts"] and not is_finite:
+            raise NotFinite(f"{network.function} gives NaN or infinity", network.function)
+        if repeated and request["want"] not in (None, result["checksum"]):
+            raise refuse_state(network.function)
         return result
 
     def check_count(self, loss: Loss) -> int:

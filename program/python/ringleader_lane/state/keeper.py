@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, TypedDict
 
 from ..checks.hidden import Survey, list_changes
 from ..fork.carryover import Fork
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..runtime.functions import Functions
 from ..runtime.memory import hash_memory
 from ..runtime.messages import (
@@ -249,7 +249,7 @@ class Keeper(abc.ABC):
             )
 
     def refuse_value(self, function: str, name: str) -> Refused:
-        return Refused(
+        return NotFinite(
             f"{function} writes NaN or infinity to {name}; want finite numbers: lower the learning "
             "rate, or clip the gradient",
             function,

@@ -45,6 +45,7 @@ class DeviceSum:
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks
         self.end = len(self.scales)  # the blocks from here on have been sent
         self.flying: slice | None = None  # blocks that were sent early, and not yet received
+        self.is_finite = True  # no block so far has NaN or infinity
         kernel.begin(self.scales.astype(numpy.float32), self.limit)
 
     def add_gradient(self) -> None:
@@ -58,6 +59,7 @@ class DeviceSum:
         if not len(numbers):
             return
         largest = abs(elements).max(1)
+        self.is_finite &= bool(numpy.isfinite(largest).all())
         limits = 2.0 ** (2 * self.fraction - 1) / self.scales[numbers]  # of exact.SplitOutlier
         unfit = [bad.argmax() for bad in (numpy.isnan(largest), largest >= limits) if bad.any()]
         for place in unfit:

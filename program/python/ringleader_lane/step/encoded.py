@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 
 import torch
 
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..state.tensorfile import pack_tensors, unpack_tensors
+from ..torch.bulk import CPU, transfer_tensors
 from ..torch.tensors import Tensors, can_store, load_tensor, store_tensor
 
 ROOT = "encoded"  # begins the path of each tensor
@@ -74,8 +75,13 @@ def unflatten(form: Any, leaves: Tensors) -> Any:
     return (list if kind == "list" else tuple)(unflatten(part, leaves) for part in content)
 
 
-def pack_encoded(value: Any, examples: int, shards: int) -> tuple[bytes, Tensors]:
-    """Returns what encode has returned as bytes, and its tensors that require a gradient."""
+def pack_encoded(
+    value: Any, examples: int, shards: int, doubts: bool = False
+) -> tuple[bytes, Tensors]:
+    """Returns what encode has returned as bytes, and its tensors that require a gradient.
+
+    With doubts, a NaN in one of those raises NotFinite. An infinity may be a mask.
+    """
     leaves: Tensors = {}
     form = flatten(value, ROOT, leaves)
     if not leaves:
@@ -88,6 +94,11 @@ def pack_encoded(value: Any, examples: int, shards: int) -> tuple[bytes, Tensors
             "encode",
         )
     roots = {path: t for path, t in leaves.items() if t.requires_grad}
+    on_gpu = {path: t for path, t in leaves.items() if t.device != CPU}
+    leaves.update(zip(on_gpu, transfer_tensors(list(on_gpu.values()), CPU), strict=True))
+    for path in roots if doubts else ():
+        if leaves[path].isnan().any():
+            raise NotFinite(f"encode returns NaN in {path}", "encode")
     tree = json.dumps({"form": form, "examples": examples, "roots": list(roots)})
     return pack_tensors({path: store_tensor(t) for path, t in leaves.items()}, tree), roots
 

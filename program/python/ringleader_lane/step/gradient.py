@@ -63,15 +63,17 @@ class Gradient(abc.ABC):
         finally:
             self.words = self.device_sum = self.tell_sent = None
 
-    def hand_over(self) -> None:
-        """Ends a shard."""
+    def hand_over(self) -> bool:
+        """Ends a shard. Returns False if a GPU has computed NaN or infinity."""
         if self.device_sum:
             self.device_sum.add_gradient()
-            return
+            return self.device_sum.is_finite
         if not self.on_host:
             self.store()
+        is_finite = self.on_host or bool(numpy.isfinite(numpy.einsum("i->", self.floats)))
         if self.words:
             self.drain(0)
+        return is_finite
 
     def complete(self, first: int) -> None:
         """Completes the words from the element first on, during the last backward pass."""

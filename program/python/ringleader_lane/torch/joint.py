@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from ..checks.fingerprint import checksum
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..runtime.functions import Gathered, Loss
 from ..runtime.messages import ShardExtra, ShardRequest
 from ..runtime.seeds import seed_libraries
@@ -108,7 +108,8 @@ class TorchJoint(TorchRecipe):
         copies = {name: t.clone() for name, t in self.buffers.items() if t.nbytes < LARGE_BUFFER}
         with self.lend_buffers(copies):
             value = self.call_function("encode", batch)
-        return Graph(*pack_encoded(value, len(self.request["indices"]), self.shards), copies)
+        examples, doubts = len(self.request["indices"]), self.request["doubts"]
+        return Graph(*pack_encoded(value, examples, self.shards, doubts), copies)
 
     def call_joint(self, encoded: Gathered) -> tuple[Loss, JointGraph]:
         self.function = "joint_loss"
@@ -118,7 +119,7 @@ class TorchJoint(TorchRecipe):
             loss = self.check_loss(self.call_function("joint_loss", joined.value))
         if not loss.total.isfinite():
             text = f"joint_loss returned {loss.total.item()}; {explain_unfit(joined)}"
-            raise Refused(text, "joint_loss")
+            raise NotFinite(text, "joint_loss")
         self.examples = joined.examples
         return loss, JointGraph(joined, copies)
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import torch
 
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..state.tensorfile import pack_tensors, unpack_tensors
 from .bulk import transfer_tensors
 from .tensors import CPU, Tensors, store_tensor
@@ -117,7 +117,7 @@ def check_rows(
                 function,
             )
     if (row := find_unfit(values)) is not None:
-        raise Refused(
+        raise NotFinite(
             f"{function} gives NaN or infinity in the gradient of {name}, first in row "
             f"{int(indices[row])}; want finite numbers: look at the examples with this row, or "
             "lower the learning rate",

@@ -9,7 +9,7 @@ from typing import Any
 import torch
 
 from ..checks.fingerprint import checksum
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..state.keeper import Place
 from ..state.tensorfile import Stored
 from .bulk import clone_tensors, list_finite, transfer_tensors
@@ -75,7 +75,7 @@ def check_values(tables: Tensors, function: str) -> None:
     for name, is_finite in zip(tables, list_finite(list(tables.values())), strict=True):
         if is_finite or find_unfit(tables[name].detach()) is None:
             continue
-        raise Refused(
+        raise NotFinite(
             f"{function} writes NaN or infinity to the table {name}; want finite numbers: lower "
             "the learning rate, or clip the gradient",
             function,
