@@ -53,7 +53,16 @@ type Attachment struct {
 	mu    sync.Mutex
 	queue []*rpcpb.AttachRequest
 	wake  chan struct{} // capacity 1
+
+	progressDue time.Time // when the newest queued Progress may leave
 }
+
+// A report costs the worker and the leader a tenth of a small model's step. So after a burst,
+// reports of progress keep an interval.
+const (
+	progressBurst    = 100
+	progressInterval = 50 * time.Millisecond
+)
 
 // Attach keeps a worker attached until ctx ends, Close is called, or the cluster refuses the worker
 // for good (a wrong token, a contradictory Register). A goroutine of the attachment calls register
@@ -75,7 +84,8 @@ func (a *Attachment) Events() <-chan Event { return a.events }
 // Err waits for the end of the attachment and returns its reason, which is nil after Close.
 func (a *Attachment) Err() error { <-a.done; return a.err }
 
-// Send queues a message and does not wait. A newer Progress replaces a queued one.
+// Send queues a message and does not wait. A newer Progress replaces a queued one. A frequent one
+// stays queued for up to 50 ms, or until another message follows.
 func (a *Attachment) Send(m *rpcpb.AttachRequest) error {
 	select {
 	case <-a.done:
@@ -98,8 +108,21 @@ func (a *Attachment) Send(m *rpcpb.AttachRequest) error {
 		return fmt.Errorf("send to leader: %w: %d", ErrBacklog, len(a.queue))
 	}
 	a.queue = append(a.queue, m)
+	if m.GetProgress() != nil {
+		if delay := a.delayProgress(); delay > 0 {
+			time.AfterFunc(delay, a.wakeSender)
+			return nil
+		}
+	}
 	a.wakeSender()
 	return nil
+}
+
+// delayProgress returns how long a new Progress waits in the queue. The caller holds mu.
+func (a *Attachment) delayProgress() time.Duration {
+	delay := min(max(time.Until(a.progressDue), -progressBurst*progressInterval), 0) + progressInterval
+	a.progressDue = time.Now().Add(delay)
+	return delay
 }
 
 // Close delivers queued messages for at most a second if a leader is connected, then ends the

@@ -341,6 +341,34 @@ func TestSilenceIsTheReason(t *testing.T) {
 	})
 }
 
+func TestFrequentProgressIsThinnedOut(t *testing.T) {
+	testCoordinators(t, func(t *testing.T, a, _, _ *fakeCoordinator, cl *Client) {
+		a.update(func() { a.leads = true })
+		at := cl.Attach(t.Context(), newRegister, func() uint64 { return 0 })
+		defer at.Close()
+		for (<-at.Events()).Connected == nil {
+		}
+		for step := range int64(1000) {
+			if err := at.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{Step: step}}}); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(time.Millisecond)
+		}
+		<-time.After(progressInterval)
+		var steps []int64
+		a.update(func() {
+			for _, m := range a.received {
+				if p := m.GetProgress(); p != nil {
+					steps = append(steps, p.Step)
+				}
+			}
+		})
+		if n := len(steps); n < 115 || n > 130 || steps[99] != 99 || steps[n-1] != 999 {
+			t.Errorf("reports of the steps %v; want the first 100, then 20 a second, and the last", steps)
+		}
+	})
+}
+
 func TestOutboxIsBoundedAndKeepsTheNewestProgress(t *testing.T) {
 	testCoordinators(t, func(t *testing.T, a, b, c *fakeCoordinator, cl *Client) {
 		at := cl.Attach(t.Context(), newRegister, func() uint64 { return 0 }) // there is no leader
