@@ -48,6 +48,10 @@ func (g *generation) joinRing(ctx context.Context) error {
 		return err
 	}
 	g.replica.WatchMemory(g.size == 2)
+	if g.size == 1 && g.spec.What.HasOwnOptimizer() {
+		// The digest would cost a copy of the state, and has no peer. Each step checks the memory.
+		return nil
+	}
 	_, err = g.compareStates(ctx, firstBucket)
 	return err
 }
