@@ -9,13 +9,21 @@ type Pipeline struct {
 	// Bucket b may therefore reuse the buffer of bucket b-Ahead.
 	Ahead int
 	// Before prepares a bucket, Sum sums it over the members, and After processes the result. Each
-	// is called for the buckets in order. The caller of Run runs Sum, another goroutine runs Before
-	// and After. Before and After may be nil. After the first error, no further call begins.
+	// is called for the buckets in order. The caller of Run runs Sum. With several buckets, another
+	// goroutine runs Before and After, which may be nil. After an error, no further call begins.
 	Before, Sum, After func(b int) error
 }
 
 // Run processes all buckets and returns the first error. No call is still running when Run returns.
 func (p *Pipeline) Run() error {
+	if p.Buckets == 1 { // nothing can overlap
+		for _, stage := range []func(int) error{p.Before, p.Sum, p.After} {
+			if err := callStage(stage, 0); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	// The sends below never block, because at most Ahead buckets are in progress.
 	ready, summed, beside := make(chan int, p.Ahead), make(chan int, p.Ahead), make(chan error, 1)
 	go func() { beside <- p.prepareAndFinish(ready, summed) }()

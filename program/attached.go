@@ -2,11 +2,8 @@ package program
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"time"
 	"unsafe"
 )
 
@@ -36,43 +33,17 @@ func (p *process) sendAttached(request any) error {
 	if !ok {
 		return nil
 	}
-	for _, part := range r.listAttached() {
-		if err := p.write(binary.LittleEndian.AppendUint64(make([]byte, 4), uint64(len(part)))); err != nil {
-			return err
-		}
-		if err := p.write(unsafe.Slice(unsafe.StringData(part), len(part))); err != nil {
-			return err
-		}
+	for _, part := range r.listAttached() { // Flush returns the first error
+		_, _ = p.outgoing.Write(binary.LittleEndian.AppendUint64(make([]byte, 4), uint64(len(part))))
+		_, _ = p.outgoing.Write(unsafe.Slice(unsafe.StringData(part), len(part)))
 	}
-	return nil
-}
-
-// write sends bytes, and ends a process that does not read them.
-func (p *process) write(b []byte) error {
-	p.activity, p.at = activity{}, time.Now()
-	defer func() { _ = p.conn.SetWriteDeadline(time.Time{}) }() // fails only on a closed socket
-	for {
-		if err := p.conn.SetWriteDeadline(time.Now().Add(watchInterval)); err != nil {
-			return errEnded
-		}
-		n, err := p.conn.Write(b)
-		if err == nil {
-			return nil
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			return errEnded
-		}
-		if err := p.watch(); err != nil {
-			return err
-		}
-		b = b[n:]
-	}
+	return p.outgoing.Flush()
 }
 
 // receiveAttached reads a part after its length of 0.
 func (p *process) receiveAttached() error {
 	var head [8]byte
-	if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
+	if _, err := io.ReadFull(p.incoming, head[:]); err != nil {
 		return err
 	}
 	length := binary.LittleEndian.Uint64(head[:])
@@ -80,7 +51,7 @@ func (p *process) receiveAttached() error {
 		return fmt.Errorf("the program sends %d bytes of a shard; want at most %d: lower what.examples_per_shard", length, maxAttached)
 	}
 	part := make([]byte, length)
-	_, err := io.ReadFull(watchedReader{p}, part)
+	_, err := io.ReadFull(p.incoming, part)
 	p.attached = append(p.attached, unsafe.String(unsafe.SliceData(part), len(part)))
 	return err
 }

@@ -57,13 +57,13 @@ type Gradient struct {
 
 // shardRequest asks for the gradient of a shard.
 type shardRequest struct {
-	Op      string `json:"op"`
-	Step    uint64 `json:"step"`
-	Seed    uint64 `json:"seed"`
-	Indices []int  `json:"indices"`
-	Load    bool   `json:"load"`  // the parameters have changed since the last request
-	Clear   bool   `json:"clear"` // the gradient has what a dead process has added
-	Early   bool   `json:"early"` // the process tells which spans are complete
+	Op      string    `json:"op"`
+	Step    uint64    `json:"step"`
+	Seed    uint64    `json:"seed"`
+	Indices indexList `json:"indices"`
+	Load    bool      `json:"load"`  // the parameters have changed since the last request
+	Clear   bool      `json:"clear"` // the gradient has what a dead process has added
+	Early   bool      `json:"early"` // the process tells which spans are complete
 
 	// NaN or infinity is a doubted error. Otherwise the trainer names shard and tensor.
 	Doubts bool `json:"doubts"`
@@ -82,6 +82,18 @@ type shardRequest struct {
 	Joint       bool `json:"joint"` // the gradient is that of the joint loss
 	Keep        bool `json:"keep"`  // the process keeps the graph of the encoded shard
 	attachments      // the encoded values of all shards, or the slice of this one
+}
+
+// indexList has the examples of a shard. Those of a stream are always 0 to n-1, and travel as n.
+type indexList []int
+
+func (l indexList) MarshalJSON() ([]byte, error) {
+	for place, index := range l {
+		if index != place {
+			return json.Marshal([]int(l))
+		}
+	}
+	return json.Marshal(len(l))
 }
 
 // shardAnswer is the answer to a shardRequest.

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -27,6 +28,8 @@ import (
 type process struct {
 	mu        sync.Mutex // held during a call: the process answers one request at a time
 	conn      *net.UnixConn
+	incoming  *bufio.Reader // of conn
+	outgoing  *bufio.Writer
 	pid       int
 	tree      *sandbox.Tree // all processes of the program; signals reach no others
 	wait      func() string // collects the ended process, and says how it has ended
@@ -66,6 +69,9 @@ type patience struct {
 
 func (p patience) endsWithin(d time.Duration) bool { return p.limit > 0 && d > p.limit }
 
+// bufferBytes lets the small parts of a message share a system call, and so one wake-up.
+const bufferBytes = 128 << 10
+
 // newProcess prepares a process. The other one gets there and p.crashes.
 func newProcess(o *Options) (p *process, there *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -77,6 +83,7 @@ func newProcess(o *Options) (p *process, there *os.File, err error) {
 	conn, err := net.FileConn(here)
 	if err == nil {
 		p = &process{conn: conn.(*net.UnixConn), program: o.What.Program.File, heartbeat: o.Heartbeat, hang: o.Hang, redactor: o.redactor}
+		p.incoming, p.outgoing = bufio.NewReaderSize(watchedConn{p}, bufferBytes), bufio.NewWriterSize(watchedConn{p}, bufferBytes)
 		if p.crashes, err = memoryFile("crashes"); err != nil {
 			conn.Close()
 		}
@@ -187,8 +194,9 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	}
 	err := p.send(request, files)
 	var text []byte
+	var head envelope
 	for err == nil {
-		if text, err = p.receive(); err != nil || !p.takeNotice(text) {
+		if text, head, err = p.receive(); err != nil || !p.takeNotice(head) {
 			break
 		}
 	}
@@ -201,19 +209,24 @@ func (p *process) call(ctx context.Context, request, answer any, files ...*os.Fi
 	if a, ok := answer.(interface{ attach([]string) }); ok {
 		a.attach(p.attached)
 	}
-	return p.decodeAnswer(hideInAnswer(p.redactor, text), answer)
+	if err := head.failure(); err != nil || answer == nil {
+		return err
+	}
+	return json.Unmarshal(text, answer)
+}
+
+// envelope has the fields that tell a notice and a failure from an answer.
+type envelope struct {
+	Span      *int // is complete
+	Compiling bool
+	Reading   bool // an example has arrived
+
+	Error                string
+	Local, Away, Doubted bool
 }
 
 // takeNotice reports whether a message is one that comes before the answer, and acts on it.
-func (p *process) takeNotice(text []byte) bool {
-	var notice struct {
-		Span      *int // is complete
-		Compiling bool
-		Reading   bool // an example has arrived
-	}
-	if json.Unmarshal(text, &notice) != nil {
-		return false
-	}
+func (p *process) takeNotice(notice envelope) bool {
 	if notice.Span != nil && p.early != nil {
 		p.early(*notice.Span)
 	}
@@ -230,27 +243,17 @@ func (p *process) takeNotice(text []byte) bool {
 	return notice.Span != nil || notice.Compiling || notice.Reading
 }
 
-func (p *process) decodeAnswer(text []byte, answer any) error {
-	var failed struct {
-		Error                string
-		Local, Away, Doubted bool
+// failure returns the error that a message reports, or nil.
+func (e envelope) failure() error {
+	switch {
+	case e.Away:
+		return awayError{&Error{e.Error, true}}
+	case e.Doubted:
+		return doubtedError{&Error{e.Error, e.Local}}
+	case e.Error != "":
+		return &Error{e.Error, e.Local}
 	}
-	if err := json.Unmarshal(text, &failed); err != nil {
-		return fmt.Errorf("read the program's answer: %w", err)
-	}
-	if failed.Away {
-		return awayError{&Error{failed.Error, true}}
-	}
-	if failed.Doubted {
-		return doubtedError{&Error{failed.Error, failed.Local}}
-	}
-	if failed.Error != "" {
-		return &Error{failed.Error, failed.Local}
-	}
-	if answer == nil {
-		return nil
-	}
-	return json.Unmarshal(text, answer)
+	return nil
 }
 
 func (p *process) send(request any, files []*os.File) error {
@@ -277,35 +280,63 @@ func (p *process) send(request any, files []*os.File) error {
 		}
 		message = message[n:]
 	}
-	return p.write(message)
+	_, err = watchedConn{p}.Write(message)
+	return err
 }
 
-func (p *process) receive() ([]byte, error) {
+// receive returns the next message, without secrets.
+func (p *process) receive() (text []byte, head envelope, err error) {
 	p.activity, p.at = activity{}, time.Now()
-	var head [4]byte
+	var length [4]byte
 	for {
-		if _, err := io.ReadFull(watchedReader{p}, head[:]); err != nil {
-			return nil, err
+		if _, err := io.ReadFull(p.incoming, length[:]); err != nil {
+			return nil, head, err
 		}
-		if head != [4]byte{} {
+		if length != [4]byte{} {
 			break
 		}
 		if err := p.receiveAttached(); err != nil {
-			return nil, err
+			return nil, head, err
 		}
 	}
-	text := make([]byte, binary.LittleEndian.Uint32(head[:]))
-	_, err := io.ReadFull(watchedReader{p}, text)
-	return text, err
+	text = make([]byte, binary.LittleEndian.Uint32(length[:]))
+	if _, err := io.ReadFull(p.incoming, text); err != nil {
+		return nil, head, err
+	}
+	text = hideInAnswer(p.redactor, text)
+	if err := json.Unmarshal(text, &head); err != nil {
+		return nil, head, fmt.Errorf("read the program's answer: %w", err)
+	}
+	return text, head, nil
 }
 
 // watchInterval is how often a waiting call looks whether the process still computes.
 const watchInterval = 100 * time.Millisecond
 
-// watchedReader reads from the process, and ends a process that hangs.
-type watchedReader struct{ *process }
+// watchedConn reads from the process and writes to it, and ends a process that hangs.
+type watchedConn struct{ *process }
 
-func (r watchedReader) Read(b []byte) (int, error) {
+func (r watchedConn) Write(b []byte) (written int, _ error) {
+	r.activity, r.at = activity{}, time.Now()
+	defer func() { _ = r.conn.SetWriteDeadline(time.Time{}) }() // fails only on a closed socket
+	for written < len(b) {
+		if err := r.conn.SetWriteDeadline(time.Now().Add(watchInterval)); err != nil {
+			return written, errEnded
+		}
+		n, err := r.conn.Write(b[written:])
+		if written += n; errors.Is(err, os.ErrDeadlineExceeded) {
+			err = r.watch()
+		} else if err != nil {
+			err = errEnded
+		}
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}
+
+func (r watchedConn) Read(b []byte) (int, error) {
 	for {
 		if err := r.conn.SetReadDeadline(time.Now().Add(watchInterval)); err != nil {
 			return 0, err

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 from typing import Any
 
 import pytest
 
+from ringleader_lane.checks.fingerprint import add_selected, fingerprint
 from ringleader_lane.data.batches import Batch, pack_batch, unpack_batch
 
 torch = pytest.importorskip("torch")
@@ -42,6 +44,8 @@ PAIRS = torch.utils.data.TensorDataset(IMAGES[:, 1:, 0].mT, torch.arange(6) > 2)
     [
         (PAIRS, True),
         (IMAGES, True),
+        (torch.zeros(6, 0), True),
+        (torch.utils.data.TensorDataset(torch.rand(6, 5000)), True),
         (IMAGES.bfloat16()[:, 0, 0, 0], True),
         (torch.utils.data.random_split(PAIRS, [5, 1])[0], True),
         (torch.utils.data.Subset(PAIRS, range(-5, 0)), False),
@@ -60,3 +64,5 @@ def test_a_selected_batch_is_the_collated_one(data: Any, is_selected: bool) -> N
         want = torch.utils.data.default_collate([data[i] for i in (4, 0, 4)])
         assert type(got) is type(want)
         torch.testing.assert_close(got, want, rtol=0, atol=0, check_stride=True)
+        add_selected(digest := hashlib.sha256(), got)
+        assert digest.hexdigest() == fingerprint([data[i] for i in (4, 0, 4)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import hashlib
+import itertools
 import marshal
 import random
 import sys
@@ -133,6 +134,18 @@ def add_tensor(digest: Digest, tensor: Any) -> None:
         digest.update(f"{dense.dtype} {list(dense.shape)} ".encode())
         if dense.numel():
             digest.update(dense.as_strided([dense.numel()], [1]).view(torch.uint8).numpy())
+
+
+def add_selected(digest: Digest, batch: Any) -> None:
+    """Is add_value for the list of examples of which select_batch has made a batch."""
+    columns = batch if isinstance(batch, list) else [batch]
+    count = columns[0].shape[0]
+    parts = [[f"{len(columns)} of ".encode()] * count] if isinstance(batch, list) else []
+    for t in (column.contiguous() for column in columns):
+        head, size = f"{t.dtype} {list(t.shape)[1:]} ".encode(), t.nbytes // count
+        content = bytes((ctypes.c_char * t.nbytes).from_address(t.data_ptr())) if size else b""
+        parts.append([head + content[i * size : (i + 1) * size] for i in range(count)])
+    digest.update(b"".join([f"{count} of ".encode(), *itertools.chain(*zip(*parts, strict=True))]))
 
 
 def is_small_and_plain(t: Any) -> bool:

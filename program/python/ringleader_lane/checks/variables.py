@@ -33,7 +33,7 @@ class GlobalNumbers:
     def check_values(self, function: str) -> None:
         now = {name: v for name, v in self.variables.items() if is_number(type(v))}
         before, self.values = now if self.values is None else self.values, now
-        for name, value in now.items():
+        for name, value in now.items() if now != before else ():
             old = before.get(name)
             is_free = name.startswith("__") or name in self.cache_keys
             if old is not value and old != value and not is_free:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import io
 import mmap
+import os
 import pickle
 import struct
 import sys
@@ -24,7 +26,7 @@ class Batch(NamedTuple):
 
 
 class BatchPickler(pickle.Pickler):
-    """Pickles plain tensors as arrays. PyTorch is slow at it, and copies all memory of a view."""
+    """Pickles plain tensors as bytes. PyTorch is slow at it, and copies all memory of a view."""
 
     def __init__(self, file: io.BytesIO) -> None:
         self.large: list[pickle.PickleBuffer] = []
@@ -41,15 +43,18 @@ class BatchPickler(pickle.Pickler):
                     self.large.append(pickle.PickleBuffer(array.reshape(-1).view("uint8")))
                     return view_tensor, (self.large[-1], value.dtype, array.shape)
                 if value.is_contiguous():
-                    return restore_tensor, (value.numpy(),)
+                    dtype = str(value.dtype).removeprefix("torch.")
+                    return restore_tensor, (array.tobytes(), dtype, array.shape)
         return NotImplemented
 
 
-def restore_tensor(array: Any) -> Any:
+def restore_tensor(content: bytes, dtype: str, shape: tuple[int, ...]) -> Any:
     """Returns a tensor with PyTorch's alignment, on which the bits of a product may depend."""
     import torch
 
-    return torch.from_numpy(array).clone()
+    t = torch.empty(shape, dtype=getattr(torch, dtype), device="cpu")
+    ctypes.memmove(t.data_ptr(), content, len(content))
+    return t
 
 
 def view_tensor(memory: Any, dtype: Any, shape: tuple[int, ...]) -> Any:
@@ -90,5 +95,9 @@ def unpack_batch(content: memoryview) -> Batch:
 
 def map_batch(file: int) -> Batch:
     """Returns the batch in a file, and closes that. Writes to the batch do not reach the file."""
-    with open(file, "rb"):
+    try:
+        if (size := os.fstat(file).st_size) < LARGE:  # a copy costs less than a mapping
+            return unpack_batch(memoryview(os.pread(file, size, 0)))
         return unpack_batch(memoryview(mmap.mmap(file, 0, access=mmap.ACCESS_COPY)))
+    finally:
+        os.close(file)

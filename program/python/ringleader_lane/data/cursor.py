@@ -26,7 +26,10 @@ def draw_order(options: StreamOptions, size: int, *purpose: int) -> Sequence[int
     import numpy  # after the program's own imports
 
     keys = numpy.frombuffer(draw_bytes(options, 8 * size, "order", *purpose), "<u8")
-    return cast("Sequence[int]", keys.argsort(kind="stable"))
+    order = keys.argsort()
+    if not numpy.diff(keys[order]).all():  # only equal keys need the slower sort
+        order = keys.argsort(kind="stable")
+    return cast("Sequence[int]", order)
 
 
 class Cursor:

@@ -8,7 +8,7 @@ import math
 import time
 from typing import Any
 
-from ..checks.fingerprint import add_value
+from ..checks.fingerprint import add_selected, add_value
 from ..runtime.program import Program
 from ..runtime.seeds import seed_libraries
 from .dataset import IndexedData
@@ -45,9 +45,12 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
         for first in range(done, end, batch):
             if not wanted and time.monotonic() - began > MAX_SECONDS:
                 return hashes
-            seed_libraries(first)
             indices = [i * stride % size for i in range(first, min(first + batch, end))]
-            add_value(digest, read_batch(program, program.data, indices))
+            if (selected := program.select_batch(indices)) is not None:
+                add_selected(digest, selected)
+            else:
+                seed_libraries(first)
+                add_value(digest, read_batch(program, program.data, indices))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
         if not wanted and digest.size * end > MAX_BYTES * done:

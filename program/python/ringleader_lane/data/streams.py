@@ -91,15 +91,17 @@ class Stream:
         # collate must get the same numbers however many blocks were read.
         seed_libraries(request["seed"] ^ 1)
         values = reader.join_pieces(pieces)
-        size = len(values)
-        places = [i for i in request["indices"] if i < size]
+        size, places = len(values), request["indices"]
+        if places != list(range(size)):
+            places = [i for i in places if i < size]
+            values = pick_examples(values, places)
 
         def name_example(at: int) -> str:
             origins = [(part, first + i) for part, first, order in runs for i in order]
             part, index = origins[places[at]]
             return f"example {index} of {self.parts.name_part(part)}"
 
-        return Examples(pick_examples(values, places), name_example, position)
+        return Examples(values, name_example, position)
 
     def make_end(self) -> Position:
         """Returns the position of a shard that has no examples left."""

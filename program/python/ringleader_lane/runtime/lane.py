@@ -59,6 +59,14 @@ if TYPE_CHECKING:
 SET_NAME = 15  # of prctl
 
 
+def expand_indices(*shards: ShardRequest) -> None:
+    """Replaces a number n by the indices 0 to n - 1: see indexList in lane.go."""
+    for shard in shards:
+        sent: object = shard["indices"]
+        if isinstance(sent, int):
+            shard["indices"] = list(range(sent))
+
+
 class Lane:
     """Computes gradients or evaluates, or holds the state of a program with its own optimizer."""
 
@@ -69,8 +77,10 @@ class Lane:
         self.recipe = cast("ArrayRecipe | TorchRecipe", program.network)
         self.keeper: Keeper
         self.shards = Shards(program)
+        self.has_first_values = True  # of the parameters, from the fork
 
     def inspect(self, request: InspectRequest, first_values: int) -> Description:
+        expand_indices(*request["shards"])
         with skip_breakpoints():
             return inspect_program(self.program, request, first_values)
 
@@ -109,26 +119,31 @@ class Lane:
         return survey_stream(cast("Stream", self.program.data), request)
 
     def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
+        expand_indices(request)
+        if request["step"] > 0 and self.has_first_values:  # the other processes release them too
+            self.program.network.forget_parameters()
+            self.has_first_values = False
         return self.program.write_batch(request, batch)
 
     def add_shards(self, request: ShardsRequest, gradient: int, *files: int) -> ShardsAnswer:
-        self._follow(request["shards"][0], gradient)
+        self._follow(request["shards"], gradient)
         return self.shards.add_to_words(request, *files)
 
     def gradient(
         self, request: ShardRequest, gradient: int, batch: int | None = None
     ) -> ShardAnswer:
-        self._follow(request, gradient)
+        self._follow([request], gradient)
         return self.shards.compute(request, batch)
 
     def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
-        self._follow(request, gradient)
+        self._follow([request], gradient)
         return {"attached": [self.program.encode(request, batch)]}
 
-    def _follow(self, request: ShardRequest, gradient: int) -> None:
+    def _follow(self, shards: list[ShardRequest], gradient: int) -> None:
+        expand_indices(*shards)
         self.program.network.gradient.map_file(gradient)
-        if request["settings"] is not None:
-            self.recipe.follow_settings(request["settings"])
+        if shards[0]["settings"] is not None:
+            self.recipe.follow_settings(shards[0]["settings"])
 
     def start(self, request: StartRequest, *files: int) -> Published:
         """Makes this process hold the state. files has the lanes' memory, and a state, if any."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import functools
+import operator
 import os
 import sys
 from collections.abc import Iterator
@@ -18,21 +20,23 @@ seen_paths: dict[str, None] = {}  # in order, as the program has spelled them
 @contextlib.contextmanager
 def watch_paths() -> Iterator[None]:
     """Records the paths that Python opens or lists, except for its own and those of the system."""
-    watched = set(EVENTS)
     prefixes = (*(p + "/" for p in (sys.prefix, sys.base_prefix)), "/proc/", "/sys/", "/dev/")
 
     def record(event: str, arguments: tuple[Any, ...]) -> None:
-        if event in watched and isinstance(arguments[0], (str, os.PathLike)):
+        if event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
             is_code = path.endswith(CODE) or "-packages" in path or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
                 seen_paths[path] = None
 
-    sys.addaudithook(record)
+    hook: Any = functools.partial(record)
+    sys.addaudithook(hook)
     try:
         yield
     finally:
-        watched.clear()  # Python cannot remove the hook
+        # Python cannot remove a hook, and calls it for each id() and each hash of a tensor. So the
+        # hook becomes a function of C without an effect.
+        hook.__setstate__((operator.is_, (), None, None))
 
 
 def advise_relative() -> str:

@@ -183,11 +183,15 @@ class Program:
             return examples.arrays if self.functions.has_arrays() else examples.to_tensors()
         return self.network.collate(examples)
 
-    def read_batch(self, request: ShardRequest) -> Batch:
+    def select_batch(self, indices: list[int]) -> Any:
+        """Returns a batch for which no code of the program has to run, or None."""
         if isinstance(self.data, IndexedData) and not self.functions.has("collate"):
-            selected = self.network.select_batch(self.data.data, request["indices"])
-            if selected is not None:  # no code of the program has run
-                return Batch(selected, None)
+            return self.network.select_batch(self.data.data, indices)
+        return None
+
+    def read_batch(self, request: ShardRequest) -> Batch:
+        if (selected := self.select_batch(request["indices"])) is not None:
+            return Batch(selected, None)
 
         def read() -> Batch:
             # Data and model have numbers of their own, so that data may be read ahead.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import math
 import struct
@@ -35,6 +36,8 @@ NAMES = {code: name for name, (code, _) in TYPES.items()}
 
 OPTIMIZER = "optimizer/"  # begins the names of the optimizer's tensors
 
+name_type: Callable[[Any], str] = functools.cache(str)  # NumPy composes the name anew each time
+
 
 class Stored(NamedTuple):
     """A tensor of a file."""
@@ -51,7 +54,7 @@ class Stored(NamedTuple):
 def store_array(array: Any) -> Stored:
     """Describes an array of NumPy or JAX."""
     return Stored(
-        str(array.dtype),
+        name_type(array.dtype),
         list(array.shape),
         lambda: numpy.ascontiguousarray(array).reshape(-1).view(numpy.uint8),
     )

@@ -150,7 +150,6 @@ __attribute__((target("avx2"))) static int64_t add_usual_blocks(sum *s, float *x
 		int32_t *words = (int32_t *)s->words + block * BLOCK;
 		__m256i a = {0}, b = {0};
 		for (int i = 0; i < BLOCK; i += 16) {
-			prefetch(x + i);
 			a = _mm256_max_epi32(a, (__m256i)_mm256_loadu_ps(x + i) & mask);
 			b = _mm256_max_epi32(b, (__m256i)_mm256_loadu_ps(x + i + 8) & mask);
 		}
@@ -163,7 +162,7 @@ __attribute__((target("avx2"))) static int64_t add_usual_blocks(sum *s, float *x
 		if (!((double)float_of((uint32_t)bits) * scale < limit)) break;
 		raise_exponent(s, block, bits);
 		for (int i = 0; i < BLOCK; i += 8) {
-			if (i % 16 == 0) prefetch(words + i);
+			if (i % 16 == 0) prefetch(words + i), prefetch(x + i);
 			__m256i k = _mm256_cvtps_epi32(_mm256_loadu_ps(x + i) * scale), *w = (__m256i *)(words + i);
 			sums = _mm256_add_epi32(sums, k);
 			_mm256_storeu_si256(w, mode == STORE ? k : _mm256_add_epi32(k, _mm256_loadu_si256(w)));

@@ -129,23 +129,19 @@ class TorchGradient(Gradient):
         if bypass:
             bypass.words, bypass.on_taken = self.words, on_taken
         try:
-            with self.send_early():
+            if self.device_sum and self.tell_sent and self.may_send_early:
+                self.send_early(backward, functools.partial(self.device_sum.send_early, tell=self.tell_sent))
+            else:
                 backward()
         finally:
             if bypass:
                 bypass.words = None
 
-    @contextmanager
-    def send_early(self) -> Iterator[None]:
-        """Surrounds a backward pass. In the last one, a GPU sends the words that are complete."""
-        device_sum, tell = self.device_sum, self.tell_sent
-        if not (device_sum and tell and self.may_send_early):
-            yield
-            return
-        send = functools.partial(device_sum.send_early, tell=tell)
+    def send_early(self, backward: Callable[[], None], send: Callable[[int], None]) -> None:
+        """Runs the last backward pass, in which a GPU sends the words that are complete."""
         try:
             with send_pieces(self.parameters, self.starts, len(self.vector), send):
-                yield
+                backward()
         except OneByOne:
             self.may_send_early = False
             raise

@@ -33,7 +33,7 @@ from .tensors import (
     move_module,
     store_tensor,
 )
-from .watch import explain_resize, find_line
+from .watch import find_line, refuse_resize
 
 torch.set_num_threads(1)
 torch.set_num_interop_threads(1)
@@ -156,8 +156,10 @@ class TorchModel:
 
     def make_tensors(self) -> AbstractContextManager[Any]:
         """Lets the program make new tensors where the network is."""
+        if self.device == CPU:
+            return nullcontext()
         torch.backends.cudnn.benchmark = False  # it would choose kernels by their time
-        return nullcontext() if self.device == CPU else compute_on(self.device)
+        return compute_on(self.device)
 
     def move_strays(self, trains: bool) -> AbstractContextManager[Any]:
         """Is make_tensors for a function whose new tensors are on the CPU."""
@@ -177,8 +179,11 @@ class TorchModel:
 
     def call_function(self, function: str, argument: Any) -> Any:
         """Calls a function of the program that takes the module and may write its buffers."""
-        with explain_resize(self.network, function):
+        try:
             return self.functions.call(function, self.network, argument)
+        except RuntimeError as error:
+            refuse_resize(error, self.network, function)
+            raise
 
     def check_loss(self, answer: Any) -> Loss:
         loss = split_loss(answer, self.function)

@@ -110,8 +110,9 @@ class TorchProgram(TorchModel):
 
     def load_statistics(self) -> None:
         """Gives the layers copies of the statistics: all shards of a step begin with the same."""
-        buffers = [self.network.get_buffer(name) for name in self.statistics]
-        copy_tensors(buffers, [self.state[name] for name in self.statistics])
+        if self.statistics:
+            buffers = [self.network.get_buffer(name) for name in self.statistics]
+            copy_tensors(buffers, [self.state[name] for name in self.statistics])
 
     def prepare_step(self) -> None:
         """Does nothing: bind has prepared the model."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import cmath
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from typing import Any
 
+import numpy
 import torch
 
 from ..runtime.errors import NotFinite, Refused
-from ..state.tensorfile import pack_tensors, unpack_tensors
+from ..state.tensorfile import pack_tensors, store_array, unpack_tensors
 from .bulk import transfer_tensors
-from .tensors import CPU, Tensors, store_tensor
+from .tensors import CPU, Tensors
 
 INDICES, VALUES = "indices/", "values/"  # come before the name of a table in packed rows
 
@@ -75,12 +76,15 @@ class Rows:
         for name, gradient in {**gradients, **self.aside}.items():
             if not gradient.is_sparse or (name in self.aside and name in self.dense):
                 raise refuse_dense(function, name)
-            rows = gradient.detach().coalesce()
+            rows = (gradient.detach() if gradient.requires_grad else gradient).coalesce()
             parts[INDICES + name], parts[VALUES + name] = split_rows(rows, name, function)
-        parts = dict(zip(parts, transfer_tensors(list(parts.values()), CPU), strict=True))
+        moved = transfer_tensors(list(parts.values()), CPU)
+        # NumPy's operators cost a fraction of PyTorch's, and a shard has few rows.
+        arrays = {key: t.numpy(force=True) for key, t in zip(parts, moved, strict=True)}
         for name, gradient in {**gradients, **self.aside}.items():
-            check_rows(parts[INDICES + name], parts[VALUES + name], len(gradient), name, function)
-        stored = {key: store_tensor(t) for key, t in parts.items()}
+            indices = arrays[INDICES + name] = arrays[INDICES + name][0]
+            check_rows(indices, arrays[VALUES + name], gradient.shape[0], name, function)
+        stored = {key: store_array(array) for key, array in arrays.items()}
         # Indices come first, so that all tensors are aligned.
         return pack_tensors(dict(sorted(stored.items()))) if stored else b""
 
@@ -96,41 +100,32 @@ def unpack_rows(packed: bytearray) -> dict[str, tuple[torch.Tensor, torch.Tensor
 
 
 def split_rows(rows: torch.Tensor, name: str, function: str) -> tuple[torch.Tensor, torch.Tensor]:
-    """Returns indices and values of a coalesced gradient."""
+    """Returns indices [1, n] and values [n, ...] of a coalesced gradient."""
     if rows.sparse_dim() != 1:
         raise Refused(
             f"{function} gives {name} a gradient that is sparse in {rows.sparse_dim()} dimensions; "
             "want whole rows, as embeddings give, or a dense gradient",
             function,
         )
-    return rows.indices()[0], rows.values()
+    return rows._indices(), rows._values()
 
 
-def check_rows(
-    indices: torch.Tensor, values: torch.Tensor, length: int, name: str, function: str
-) -> None:
-    """Refuses rows that would spoil a table of this length. They are in the host's memory."""
-    for row in indices.numpy()[[0, -1]].tolist() if len(indices) else ():
+def check_rows(indices: Any, values: Any, length: int, name: str, function: str) -> None:
+    """Refuses rows that would spoil a table of this length. They are arrays of NumPy."""
+    for row in (indices.item(0), indices.item(-1)) if len(indices) else ():
         if not 0 <= row < length:  # PyTorch does not check a gradient that a program has made
             raise Refused(
                 f"{function} gives {name} a gradient in row {row}; want 0 to {length - 1}",
                 function,
             )
-    if (row := find_unfit(values)) is not None:
+    if not (finite := numpy.isfinite(values)).all():
+        row = finite.reshape(len(values), -1).all(1).argmin()
         raise NotFinite(
             f"{function} gives NaN or infinity in the gradient of {name}, first in row "
             f"{int(indices[row])}; want finite numbers: look at the examples with this row, or "
             "lower the learning rate",
             function,
         )
-
-
-def find_unfit(rows: torch.Tensor) -> int | None:
-    """Returns the first row with NaN or infinity."""
-    if cmath.isfinite(rows.sum().item()):  # needs no memory of the size of rows
-        return None
-    unfit = (~rows.isfinite()).reshape(len(rows), -1).any(1).nonzero()
-    return int(unfit[0]) if len(unfit) else None
 
 
 def refuse_dense(function: str, name: str) -> Refused:

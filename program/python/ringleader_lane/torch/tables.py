@@ -14,7 +14,7 @@ from ..state.keeper import Place
 from ..state.tensorfile import Stored
 from .bulk import clone_tensors, list_finite, transfer_tensors
 from .parts import TensorTable
-from .rows import find_unfit, unpack_rows
+from .rows import unpack_rows
 from .tensors import CPU, Tensors, hash_tensors
 
 SLICE_BYTES = 4 << 20  # of all tables together, which members compare in a step beside its rows
@@ -73,7 +73,7 @@ def hash_rows(tables: Tensors, gradients: Tensors, step: int, device: torch.devi
 def check_values(tables: Tensors, function: str) -> None:
     """Refuses rows of tables after an update."""
     for name, is_finite in zip(tables, list_finite(list(tables.values())), strict=True):
-        if is_finite or find_unfit(tables[name].detach()) is None:
+        if is_finite or tables[name].isfinite().all():
             continue
         raise NotFinite(
             f"{function} writes NaN or infinity to the table {name}; want finite numbers: lower "

@@ -7,7 +7,7 @@ import linecache
 import re
 import sys
 import traceback
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from types import FrameType
 from typing import Any
 
@@ -163,17 +163,10 @@ def find_line(
     return found[0] if found else None
 
 
-@contextlib.contextmanager
-def explain_resize(network: torch.nn.Module, function: str) -> Iterator[None]:
+def refuse_resize(error: RuntimeError, network: torch.nn.Module, function: str) -> None:
     """Names the buffer that a function resizes in place. The memory of a state has a fixed size."""
-    try:
-        yield
-    except RuntimeError as error:
-        if "storage that is not resizable" not in str(error):
-            raise
-        name = find_named_buffer(network, error)
-        if not name:
-            raise
+    is_resize = "storage that is not resizable" in str(error)
+    if is_resize and (name := find_named_buffer(network, error)):
         raise Refused(
             f"{function} resizes the buffer {name}, which must keep its shape; "
             "call the module once in model, so that the buffer has its final shape",
