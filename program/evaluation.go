@@ -77,7 +77,7 @@ func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Eva
 	case p.Evaluates:
 		call := p.folders.beginCall()
 		numbers, err := p.evaluateFile(ctx, model, call)
-		for attempt := 1; attempt < maxAttempts && mayRepeatValidation(ctx, err); attempt++ {
+		for attempt := 1; p.mayRepeatEvaluation(ctx, attempt, numbers, err); attempt++ {
 			call.close()
 			call = p.folders.beginCall()
 			numbers, err = p.evaluateFile(ctx, model, call)

@@ -102,13 +102,14 @@ func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(c
 		if err != nil && !errors.As(err, new(*Error)) {
 			err, k.process = k.process.endAfter(ctx, err), nil
 		}
-		if err != nil || answer.Spoiled {
+		again := s.program.mayRepeatEvaluation(ctx, attempt, answer.list(), err)
+		if err != nil || again || answer.Spoiled {
 			if lost := k.renewProcess(ctx); lost != nil {
 				call.close()
 				return nil, k.explain(lost)
 			}
 		}
-		if attempt == 1 && isDoubted(err) || attempt < maxAttempts && mayRepeatValidation(ctx, err) {
+		if again {
 			call.close()
 			continue
 		}

@@ -167,6 +167,7 @@ def loss(model, batch, step):
 			{"once(strictdevice.hang)", ""},
 			{"raise_error()", "in raise_error: RuntimeError: cuDNN error"},
 			{"strictdevice.fail('device-side assert'); batch.sum().item()", "in loss: AcceleratorError: device-side assert"},
+			{"model[0].bias.register_hook(lambda _: strictdevice.fail('late'))", ", after loss: AcceleratorError: late"},
 		} {
 			t.Run(fmt.Sprint(c.fault, " built-in ", builtIn), func(t *testing.T) {
 				o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(faulty, t.TempDir()+"/once", c.fault))
@@ -216,6 +217,8 @@ def spoil(step, value="nan"):
 		return "plain = loss\ndef loss(model, batch, step):\n    total = call(plain, model, batch, step=step)\n    " + line + "\n    return total\n"
 	}
 	inGradient := inLoss("total.register_hook(lambda g: g * spoil(step))")
+	inStatistic := inLoss("model[1].running_var.data[0] *= spoil(step, 'inf')") +
+		"def model(config):\n    return nn.Sequential(nn.Linear(4, 1), nn.BatchNorm1d(1))\n"
 	const inUpdate = "def update(model, parts, step):\n    parts[0].step()\n    model[0].bias.data *= spoil(step)\n"
 	const inJointLoss = "plain = joint_loss\ndef joint_loss(model, e, step):\n    return plain(model, e)['loss'] * spoil(step)\n"
 	const named = "NaN in the gradient of shard 0, first in tensor 0.weight"
@@ -230,6 +233,8 @@ def spoil(step, value="nan"):
 		{"exact64", "base", inGradient, 2, named},
 		{"checked step", "base", inGradient, 3, named},
 		{"infinity", "base", inLoss("total = total + model[0].bias.sum() * spoil(step, 'inf')"), 2, "of shard 0"},
+		{"statistic", "base", inStatistic, 2, "<nil>"}, // as in a plain loop
+		{"built-in statistic", "base", inStatistic, 2, "1.running_var has the element +Inf"},
 		{"update", "base", inUpdate, 2, "update writes NaN or infinity to 0.bias"},
 		{"rows", "tables", inGradient, 2, "NaN or infinity in the gradient of users.weight"},
 		{"encode", "joint", afterEncode("e['pair'].user.mul_(spoil(step))"), 2, "is not finite in row 0 of shard 0"},
@@ -240,7 +245,7 @@ def spoil(step, value="nan"):
 			o := s.recipeOptions(readProgram(t, "base", c.program) + fmt.Sprintf(spoil, plan, c.step) + c.code)
 			o.What.Steps, o.What.Program.Sparse = 4, c.program != "base"
 			switch c.name {
-			case "built-in":
+			case "built-in", "built-in statistic":
 				o = withBuiltIn(o)
 			case "exact64":
 				o.What.Reduction = c.name
@@ -258,7 +263,7 @@ def spoil(step, value="nan"):
 			if got := tr.finish(t).Digest(); got != want {
 				t.Errorf("digest %s, want %s", got, want)
 			}
-			if err := trainWith("always"); err == nil || !strings.Contains(err.Error(), c.ending) {
+			if err := trainWith("always"); !strings.Contains(fmt.Sprint(err), c.ending) {
 				t.Errorf("%v, want %q", err, c.ending)
 			}
 		})
@@ -295,24 +300,31 @@ func TestEvaluationCostsNoState(t *testing.T) {
 	}
 }
 
-// TestValidationOnAGPU: a worker repeats a validation whose process dies.
+// TestValidationOnAGPU: a worker repeats a validation that a GPU may have spoiled.
 func TestValidationOnAGPU(t *testing.T) {
 	s := newStrictStudio(t, false)
-	o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(`import os
+	for _, builtIn := range []bool{false, true} {
+		for _, fault := range []string{"os.abort()", "raise RuntimeError('cuDNN error')", "return {'score': torch.nan}"} {
+			o := s.recipeOptions(readProgram(t, "base") + fmt.Sprintf(`import os
 def evaluate(model, config):
     if not os.path.exists(%[1]q):
         os.mkdir(%[1]q)
-        os.abort()
+        %[2]s
     return {"score": 1}
-`, t.TempDir()+"/once"))
-	tr := newTrainer(t, s.openOnGPU(t, o), 1)
-	_, err := tr.trainTo(t, 1)
-	noError(t, err)
-	ctx := training.WithValidation(t.Context(), true)
-	evaluate, err := tr.BeginEvaluation(ctx)
-	noError(t, err)
-	if e, err := evaluate(ctx); err != nil || e.Numbers["score"] != 1 {
-		t.Errorf("%v and %v, want the score 1", e.Numbers, err)
+`, t.TempDir()+"/once", fault))
+			if builtIn {
+				o = withBuiltIn(o)
+			}
+			tr := newTrainer(t, s.openOnGPU(t, o), 1)
+			_, err := tr.trainTo(t, 1)
+			noError(t, err)
+			ctx := training.WithValidation(t.Context(), true)
+			evaluate, err := tr.BeginEvaluation(ctx)
+			noError(t, err)
+			if e, err := evaluate(ctx); err != nil || e.Numbers["score"] != 1 {
+				t.Errorf("%s, built-in %v: %v and %v, want the score 1", fault, builtIn, e.Numbers, err)
+			}
+		}
 	}
 }
 
@@ -325,10 +337,10 @@ func TestWorkOfAStep(t *testing.T) {
 		waits    int64
 		minEarly float64 // of the bytes that go down, during the backward pass
 	}{
-		{"resnet50", false, 29, 0.75},
-		{"layers", true, 10, 0},
-		{"gpt", false, 21, 0.75},
-		{"tables", false, 16 + 26, 0}, // PyTorch's coalesce waits for each
+		{"resnet50", false, 28, 0.75},
+		{"layers", true, 8, 0},
+		{"gpt", false, 16, 0.75},
+		{"tables", false, 14 + 26, 0}, // PyTorch's coalesce waits for each
 	} {
 		o := s.recipeOptions(readProgram(t, "counts"))
 		w := &o.What

@@ -22,12 +22,19 @@ func (p *Program) countValidationSteps() ringleader.Step {
 	return ringleader.Step(p.sampler.stepsOfEpoch())
 }
 
-// mayRepeatValidation tells whether a validation has failed in a way that need not come again, as
-// when its process is killed.
-func mayRepeatValidation(ctx context.Context, err error) bool {
+// mayRepeatEvaluation tells whether an attempt at evaluate has failed in a way that need not come
+// again: through a GPU, or because the process of a validation was killed.
+func (p *Program) mayRepeatEvaluation(ctx context.Context, attempt int, numbers []Number, err error) bool {
 	_, isValidation := training.ValidationOf(ctx)
 	failed, _ := errors.AsType[*Error](err)
-	return isValidation && err != nil && ctx.Err() == nil && (failed == nil || failed.Local)
+	switch {
+	case ctx.Err() != nil || attempt >= maxAttempts:
+		return false
+	case err != nil:
+		return attempt == 1 && isDoubted(err) || isValidation && (failed == nil || failed.Local)
+	}
+	_, refused := p.checkValidation(numbers)
+	return attempt == 1 && isValidation && refused != nil && !p.options.isOnHost()
 }
 
 // checkValidation returns the numbers of a validation by name. Those by which the job decides must

@@ -306,3 +306,18 @@ def test_a_shortage_of_memory_is_refused(monkeypatch: pytest.MonkeyPatch) -> Non
     with pytest.raises(Refused, match="memory") as caught, gpu.refuse_shortage("loss", "cuda"):
         stats["num_ooms"] += 1
     assert caught.value.local
+
+
+@pytest.mark.parametrize("kind", ["tanh", "relu"])
+def test_sizes_stay_on_the_host(kind: str) -> None:
+    rnn, x = torch.nn.RNN(2, 3, nonlinearity=kind), torch.randn(4, 2, 2)
+
+    def compute(lengths: Any) -> Any:
+        packed = torch.nn.utils.rnn.pack_padded_sequence(x, lengths)
+        padded = torch.nn.utils.rnn.pad_packed_sequence(rnn(packed, torch.zeros(1, 2, 3))[0])[0]
+        return padded.tensor_split(lengths[1:])[1]
+
+    want = compute(torch.tensor([4, 2]))
+    rnn.cuda()
+    with MoveStrays(GPU):
+        torch.testing.assert_close(compute(torch.tensor([4, 2]).cuda()).cpu(), want)

@@ -22,6 +22,7 @@ class Code:
     file = ""  # of the program
     folder = ""  # empty: the program has only its file
     is_project = False  # the folder is what.program.project
+    called = ""  # the function that this process has called last
 
 
 class Refused(Exception):
@@ -188,8 +189,11 @@ def lacks_memory(error: BaseException) -> bool:
     )
 
 
-def describe_error(error: BaseException, file: str) -> str:
-    """Returns "digits.py line 12 in loss: ValueError: text". file is the program's path."""
+def describe_error(error: BaseException, file: str, may_be_late: bool = False) -> str:
+    """Returns "digits.py line 12 in loss: ValueError: text". file is the program's path.
+
+    may_be_late: a GPU may report the error after the function that caused it has returned.
+    """
     place = os.path.basename(file)
     if isinstance(error, ExampleError):
         return f"{describe_error(error.cause, file)} (while {error.activity} {error.which})"
@@ -207,6 +211,8 @@ def describe_error(error: BaseException, file: str) -> str:
         if inner and inner[-1].filename != file:
             module = os.path.relpath(inner[-1].filename, Code.folder)
             place += f", {module} line {inner[-1].lineno} in {inner[-1].name}"
+    elif may_be_late and Code.called:
+        place = f"{find_function(file, Code.called)}, after {Code.called}"
     hidden = describe_hidden(find_module(error))
     advice = f"; {hidden}" if hidden else advise(error)
     return f"{place}: {name}: {text}{advice}" if text else f"{place}: {name}{advice}"

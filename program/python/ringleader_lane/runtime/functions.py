@@ -10,7 +10,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
-from .errors import Refused
+from .errors import Code, Refused
 from .gpu import is_gpu_broken
 
 # The functions that may have optional parameters.
@@ -80,6 +80,7 @@ class Functions:
 
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.owner, name), os.getpid()
+        Code.called = name
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         answer = function(*arguments, **{n: self.offer(n, name) for n in self.wanted[name]})

@@ -243,7 +243,7 @@ def serve(
             is_certain = isinstance(error, (Refused, ExampleError)) and type(error) is not NotFinite
             shown = examine_error(error, file())
             reply = Failure(
-                error=describe_error(shown, file()),
+                error=describe_error(shown, file(), may_be_late=broken),
                 local=broken or is_local(shown),
                 away=is_away(shown, opening=request["op"] == "open"),
                 doubted=broken or (computes and not is_certain),

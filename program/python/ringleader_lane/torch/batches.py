@@ -26,7 +26,10 @@ def select_batch(data: Any, indices: Any) -> Any:
     tensors = data.tensors if type(data) is TensorDataset else (data,)
     if not tensors or not all(map(is_plain, tensors)):
         return None
-    if set(map(type, indices)) != {int} or not 0 <= min(indices) <= max(indices) < tensors[0].shape[0]:
+    if (
+        set(map(type, indices)) != {int}
+        or not 0 <= min(indices) <= max(indices) < tensors[0].shape[0]
+    ):
         return None  # for the usual error
     places = torch.from_numpy(numpy.array(indices, numpy.int64))
     columns = [t.index_select(0, places) for t in tensors]

@@ -130,7 +130,9 @@ class TorchGradient(Gradient):
             bypass.words, bypass.on_taken = self.words, on_taken
         try:
             if self.device_sum and self.tell_sent and self.may_send_early:
-                self.send_early(backward, functools.partial(self.device_sum.send_early, tell=self.tell_sent))
+                self.send_early(
+                    backward, functools.partial(self.device_sum.send_early, tell=self.tell_sent)
+                )
             else:
                 backward()
         finally:

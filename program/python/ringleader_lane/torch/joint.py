@@ -7,7 +7,6 @@ each call gets copies, and the model's own buffers stay as they are until the up
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -108,8 +107,8 @@ class TorchJoint(TorchRecipe):
         copies = {name: t.clone() for name, t in self.buffers.items() if t.nbytes < LARGE_BUFFER}
         with self.lend_buffers(copies):
             value = self.call_function("encode", batch)
-        examples, doubts = len(self.request["indices"]), self.request["doubts"]
-        return Graph(*pack_encoded(value, examples, self.shards, doubts), copies)
+        examples = len(self.request["indices"])
+        return Graph(*pack_encoded(value, examples, self.shards, self.doubts), copies)
 
     def call_joint(self, encoded: Gathered) -> tuple[Loss, JointGraph]:
         self.function = "joint_loss"
@@ -141,13 +140,12 @@ class TorchJoint(TorchRecipe):
     ) -> ShardExtra:
         """The checksum in the answer lets members compare what the worker does not read."""
         extra = super().add_gradient(loss, graph, early, again)
-        written = {name: store_tensor(t) for name, t in self.find_written(graph.buffers).items()}
+        written = self.find_written(graph.buffers)
         if isinstance(graph, Graph):
-            for name in (name for name in written if self.owns_buffers or name in self.running):
-                extra["buffers"][name] = base64.b64encode(written[name].read()).decode()
+            extra["buffers"].update(self.pack_buffers(written, self.buffers))
             self.attached = []
             return {**extra, "checksum": checksum(graph.packed)}
-        self.attached = [pack_tensors(written)]
+        self.attached = [pack_tensors({name: store_tensor(t) for name, t in written.items()})]
         for shard in range(self.shards):
             leaves = graph.joined.parts.get(shard, {}).items()
             slices = {path: store_tensor(t.grad) for path, t in leaves if t.grad is not None}

@@ -117,6 +117,7 @@ class TorchModel:
         self.notes += note_views(functions.module, self.network, functions.has("update"))
         self.gradient = TorchGradient(self.device, is_padded=self.has_recipe)
         self.gradients: dict[str, torch.Tensor] = {}  # .grad of the parameters in this shard
+        self.doubts = False  # see ShardRequest
         self.spans: Spans | None = None  # set in a lane
 
     def describe_versions(self) -> str:

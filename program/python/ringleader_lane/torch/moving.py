@@ -16,7 +16,9 @@ from torch.utils._pytree import tree_leaves, tree_map_only
 from .bulk import CPU
 
 READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory
-PACK = torch._pack_padded_sequence  # wants the lengths in the host's memory
+# These want sizes in their second argument on the host. Some crash without a check.
+SIZED: set[Any] = {torch._pack_padded_sequence, torch._pad_packed_sequence, torch.lstm, torch.gru}
+SIZED |= {torch.rnn_tanh, torch.rnn_relu, torch.tensor_split, torch.Tensor.tensor_split}
 NORMS = (functional.batch_norm, functional.instance_norm)  # write their running statistics
 IN_PLACE = {f"__i{op}__" for op in ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow")}
 IN_PLACE |= {"__iand__", "__ior__", "__ixor__", "__ilshift__", "__irshift__", "__setitem__"}
@@ -32,7 +34,9 @@ def move_batch(value: Any, device: torch.device, outer: tuple[int, ...] = ()) ->
     """
     if id(value) in outer or inspect.isclass(value) or inspect.ismodule(value):
         return value
-    if callable(getattr(type(value), "to", None)):  # a tensor, or a batch of a library
+    if type(value) is torch.Tensor:  # CUDA has read pageable memory when the call returns
+        return value.to(device, non_blocking=True)
+    if callable(getattr(type(value), "to", None)):  # a subclass, or a batch of a library
         return value.to(device)
     parts = list_parts(value)
     moved = {key: move_batch(part, device, (*outer, id(value))) for key, part in parts.items()}
@@ -90,8 +94,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         keywords = kwargs or {}
         if is_compiling():
             return func(*args, **keywords)
-        if func is PACK:
-            args = (args[0], args[1].cpu(), *args[2:])
+        args = move_sizes(func, args)
         try:
             return func(*args, **keywords)
         except (RuntimeError, TypeError):
@@ -99,6 +102,7 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
             if device is None:
                 raise
         args, keywords = tree_map_only(torch.Tensor, lambda t: t.to(device), (args, keywords))
+        args = move_sizes(func, args)
         if func in READERS and self.trains:
             array = func(*args, **keywords)
             array.flags.writeable = False
@@ -132,6 +136,14 @@ def compute_on(device: torch.device) -> Iterator[None]:
     """Makes new tensors on a GPU, and moves those of the host where an operator needs that."""
     with device, MoveStrays(device, trains=True):
         yield
+
+
+def move_sizes(func: Callable[..., Any], args: Any) -> Any:
+    """Returns the arguments of a call, with those sizes on the host that it reads there."""
+    sizes = args[1] if len(args) > 1 and func in SIZED else None
+    if isinstance(sizes, torch.Tensor) and sizes.dtype == torch.int64:
+        return (args[0], sizes.cpu(), *args[2:])
+    return args
 
 
 def list_devices(values: Any) -> set[str]:

@@ -8,7 +8,7 @@ from typing import Any
 
 import torch
 
-from ..runtime.errors import advise_step
+from ..runtime.errors import NotFinite, advise_step
 from ..runtime.functions import Functions, Loss
 from ..runtime.memory import drop_writes, release_memory
 from ..runtime.messages import BindRequest, ShardExtra, ShardRequest
@@ -126,6 +126,7 @@ class TorchProgram(TorchModel):
             self.load_parameters()
             self.watch.renew()
         self.load_statistics()
+        self.doubts = request["doubts"]
         self.gradients = self.gradient.begin_shard(request["clear"])
 
     def abandon_shard(self) -> None:
@@ -149,7 +150,10 @@ class TorchProgram(TorchModel):
 
     def read_statistics(self) -> torch.Tensor:
         buffers = transfer_tensors([self.network.get_buffer(n) for n in self.statistics], CPU)
-        return torch.cat([buffer.detach().reshape(-1).float() for buffer in buffers])
+        values = torch.cat([buffer.detach().reshape(-1).float() for buffer in buffers])
+        if self.doubts and not values.isfinite().all():
+            raise NotFinite("loss writes NaN or infinity to a running statistic", "loss")
+        return values
 
     def check_tensors(self, again: Callable[[], Any]) -> None:
         """Refuses what loss has done to the model, and the state would not have."""

@@ -10,7 +10,7 @@ from typing import Any
 
 import torch
 
-from ..runtime.errors import Refused
+from ..runtime.errors import NotFinite, Refused
 from ..runtime.functions import Functions, Loss
 from ..runtime.memory import drop_writes, release_memory
 from ..runtime.messages import Settings, ShardExtra, ShardRequest
@@ -196,6 +196,7 @@ class TorchRecipe(TorchModel):
             self.restore_buffers(self.pristine.keys() & self.settings["stored"])
         if self.stop_hashing_tables(request["step"]) or is_new or (request["load"] and self.slots):
             self.watch.renew()
+        self.doubts = request["doubts"]
         self.gradients = self.gradient.begin_shard(request["clear"])
         for p in self.tables.values():
             p.grad = None
@@ -260,13 +261,20 @@ class TorchRecipe(TorchModel):
             if now is None or held is None or not is_like(now, held) or name not in self.pristine:
                 raise self.refuse_change(self.explain_change(name), name, again)
             changed[name] = now
-        sent = [name for name in changed if self.owns_buffers or name in self.running]
-        values = zip(sent, transfer_tensors([changed[name] for name in sent], CPU), strict=True)
-        buffers = {name: base64.b64encode(store_tensor(t).read()).decode() for name, t in values}
+        buffers = self.pack_buffers(changed, self.pristine)
         self.restore_buffers(changed)
         for name in changed:
             replace_tensor(self.network, name, self.watch.held[name])
         return buffers
+
+    def pack_buffers(self, changed: Tensors, before: Tensors) -> dict[str, str]:
+        """Returns those new values of buffers that the update needs, as base64."""
+        sent = [name for name in changed if self.owns_buffers or name in self.running]
+        values = dict(zip(sent, transfer_tensors([changed[n] for n in sent], CPU), strict=True))
+        for name in self.running.intersection(sent) if self.doubts else ():
+            if not values[name].isfinite().all() and before[name].isfinite().all():
+                raise NotFinite(f"{self.function} writes NaN or infinity to {name}", self.function)
+        return {n: base64.b64encode(store_tensor(t).read()).decode() for n, t in values.items()}
 
     def take_attached(self) -> list[bytes]:
         """Returns what the last shard gives the worker beside its dense gradient."""
