@@ -230,6 +230,7 @@ func (w *workerFlags) openListener(cfg *worker.Config) (err error) {
 func (w *workerFlags) runWorker(ctx context.Context, cfg worker.Config) error {
 	defer w.sources.StartPruning()()
 	defer limitGarbage()()
+	scheduleAsBatch()
 	err := worker.Run(ctx, cfg)
 	switch {
 	case errors.As(err, new(*worker.DeviceError)):

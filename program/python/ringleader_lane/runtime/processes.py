@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import faulthandler
 import functools
@@ -147,7 +146,6 @@ def run_lane(
     end_with_parent(parent)
     prefer_in_shortage()
     keep_memory()
-    schedule_as_batch()
     faulthandler.enable(crashes, all_threads=False)
     trace_exits(crashes)
     from .lane import Lane  # it imports NumPy, which must come after the program's own imports
@@ -195,16 +193,6 @@ def prefer_in_shortage() -> None:
     """Makes the kernel end this process before the worker if the machine has no memory left."""
     with open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
         file.write("1000")
-
-
-def schedule_as_batch() -> None:
-    """Keeps this process from interrupting another one when it gets a request: see sched(7).
-
-    A reader would otherwise take the processor and its caches from a lane for each batch.
-    """
-    with contextlib.suppress(OSError, AttributeError):  # a container may forbid it
-        if os.sched_getscheduler(0) == os.SCHED_OTHER:
-            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def keep_memory() -> None:
