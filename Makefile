@@ -169,7 +169,7 @@ bench-allreduce: build ## compare sums over processes with Gloo's, and write doc
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-programs
-bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 15 minutes
+bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/programs.py --ringleader $(BIN) $(BENCH)
 
 .PHONY: bench-recovery
