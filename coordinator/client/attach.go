@@ -144,13 +144,18 @@ func (a *Attachment) wakeSender() {
 	}
 }
 
-func (a *Attachment) popMessage() *rpcpb.AttachRequest {
+// popMessage returns the oldest queued message, or nil. Unless flush is set, a Progress that no
+// message follows stays until it is due.
+func (a *Attachment) popMessage(flush bool) *rpcpb.AttachRequest {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.queue) == 0 {
 		return nil
 	}
 	m := a.queue[0]
+	if !flush && len(a.queue) == 1 && m.GetProgress() != nil && time.Now().Before(a.progressDue) {
+		return nil
+	}
 	a.queue = a.queue[1:]
 	return m
 }
@@ -260,7 +265,7 @@ func (a *Attachment) sendMessages(ctx context.Context, stream attachStream, regi
 	beats := time.NewTicker(max(every, 10*time.Millisecond))
 	defer beats.Stop()
 	for {
-		for m := a.popMessage(); m != nil; m = a.popMessage() {
+		for m := a.popMessage(false); m != nil; m = a.popMessage(false) {
 			if err := stream.Send(m); err != nil {
 				return
 			}
@@ -276,7 +281,7 @@ func (a *Attachment) sendMessages(ctx context.Context, stream attachStream, regi
 				return
 			}
 		case <-a.closing:
-			for m := a.popMessage(); m != nil; m = a.popMessage() {
+			for m := a.popMessage(true); m != nil; m = a.popMessage(true) {
 				if err := stream.Send(m); err != nil {
 					return
 				}

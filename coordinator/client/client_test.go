@@ -348,6 +348,7 @@ func TestFrequentProgressIsThinnedOut(t *testing.T) {
 		defer at.Close()
 		for (<-at.Events()).Connected == nil {
 		}
+		<-time.After(progressInterval / 3) // so that heartbeats wake the sender while a report waits
 		for step := range int64(1000) {
 			if err := at.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{Step: step}}}); err != nil {
 				t.Fatal(err)
@@ -355,6 +356,7 @@ func TestFrequentProgressIsThinnedOut(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 		<-time.After(progressInterval)
+		synctest.Wait()
 		var steps []int64
 		a.update(func() {
 			for _, m := range a.received {
@@ -366,6 +368,30 @@ func TestFrequentProgressIsThinnedOut(t *testing.T) {
 		if n := len(steps); n < 115 || n > 130 || steps[99] != 99 || steps[n-1] != 999 {
 			t.Errorf("reports of the steps %v; want the first 100, then 20 a second, and the last", steps)
 		}
+	})
+}
+
+func TestCloseDeliversWaitingProgress(t *testing.T) {
+	testCoordinators(t, func(t *testing.T, a, _, _ *fakeCoordinator, cl *Client) {
+		a.update(func() { a.leads = true })
+		at := cl.Attach(t.Context(), newRegister, func() uint64 { return 0 })
+		for (<-at.Events()).Connected == nil {
+		}
+		const last = 2 * progressBurst
+		for step := range int64(last + 1) {
+			if err := at.Send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Progress{Progress: &rpcpb.Progress{Step: step}}}); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		if err := at.Close(); err != nil {
+			t.Fatal(err)
+		}
+		a.update(func() {
+			if m := a.received[len(a.received)-1]; m.GetProgress().GetStep() != last {
+				t.Errorf("last message %v; want the report of step %d", m, last)
+			}
+		})
 	})
 }
 
