@@ -60,13 +60,14 @@ func TestCancelAtEnd(t *testing.T) {
 }
 
 // finishWithoutStore runs a job on workers that wait at its last step, and makes the store refuse
-// the final checkpoint.
+// the final checkpoint. It returns after the members have compared their last states.
 func (c *cluster) finishWithoutStore(ws []*process) *rpcpb.JobInfo {
 	c.Helper()
 	j := c.submitJob(len(ws))
 	c.waitAtStep(steps, ws...)
 	c.refusePuts()
 	c.resumeFrom(steps, ws...)
+	synctest.Wait()
 	return c.waitForState(j, rpcpb.JobState_JOB_STATE_FINISHING)
 }
 

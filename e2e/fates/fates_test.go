@@ -35,6 +35,8 @@ func TestFates(t *testing.T) {
 		{"paused and resumed", pausedAndResumed},
 		{"the store fails for a while", storeFailsForAWhile},
 		{"the store fails at the end, and a member dies", storeFailsAtEnd},
+		{"a member dies in the last comparison", diesInLastComparison(false)},
+		{"a member dies in the last comparison, and restarts", diesInLastComparison(true)},
 	} {
 		t.Run(fate.name, func(t *testing.T) {
 			testCluster(t, func(c *cluster) {

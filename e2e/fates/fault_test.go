@@ -129,7 +129,48 @@ func storeFailsAtEnd(c *cluster) *rpcpb.JobInfo {
 	c.cutPower(ws[1])
 	c.waitForEvent(j, "generation 2: worker w1 lost")
 	c.store.Inject(nil)
+	if j, _ = c.waitForSuccess(j); newestGeneration(j).FirstStep != steps {
+		c.Errorf("generations %v: want the last one from the survivor's state", j.Generations)
+	}
 	return j
+}
+
+// diesInLastComparison: w0 gets only the first frame of the last comparison, and w1 dies with the
+// result. So the job waits until w1 restarts or the deadline passes. Then it repeats the steps
+// since its checkpoint.
+func diesInLastComparison(restarts bool) func(c *cluster) *rpcpb.JobInfo {
+	return func(c *cluster) *rpcpb.JobInfo {
+		k := &cable{from: "w1", to: "w0"}
+		c.configure = func(cfg *worker.Config) { cfg.Dial = k.wrapDial(string(cfg.ID), cfg.Dial) }
+		ws := c.startWorkers([]string{"w0", "w1"}, 5, steps)
+		j := c.submitJob(2, "how.deadlines.holder=30s")
+		c.waitAtStep(5, ws...)
+		c.waitForEvent(j, "step 4 committed")
+		c.resumeFrom(5, ws...)
+		c.waitAtStep(steps, ws...)
+		c.waitForEvent(j, "step 8 committed")
+		c.resumeFrom(steps, ws[1])
+		synctest.Wait()
+		k.breakAfter(0)
+		c.resumeFrom(steps, ws[0])
+		synctest.Wait()
+		c.cutPower(ws[1])
+		died := time.Now()
+		c.waitFor("the job waits for w1", func() bool {
+			now, err := c.tool.Get(c.Context(), j.Id)
+			return err == nil && strings.Contains(now.Reason, "for w1 to come back with the state")
+		})
+		if restarts {
+			<-ws[1].ended
+			c.net.Cut("w1:1", false)
+			c.startWorker("w1")
+		}
+		j, _ = c.waitForSuccess(j)
+		if waited := time.Since(died); newestGeneration(j).FirstStep != 8 || restarts != (waited < 30*time.Second) {
+			c.Errorf("after %v, generations %v: want the last one from step 8; history:\n%s", waited, j.Generations, eventsOf(j))
+		}
+		return j
+	}
 }
 
 // TestNaN: a job with a NaN in a gradient fails before the update. It names the shard and the
