@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
+	"github.com/ringleader-dev/ringleader/e2e/internal/binarytest"
 )
 
 // program is the path of the binary under test.
@@ -26,7 +27,11 @@ var program string
 const cudaVariable = "RINGLEADER_CUDA"
 
 func TestMain(m *testing.M) {
-	dir, err := buildProgram()
+	var dir string
+	var err error
+	if program = os.Getenv(cudaVariable); program == "" {
+		program, dir, err = binarytest.Build()
+	}
 	remove := func(code int) {
 		if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -38,22 +43,6 @@ func TestMain(m *testing.M) {
 		remove(1)
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(remove))
-}
-
-// buildProgram compiles the binary under test into a new folder. If the environment names a binary,
-// buildProgram uses that one and returns "".
-func buildProgram() (dir string, err error) {
-	if program = os.Getenv(cudaVariable); program != "" {
-		return "", nil
-	}
-	if dir, err = os.MkdirTemp("", "ringleader-e2e-"); err != nil {
-		return "", err
-	}
-	program = filepath.Join(dir, "ringleader")
-	if out, err := exec.Command("go", "build", "-o", program, "../cmd/ringleader").CombinedOutput(); err != nil {
-		return dir, fmt.Errorf("build ringleader: %w\n%s", err, out)
-	}
-	return dir, nil
 }
 
 // limit bounds the time of one command.

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=a71bce784841f628271443cf8fde62ee1bd28121
+commit=ba8c9354c7bde7ae2a21d695b5038c7134f7364c
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 

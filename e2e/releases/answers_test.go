@@ -17,7 +17,7 @@ type question struct {
 	stable string
 }
 
-const stableInJob = `^(\.jobs)?(\[\d+\])?\.(id|key|name|owner|state|job_digest|spec\..*|checkpoints.*|events\[\d+\]\.(time|number))$`
+const stableInJob = `^(\.jobs)?(\[\d+\])?\.(id|key|name|owner|state|kept|job_digest|spec\..*|checkpoints.*|events\[\d+\]\.(time|number))$`
 
 var questions = []question{
 	{"checkpoint list adamw --json", `step|digest`},

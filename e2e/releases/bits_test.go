@@ -1,13 +1,20 @@
 package releases
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"flag"
+	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -23,6 +30,10 @@ var comparedJobs = map[string]struct {
 	"sparse":       {describeTorchJob("sparse"), pythontest.Torch},
 	"joint":        {describeTorchJob("joint"), pythontest.Torch},
 	"stream":       {describeTorchJob("stream"), pythontest.Torch},
+	"columns":      {describeTorchJob("columns"), pythontest.Torch},
+	"lightning":    {describeTrainerJob("lightning"), pythontest.Torch},
+	"transformers": {describeTrainerJob("transformers"), pythontest.Torch},
+	"validated":    {validatedJob, pythontest.NumPy},
 	"jax":          {describeTorchJob("tree"), pythontest.Torch},
 	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
 	"pinnerformer": {shopJob, pythontest.NumPy},
@@ -55,7 +66,7 @@ func TestReleasedBits(t *testing.T) {
 			if c.job == shopJob {
 				old.importFirstDay()
 			}
-			want := old.runCommand("checkpoint digest", old.trainAlone("old"))
+			want := old.recallDigest(c.python(t))
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
@@ -64,8 +75,41 @@ func TestReleasedBits(t *testing.T) {
 	}
 }
 
+// recallDigest returns the digest with which the release trains job.yaml alone. It keeps the digest
+// beside the release's binary, under a hash of the site's files, the processor and the Python.
+func (s *site) recallDigest(python string) string {
+	s.Helper()
+	const script = `import sys, importlib.metadata as m
+print(sys.version, sorted(f"{d.name} {d.version}" for d in m.distributions()))
+print(sorted({line for line in open("/proc/cpuinfo") if line.startswith(("model", "flags"))}))`
+	machine, err := exec.CommandContext(s.Context(), python, "-c", script).Output()
+	noError(s.T, err)
+	key := sha256.New()
+	fmt.Fprintln(key, s.runCommand("version"), string(machine), fiveShards)
+	noError(s.T, fs.WalkDir(os.DirFS(s.dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			fmt.Fprintf(key, "%q %q\n", name, s.readFile(name))
+		}
+		return err
+	}))
+	file := filepath.Join(s.binary+".digests", hex.EncodeToString(key.Sum(nil)))
+	if digest, err := os.ReadFile(file); err == nil {
+		return string(digest)
+	}
+	digest := s.runCommand("checkpoint digest", s.trainAlone("old"))
+	if os.MkdirAll(filepath.Dir(file), 0o755) == nil { // the folder may be read-only
+		noError(s.T, atomicfile.WriteFile(file, []byte(digest), 0o644))
+	}
+	return digest
+}
+
 // fiveShards cannot be divided evenly between two workers, nor between two lanes.
 const fiveShards = " --set what.shards=5"
+
+// describeTrainerJob gives a trainer the batch size of fiveShards.
+func describeTrainerJob(name string) string {
+	return strings.Replace(describeTorchJob(name), ".py", ".py, config: {batch: 15}", 1)
+}
 
 // trainAlone trains job.yaml in one lane, and returns the folder of the run.
 func (s *site) trainAlone(dir string) string {

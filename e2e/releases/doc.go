@@ -4,6 +4,8 @@
 // commands and HTTP API, which later answers may only extend. Since 8589448a, it also has own
 // optimizers, a day of the daily loop, a project and a sweep. Since a71bce78, it also has large
 // tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
+// Since ba8c9354, it also has validations with an early stop, both trainers, a stream of columns,
+// and a kept job.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //

@@ -8,6 +8,10 @@ import (
 
 // torchJobs has the program and the optimizer of each job that needs PyTorch or JAX.
 var torchJobs = map[string]struct{ program, optimizer string }{
+	"columns":      {"columns.py, sparse: true, stream: true, columns: true, shuffle_block: 8", "{name: program}"},
+	"lightning":    {"lightning_module.py", "{name: program}"},
+	"transformers": {"transformers_trainer.py", "{name: program}"},
+
 	"normalized": {"normalized.py", "{}"},
 	"scheduled":  {"scheduled.py", "{name: program}"},
 	"tree":       {"tree.py", "{name: program}"},
@@ -37,6 +41,21 @@ func describePlaneJob(name string) string {
 	program := fmt.Sprintf("{file: %s/plane.py, config: {points: 35}, shuffle: %s}", here, planeJobs[name].shuffle)
 	return fmt.Sprintf(jobFile, program, planeJobs[name].optimizer)
 }
+
+// validatedJob stops at validatedEnd, four validations after its best one.
+const (
+	validatedJob = `what:
+  program: {file: ` + here + `/validated.py, config: {points: 35}}
+  optimizer: {lr: 0.05}
+  shards: 2
+  examples_per_shard: 3
+  steps: 60
+  validate: {every: 4}
+  stop: {min: miss, patience: 4}
+how: {deadlines: {hang: 1m, assemble: 2m}}
+`
+	validatedBest, validatedEnd = 8, 24
+)
 
 // copyPrograms copies the programs of testdata to the site.
 func (s *site) copyPrograms() {

@@ -34,7 +34,7 @@ type record struct {
 const halfway = 13
 
 // recordedTorchJobs leaves out the jobs with dense.py, whose checkpoints are large.
-var recordedTorchJobs = []string{"normalized", "scheduled", "tree", "sparse", "joint", "stream"}
+var recordedTorchJobs = []string{"normalized", "scheduled", "tree", "sparse", "joint", "stream", "columns", "lightning", "transformers"}
 
 // studyProgram is the program of a project. It reads a secret, and writes an output.
 const studyProgram = `import os
@@ -59,6 +59,7 @@ func TestRecord(t *testing.T) {
 	for name := range planeJobs {
 		s.recordRuns(&r, name, describePlaneJob(name))
 	}
+	s.recordRuns(&r, "validated", validatedJob)
 	torch := newSite(t, *released, dir, pythontest.Torch(t))
 	r.TorchClass = torch.describeTorchClass(pythontest.Torch(t))
 	for _, name := range recordedTorchJobs {
@@ -98,7 +99,7 @@ func (s *site) recordRuns(r *record, name, job string) {
 
 // recordCluster leaves a queue and three copies of the job adamw: one has succeeded, one has failed
 // halfway, and one came over HTTP and waits for a label. A job with a project and a secret has
-// succeeded, and a sweep of it waits too. One job is deleted. The processes are killed.
+// succeeded and is kept, and a sweep of it waits too. One job is deleted. The processes are killed.
 func (s *site) recordCluster(r *record) {
 	s.writeFile("token", s.runCommand("token new"))
 	const validity = 2 * 365 * 24 * time.Hour
@@ -119,6 +120,7 @@ func (s *site) recordCluster(r *record) {
 	noError(s.T, setSecret.Run())
 	s.runCommand("job submit study/job.yaml --key project --set how.secrets=[GREETING] --token-file team.token")
 	s.awaitEnd("project", "succeeded")
+	s.runCommand("job keep project")
 	s.runCommand("job submit adamw.yaml --key deleted --wait")
 	s.runCommand("job delete deleted")
 	s.runCommand(submitSweep)

@@ -15,7 +15,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -38,6 +38,9 @@ func TestRecordedVersions(t *testing.T) {
 			}
 			for name := range planeJobs {
 				s.checkResumed(r, name, true) // all machines agree on plane.py
+			}
+			if r.Digests["validated"] != "" {
+				s.checkValidated(r)
 			}
 		})
 		run("PyTorch", pythontest.Torch, func(s *site, r *record, python string) {
@@ -81,6 +84,20 @@ func (s *site) checkResumed(r *record, name string, sameClass bool) {
 	miss, way := measureDistance(s.T, s.exportWeights(rest), want), measureDistance(s.T, s.exportWeights(name+"-half"), want)
 	if !(miss < way/100) {
 		s.Errorf("%s ends at a distance of %g from the release's weights, and was resumed at one of %g", name, miss, way)
+	}
+}
+
+// checkValidated resumes a run after its best validation. It must stop where the release did, so
+// the checkpoint still tells how long the metric has not improved.
+func (s *site) checkValidated(r *record) {
+	s.Helper()
+	s.checkResumed(r, "validated", true)
+	for run, want := range map[string]int{"validated/step-best": validatedBest, "validated-rest": validatedEnd} {
+		var shown struct{ Step int }
+		noError(s.T, json.Unmarshal([]byte(s.runCommand("checkpoint show --json", run)), &shown))
+		if shown.Step != want {
+			s.Errorf("%s is at step %d, want %d", run, shown.Step, want)
+		}
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer"
+	"github.com/ringleader-dev/ringleader/e2e/internal/binarytest"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/runs"
 	"github.com/ringleader-dev/ringleader/serving"
@@ -35,20 +35,17 @@ func TestMain(m *testing.M) {
 
 var buildDir string
 
-var compileToday = sync.OnceValues(func() (out []byte, err error) {
-	if buildDir, err = os.MkdirTemp("", "ringleader-releases-"); err != nil {
-		return nil, err
-	}
-	return exec.Command("go", "build", "-o", buildDir, "../../cmd/ringleader").CombinedOutput()
+var compileToday = sync.OnceValues(func() (binary string, err error) {
+	binary, buildDir, err = binarytest.Build()
+	return binary, err
 })
 
-// buildToday returns the path of a build of today's code, which the first call compiles.
+// buildToday returns the path of a build of today's code.
 func buildToday(t *testing.T) string {
 	t.Helper()
-	if out, err := compileToday(); err != nil {
-		t.Fatalf("build ringleader: %v\n%s", err, out)
-	}
-	return filepath.Join(buildDir, "ringleader")
+	binary, err := compileToday()
+	noError(t, err)
+	return binary
 }
 
 var opener = backends.Opener{Getenv: func(string) string { return "" }}
