@@ -2,15 +2,16 @@
 
     go test -json ... | report.py follow FOLDER    prints what go test prints, and keeps the results
     report.py sum FOLDER                           prints the slowest and the skipped tests
+    report.py passed FOLDER ./PACKAGE              prints a pattern for tests that have passed
 
-The second form also reads pytest's JUnit files in FOLDER. It fails if a test has failed, or was
-skipped without a line in the file expected-skips.
+sum also reads pytest's JUnit files in FOLDER. It fails if a test has failed, or was skipped without
+a line in the file expected-skips.
 """
 
 import json
-import os
 import re
 import sys
+import uuid
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -77,30 +78,52 @@ def sum_up(results: list[Result], expected: list[str]) -> bool:
     failed = {r.name for r in results if r.outcome == "fail"}
     # A test that one suite skips and another one runs is not left out.
     ran = passed | failed
-    skips = {r.name: r.reason for r in results if r.outcome == "skip" and r.name not in ran}
+    reasons: defaultdict[str, set[str]] = defaultdict(set)
+    for r in results:
+        if r.outcome == "skip" and r.name not in ran:
+            reasons[r.name].add(r.reason)
     print("Skipped tests:")
     unexpected = 0
-    for name, reason in sorted(skips.items()):
-        is_expected = any(re.match(pattern, f"{name}: {reason}") for pattern in expected)
-        unexpected += not is_expected
-        print(f"  {'' if is_expected else 'NOT EXPECTED: '}{name}: {reason}")
+    for name, all_reasons in sorted(reasons.items()):
+        # make test skips a slow test before it comes to its own reason.
+        known = [r for r in all_reasons if any(re.match(p, f"{name}: {r}") for p in expected)]
+        unexpected += not known
+        print(
+            f"  {'' if known else 'NOT EXPECTED: '}{name}: {'; '.join(sorted(known or all_reasons))}"
+        )
     for name in sorted(failed):
         print(f"FAILED: {name}")
-    print(f"{len(passed - failed)} passed, {len(failed)} failed, {len(skips)} skipped")
+    print(f"{len(passed - failed)} passed, {len(failed)} failed, {len(reasons)} skipped")
     return bool(passed) and not failed and not unexpected
 
 
-def main(command: str, folder: Path) -> bool:
+def find_passed(results: list[Result], package: str) -> list[str]:
+    """Returns the tests of a package that have passed with all their subtests."""
+    outcomes: defaultdict[str, set[str]] = defaultdict(set)
+    for r in results:
+        where, _, test = r.name.partition(" ")
+        if where == package:
+            outcomes[test.partition("/")[0]].add(r.outcome)
+    return sorted(test for test, seen in outcomes.items() if seen == {"pass"})
+
+
+def main(command: str, folder: Path, package: str = "") -> bool:
     if command == "follow":
-        with (folder / f"{os.getpid()}.jsonl").open("a") as file:
-            file.writelines(json.dumps(result) + "\n" for result in follow_go(sys.stdin))
+        # Another suite may read the folder meanwhile, so the file appears complete.
+        partial = folder / f"{uuid.uuid4()}.partial"
+        partial.write_text("".join(json.dumps(result) + "\n" for result in follow_go(sys.stdin)))
+        partial.rename(partial.with_suffix(".jsonl"))
         return True
     kept = [line for file in folder.glob("*.jsonl") for line in file.read_text().splitlines()]
     results = [Result(*json.loads(line)) for line in kept]
+    if command == "passed":
+        tests = find_passed(results, package.removeprefix("./"))
+        print(f"^({'|'.join(tests)})$" if tests else "")
+        return True
     results += [result for file in folder.glob("*.xml") for result in read_junit(file)]
     lines = Path(__file__).with_name("expected-skips").read_text().splitlines()
     return sum_up(results, [line for line in lines if line and not line.startswith("#")])
 
 
 if __name__ == "__main__":
-    sys.exit(0 if main(sys.argv[1], Path(sys.argv[2])) else 1)
+    sys.exit(0 if main(sys.argv[1], Path(sys.argv[2]), *sys.argv[3:]) else 1)

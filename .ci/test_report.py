@@ -39,6 +39,13 @@ def test_prints_only_the_output_of_failures(tmp_path: Path) -> None:
     assert status == 1 and "FAILED: serving TestBad" in summary
 
 
+def test_a_test_has_passed_only_with_all_subtests(tmp_path: Path) -> None:
+    half = 'func TestHalf(t *testing.T) { t.Run("slow", func(t *testing.T) { t.Skip() }) }\n'
+    follow_go(tmp_path, half + "func TestBad(t *testing.T) { t.Fail() }")
+    for package, pattern in {"./serving": "^(TestGood)$\n", "./other": "\n"}.items():
+        assert subprocess.check_output([*REPORT, "passed", tmp_path, package], text=True) == pattern
+
+
 def test_prints_errors_of_the_compiler(tmp_path: Path) -> None:
     assert "undefined: missing" in follow_go(tmp_path, "var _ = missing")
     assert sum_up(tmp_path)[0] == 1

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Checks the source code without running it. All checks run, and the exit status is 1 if any of them
 # fails. TOOLS is the directory of buf, staticcheck and the generators, which the Makefile builds.
+# DRIVER_API has the headers and the library for the tag cuda.
 set -uo pipefail
 cd "$(dirname "$0")/.."
-: "${TOOLS:?run it through make lint}"
+: "${TOOLS:?run it through make lint}" "${DRIVER_API:?run it through make lint}"
 export PATH="$TOOLS:$PATH"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -57,7 +58,7 @@ current_notices() {
 # Exploits of memory errors need fixed addresses, a writable table of functions, or an unnoticed
 # overflow of the stack. grep reads all of its input: readelf fails if a pipe is closed early.
 hardened() {
-  local file=bin/ringleader
+  local file=$1
   readelf -hW $file | grep 'Type: *DYN' >/dev/null || { echo "$file is not position-independent" >&2; return 1; }
   readelf -dW $file | grep 'Flags: NOW' >/dev/null || { echo "$file can change the addresses of library functions" >&2; return 1; }
   readelf -lW $file | grep GNU_RELRO >/dev/null || { echo "$file has no section that becomes read-only" >&2; return 1; }
@@ -77,6 +78,19 @@ vulnerable() {
   return $status
 }
 
+# with_cuda COMMAND...: runs a checker with the tag cuda, on the packages that have files with it.
+with_cuda() {
+  local packages
+  mapfile -t packages < <(git grep --untracked -l '^//go:build cuda' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
+  CGO_CFLAGS="-I$DRIVER_API -I$(scripts/cuda-toolkit.sh)/include" CGO_LDFLAGS="-L$DRIVER_API -ldl" "$@" -tags cuda "${packages[@]}"
+}
+
+# check_scripts SHELLCHECK: checks all shell scripts but the older ones in unchecked-scripts.txt.
+check_scripts() {
+  git grep --untracked -lE '^#!/(usr/bin/env |bin/)(ba)?sh$' -- ':!*.go' ':!*.md' ':!*.py' |
+    grep -vxFf scripts/unchecked-scripts.txt | xargs "$1" --external-sources
+}
+
 check "gofmt" formatted
 check "sizes of files" small_files
 # The check cgocall opens the files that cached output of cgo names. With -trimpath, that output may
@@ -85,16 +99,20 @@ check "go vet" go vet -cgocall=false ./...
 check "go vet, cgo" env GOFLAGS=-buildvcs=false go vet -cgocall $(go list -f '{{if .CgoFiles}}{{.ImportPath}}{{end}}' ./...)
 check "go vet, lean" go vet -cgocall=false -tags lean ./device/cpu ./dataset/importer ./cmd/ringleader
 check "staticcheck" staticcheck ./...
+check "go vet, cuda" with_cuda go vet -cgocall=false
+check "staticcheck, cuda" with_cuda staticcheck
 python=$(scripts/python-venv.sh scripts/lint-requirements.txt)
 check "ruff" "$python" -m ruff check --quiet
 check "ruff format" "$python" -m ruff format --check --quiet
+check "shellcheck" check_scripts "$(dirname "$python")/shellcheck"
 check "mypy" "$python" -m mypy --no-error-summary --python-executable "${RINGLEADER_TORCH:-$(scripts/program-python.sh)}"
 check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
 check "Go packages for other modules" compatible_packages
 check "generated code" generated
 check "third-party notices" current_notices
-check "hardened program" hardened
+check "hardened program" hardened bin/ringleader
+check "hardened program, cuda" hardened bin/ringleader-cuda
 check "govulncheck" vulnerable
 [ $status = 0 ] && echo "lint: all good"
 exit $status

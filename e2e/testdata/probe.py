@@ -24,7 +24,11 @@ def dataset(config: dict[str, Any]) -> list[np.float32]:
     if f"\nPPid:\t{config['worker']}\n" in supervisor:  # and not the command that submits
         outcomes = {name: try_reading(path) for name, path in config["secrets"].items()}
         (shared / "report").write_text(json.dumps(outcomes))
-        assert not [name for name in os.environ.keys() - {"RINGLEADER_JOB_ID"} if name.startswith(("AWS_", "RINGLEADER_"))]
+        assert not [
+            name
+            for name in os.environ.keys() - {"RINGLEADER_JOB_ID"}
+            if name.startswith(("AWS_", "RINGLEADER_"))
+        ]
         for folder in Path.home(), "/dev/shm", None:
             with tempfile.TemporaryDirectory(dir=folder) as made:
                 Path(made, "file").write_text("text")

@@ -5,12 +5,19 @@ on one thread. Rewrites a section of docs/records/steps.md.
 
 --data adds data sets that ringleader imported to the included one.
 """
-import argparse, datetime, re, statistics, subprocess, sys
+
+import argparse
+import datetime
+import re
+import statistics
+import subprocess
+import sys
 from typing import Any
 
-import dataset
 import page
 import run
+
+import dataset
 
 COLUMNS = ["`job init`", "24 shards of 4 users", "PyTorch, all targets", "PyTorch, sampled targets"]
 
@@ -18,7 +25,9 @@ COLUMNS = ["`job init`", "24 shards of 4 users", "PyTorch, all targets", "PyTorc
 def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser()
     p.add_argument("--ringleader", default=str(run.ROOT / "bin" / "ringleader"))
-    p.add_argument("--data", action="append", default=[], help="folder of an imported data set (repeatable)")
+    p.add_argument(
+        "--data", action="append", default=[], help="folder of an imported data set (repeatable)"
+    )
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--out", default=str(run.ROOT / "docs" / "records" / "steps.md"))
     p.add_argument("--dry-run", action="store_true", help="print the section, leave --out as it is")
@@ -30,7 +39,9 @@ def arguments() -> argparse.Namespace:
 
 def template_fields(ringleader: str) -> dict[str, str]:
     """Returns the fields in which the steps of `job init` differ from those of the defaults."""
-    text = subprocess.run([ringleader, "job", "init"], check=True, capture_output=True, text=True).stdout
+    text = subprocess.run(
+        [ringleader, "job", "init"], check=True, capture_output=True, text=True
+    ).stdout
     return dict(re.findall(r"^  (shards|users_per_shard|reduction): (\w+)", text, re.MULTILINE))
 
 
@@ -38,12 +49,42 @@ def candidates(ringleader: str, data: str) -> list[list[run.Run]]:
     """Returns the variants of each of COLUMNS."""
     fields = template_fields(ringleader)
     users = int(fields["shards"]) * int(fields["users_per_shard"])
-    ours = [ringleader, "bench", "train", "--data", data, "--threads", "1", "--steps", "8", "--json", "-"]
-    theirs = [sys.executable, str(run.HERE / "pinnerformer.py"), "--data", data, "--threads", "1", "--steps", str(dataset.BUCKETS), "--users", str(users)]
-    columns = [[run.Run("", ours + [f"--set=what.{name}={value}" for name, value in job.items()])]
-               for job in (fields, fields | {"shards": "24", "users_per_shard": "4"})]
+    ours = [
+        ringleader,
+        "bench",
+        "train",
+        "--data",
+        data,
+        "--threads",
+        "1",
+        "--steps",
+        "8",
+        "--json",
+        "-",
+    ]
+    theirs = [
+        sys.executable,
+        str(run.HERE / "pinnerformer.py"),
+        "--data",
+        data,
+        "--threads",
+        "1",
+        "--steps",
+        str(dataset.BUCKETS),
+        "--users",
+        str(users),
+    ]
+    columns = [
+        [run.Run("", ours + [f"--set=what.{name}={value}" for name, value in job.items()])]
+        for job in (fields, fields | {"shards": "24", "users_per_shard": "4"})
+    ]
     for targets in ("all", "sampled"):
-        columns.append([run.Run(batching, theirs + ["--targets", targets, "--batching", batching]) for batching in ("padded", "bucketed", "packed")])
+        columns.append(
+            [
+                run.Run(batching, [*theirs, "--targets", targets, "--batching", batching])
+                for batching in ("padded", "bucketed", "packed")
+            ]
+        )
     return columns
 
 
@@ -59,33 +100,57 @@ def measure(o: argparse.Namespace, data: str) -> list[run.Run]:
         for variants in columns:
             for variant in variants:
                 variant.once(threads=1)
-        columns = [[min(variants, key=lambda v: token_seconds(v.results[0]))] for variants in columns]
+        columns = [
+            [min(variants, key=lambda v: token_seconds(v.results[0]))] for variants in columns
+        ]
     return [variants[0] for variants in columns]
 
 
 def median_ratio(one: run.Run, first: run.Run) -> float:
-    return statistics.median(token_seconds(a) / token_seconds(b) for a, b in zip(one.results, first.results))
+    return statistics.median(
+        token_seconds(a) / token_seconds(b)
+        for a, b in zip(one.results, first.results, strict=False)
+    )
 
 
 def section(rows: dict[str, list[run.Run]], rounds: int) -> str:
     ours, *_, theirs = next(iter(rows.values()))
-    lines = [f"Measured on {datetime.date.today()}: {page.machine()}; one thread; ringleader {ours.results[0]['program']}, {theirs.results[0]['program']}. "
-             f"Medians of {rounds} interleaved rounds, in parentheses the range.", "",
-             "| data set | " + " | ".join(COLUMNS) + " | the faster PyTorch |", "|---" * (len(COLUMNS) + 2) + "|"]
+    lines = [
+        f"Measured on {datetime.date.today()}: {page.machine()}; one thread; ringleader {ours.results[0]['program']}, {theirs.results[0]['program']}. "
+        f"Medians of {rounds} interleaved rounds, in parentheses the range.",
+        "",
+        "| data set | " + " | ".join(COLUMNS) + " | the faster PyTorch |",
+        "|---" * (len(COLUMNS) + 2) + "|",
+    ]
     ratios = []
     for name, (first, *others) in rows.items():
         medians = [median_ratio(other, first) for other in others]
         ratios.append([*medians, min(medians[-2:])])
-        cells = [f"{run.ratio(other, first, token_seconds)} {other.label}".strip() for other in others]
+        cells = [
+            f"{run.ratio(other, first, token_seconds)} {other.label}".strip() for other in others
+        ]
         micros = 1e6 * statistics.median(map(token_seconds, first.results))
-        lines.append(f"| {name} | 1.00 ({micros:.0f} us) | " + " | ".join(cells) + f" | {ratios[-1][-1]:.2f} |")
-    lines.append("| geometric mean | 1.00 | " + " | ".join(f"{statistics.geometric_mean(column):.2f}" for column in zip(*ratios)) + " |")
+        lines.append(
+            f"| {name} | 1.00 ({micros:.0f} us) | "
+            + " | ".join(cells)
+            + f" | {ratios[-1][-1]:.2f} |"
+        )
+    lines.append(
+        "| geometric mean | 1.00 | "
+        + " | ".join(
+            f"{statistics.geometric_mean(column):.2f}" for column in zip(*ratios, strict=False)
+        )
+        + " |"
+    )
     return "\n".join(lines)
 
 
 def main() -> None:
     o = arguments()
-    text = section({run.description(data)["name"]: measure(o, data) for data in [run.shipped(o), *o.data]}, o.rounds)
+    text = section(
+        {run.description(data)["name"]: measure(o, data) for data in [run.shipped(o), *o.data]},
+        o.rounds,
+    )
     print(text)
     if not o.dry_run:
         page.write(o.out, "default job", text)

@@ -95,7 +95,9 @@ def run_watched(commands: list[list[str]], folder: str) -> tuple[str, list[tuple
 
 def summarize(printed: str, samples: list[tuple[float, int]]) -> list[float]:
     """Returns the median ms of a step, the GiB during these steps, and the GiB at the peak."""
-    found = reversed(re.findall(r"update (\d+) at ([\d.]+)", printed))  # a checked step prints twice
+    found = reversed(
+        re.findall(r"update (\d+) at ([\d.]+)", printed)
+    )  # a checked step prints twice
     at = {int(step): float(when) for step, when in found}
     step = statistics.median(at[s + 1] - at[s] for s in range(FIRST, STEPS - 2))
     steady = max(used for when, used in samples if at[FIRST] <= when <= at[STEPS - 2])

@@ -27,7 +27,9 @@ class Net(nn.Module):
 
 
 def dataset(config: dict[str, int]) -> torch.Tensor:
-    return torch.randint(config["rows"], (65536, FIELDS), generator=torch.Generator().manual_seed(1))
+    return torch.randint(
+        config["rows"], (65536, FIELDS), generator=torch.Generator().manual_seed(1)
+    )
 
 
 def model(config: dict[str, int]) -> Net:
