@@ -1,5 +1,5 @@
 # The commands for developers. `make help` lists the targets. Continuous integration (.ci/run) runs
-# the parts of `make test-all`, and `make demo lint docs`.
+# `make test`, the other parts of `make test-all`, and `make demo lint docs`.
 
 # Results must not depend on the machine that compiled the program, so all amd64 builds use the same
 # instruction set.
@@ -13,7 +13,7 @@ export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
 RACE := -race -buildmode=default -vet=off
 
 # .ci/run sets GOTEST to a command that keeps the results, and sets REUSE, which leaves out tests that
-# have passed with the same inputs. $(call unless-passed,PACKAGES) precedes the command of a suite.
+# have passed with the same inputs. $(call unless-passed,INPUTS) precedes the command of a suite.
 GOTEST ?= go test
 unless-passed = $(if $(REUSE),scripts/unless-passed.sh '$(1)')
 
@@ -27,10 +27,7 @@ GOFILES = $(shell git ls-files --cached --others --exclude-standard '*.go')
 
 # Protections against exploits of memory errors: the program has unpredictable addresses (pie), and
 # its table of library functions becomes read-only at the start. device/cpu has the options for C.
-# The program for GPUs looks up functions of the driver when it calls them, since a driver may lack
-# some. It must say so, because compilers of some distributions (Ubuntu) choose "now".
 BIND := -extldflags "-Wl,-z,relro,-z,now"
-LAZY := -extldflags "-Wl,-z,relro,-z,lazy"
 
 .PHONY: build
 build: deps ## compile bin/ringleader (the default target)
@@ -77,7 +74,11 @@ test-scheduler: deps ## check the scheduler's properties on random clusters, and
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
 chaos-planted: deps ## check that chaos finds a planted bug
-	go build -tags unfenced -o $(CACHE)/ringleader-unfenced ./cmd/ringleader
+	$(call unless-passed,lab/chaos lab/inject worker/engine worker/comparison.go) $(MAKE) chaos-planted-round
+
+.PHONY: chaos-planted-round
+chaos-planted-round:
+	go build -tags unfenced -ldflags -w -o $(CACHE)/ringleader-unfenced ./cmd/ringleader
 	rm -rf $(PLANTED)
 	! $(CACHE)/ringleader-unfenced chaos --seed 174 --round 1 --store directory --dir $(PLANTED) --json $(PLANTED).json
 	grep -E 'two states at step|state digest .* undisturbed' $(PLANTED).json
@@ -85,11 +86,14 @@ chaos-planted: deps ## check that chaos finds a planted bug
 # $(call provide,VARIABLE,SCRIPT) exports the path that a script prints, unless the variable is set.
 provide = $(1)=$${$(1):-$$(scripts/$(2))} && export $(1)
 
+# Without this variable, e2e and e2e/releases each link a binary of their own.
+binary = RINGLEADER_BINARY=$(CURDIR)/$(BIN)
+
 # The tests have two tiers: -short leaves out those that call slowtest.Mark. Results are not cached,
-# because go test does not notice changes of the binary that e2e compiles.
+# because go test does not notice changes of the binary that e2e runs.
 .PHONY: test
-test: deps test-numpy ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
-	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && go test -short -vet=off -count=1 -timeout 30m ./...
+test: build test-numpy ## run the quick tests, with whole clusters and kills; the first run installs NumPy into .cache
+	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(binary) $(GOTEST) -short -vet=off -count=1 -timeout 30m ./...
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
 .PHONY: test-numpy
@@ -130,23 +134,24 @@ test-race: deps ## the part of test-all that has all other packages, with the ra
 
 .PHONY: test-programs
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
-	@$(pythons) && $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
+	@$(pythons) && $(call unless-passed,$(PROGRAMS) scripts/words-library.sh) $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
-test-e2e: deps ## the part of test-all that tests the binary as users run it
-	@$(all-tools) && $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e
+test-e2e: build ## the part of test-all that tests the binary as users run it
+	@$(all-tools) && $(binary) $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e
 
 test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
-	$(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
+	$(binary) $(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
 
 .PHONY: test-releases
-test-releases: deps ## the part of test-all that opens the files of earlier versions, and has test-bits
+test-releases: build ## the part of test-all that opens the files of earlier versions, and has test-bits
 	@$(test-releases)
 
-# JOBS selects some of: dense own sparse joint stream jax numpy pinnerformer.
+# JOBS selects some of: dense own sparse joint stream columns lightning transformers jax numpy validated
+# pinnerformer.
 .PHONY: test-bits
-test-bits: deps ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
+test-bits: build ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
 	@$(test-releases) -v -run TestReleasedBits -jobs '$(JOBS)'
 
 .PHONY: test-fast
@@ -188,45 +193,54 @@ bench-data: build ## measure imports and a worker's share by the size of the log
 bench: build ## compare training steps with PyTorch's, and write docs/records/steps.md; an hour, and 6 GB the first time
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/run.py --ringleader $(BIN) $(BENCH)
 
-# The build for GPUs. nvcc and the CUDA headers come from the cache. The program is linked against a
-# stub of the driver, so that machines without a driver can build it. It needs a driver to run.
-CUDA      := $(CACHE)/cuda-build
-cuda-env   = CGO_CFLAGS="-I$(HEADERS) -I$(1)/include" CGO_LDFLAGS="-L$(CUDA)/stub"
+# The build for CPUs and GPUs, which all packages have. nvcc and the CUDA headers come from the cache.
+# The binary loads the driver only when it opens a GPU (device/cuda/loader).
+CUDA     := $(CACHE)/cuda-build
+CUDA_BIN := bin/ringleader-cuda
 
-# Go compiles all C again if a path in its flags changes. So clones with one cache share a copy of the headers.
-HEADERS := $(CUDA)/include-$(shell cat device/cuda/include/* | sha256sum | cut -c1-8)
-$(HEADERS):
-	mkdir -p $(CUDA) && cp -r device/cuda/include $@
+# Go compiles all C again if a path in its flags changes, and only then notices another library. So
+# headers and loader lie in a folder that is named after their sources, and that clones share.
+DRIVER_API := $(CUDA)/api-$(shell cat device/cuda/include/* device/cuda/loader/* scripts/cuda-loader.sh scripts/cuda-requirements.txt | sha256sum | cut -c1-8)
+cuda-env    = toolkit=$$(scripts/cuda-toolkit.sh) && export CGO_CFLAGS="-I$(DRIVER_API) -I$$toolkit/include" CGO_LDFLAGS="-L$(DRIVER_API) -ldl"
+
+# What Go needs to compile the tag cuda.
+.PHONY: cuda-kernels
+cuda-kernels:
+	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-loader.sh $$toolkit $(DRIVER_API)
 
 .PHONY: cuda
-cuda: deps $(HEADERS) ## compile the CUDA kernels and bin/ringleader-cuda; no GPU, driver or toolkit is needed
-	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-stub.sh $$toolkit $(CUDA)/stub && \
-		$(call cuda-env,$$toolkit) go build -tags cuda -ldflags '$(LAZY) -X main.version=$(VERSION)' -o bin/ringleader-cuda ./cmd/ringleader
+cuda: deps cuda-kernels ## compile bin/ringleader-cuda, for CPUs and GPUs; no GPU, driver or toolkit is needed
+	$(cuda-env) && go build -tags cuda -ldflags '$(BIND) -X main.version=$(VERSION)' -o $(CUDA_BIN) ./cmd/ringleader
 
 # Built without DuckDB and oneDNN, so that it runs on any Linux with a driver.
 .PHONY: gpu-check
-gpu-check: build $(HEADERS) ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
-	toolkit=$$(scripts/cuda-toolkit.sh) && scripts/cuda-kernels.sh $$toolkit && scripts/cuda-stub.sh $$toolkit $(CUDA)/stub && export $(call cuda-env,$$toolkit) && \
-		go build -tags cuda,lean -ldflags '$(LAZY) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
-		go test -c -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \
+gpu-check: build cuda-kernels ## write bin/gpu-check.tar.gz, which tests a machine with a GPU and compares it with PyTorch (docs/guides/cluster/cuda.md)
+	$(cuda-env) && go build -tags cuda,lean -ldflags '$(BIND) -s -w -X main.version=$(VERSION)' -o $(CUDA)/gpu-check/ringleader ./cmd/ringleader && \
+		go test -c -vet=off -tags cuda,lean -ldflags '-s -w' -o $(CUDA)/gpu-check/conformance ./device/cuda && \
 		scripts/gpu-archive.sh $(BIN) $(CUDA)/gpu-check bin/gpu-check.tar.gz
 
+.PHONY: emulation
+emulation: ## compile the emulated GPU into .cache/cuda-build/emulation, for LD_LIBRARY_PATH
+	device/cuda/emulation/build.sh $$(scripts/cuda-toolkit.sh) $(CUDA)/emulation
+
 # go test does not notice changes of kernels, so its cache is off.
-test-cuda = $(GOTEST) -tags cuda -count=1 -timeout 30m
-emulation = toolkit=$$(scripts/cuda-toolkit.sh) && device/cuda/emulation/build.sh $$toolkit $(CUDA)/emulation && \
-	export $(call cuda-env,$$toolkit) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so
+test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m
+emulated  = $(cuda-env) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so
 
 .PHONY: test-cuda
-test-cuda: cuda gpu-check ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
-	$(call unless-passed,./device/... ./model) $(MAKE) test-cuda-kernels
-	$(emulation) && RINGLEADER_CUDA=$(CURDIR)/bin/ringleader-cuda $(test-cuda) -run CUDA ./e2e
-	$(GOTEST) -tags lean -timeout 30m ./device/cpu ./dataset/importer
-	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
+test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
+	$(call unless-passed,./device/... ./model scripts/cuda-*) $(MAKE) test-cuda-kernels
+	$(call unless-passed,device model backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-* scripts/gpu-*) $(MAKE) test-cuda-clusters
+	$(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
 
-# The part of test-cuda that needs no worker, after `make cuda`.
-.PHONY: test-cuda-kernels
+# The two parts of test-cuda, after `make cuda emulation`.
+.PHONY: test-cuda-kernels test-cuda-clusters
 test-cuda-kernels:
-	$(emulation) && $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements' ./model
+	$(emulated) && $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements' ./model
+
+test-cuda-clusters: gpu-check
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e
+	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
 
 # Flax comes from PyPI: its package of conda-forge does not fit this JAX.
 EXAMPLE_PACKAGES := peft=0.18.1 timm=1.0.27 flax==0.12.6 msgpack==1.1.2 treescope==0.1.10
@@ -246,16 +260,16 @@ test-airflow: build ## run the DAG in examples/schedulers with Airflow, through 
 	scripts/test-airflow.sh $(BIN)
 
 .PHONY: package
-package: build ## write a wheel, a tarball and a .deb to bin/, for systems that are no older than this machine's
-	scripts/package.sh $(BIN) $(VERSION) bin
-	scripts/wheel.sh bin
+package: cuda ## write a wheel, a tarball and a .deb to bin/, for CPUs and GPUs of systems that are no older than this machine's
+	scripts/package.sh $(CUDA_BIN) $(VERSION) bin
+	scripts/wheel.sh $(CUDA_BIN) bin
 
 .PHONY: test-deploy
-test-deploy: build ## test deploy/ with Helm, systemd, Podman and Slurm, the Debian package and the wheel; needs root on Debian; some minutes
+test-deploy: build cuda emulation ## test deploy/ with Helm, systemd, Podman and Slurm, the Debian package and the wheel; needs root on Debian; some minutes
 	scripts/deploy/test.sh
 
 .PHONY: test-kubernetes
-test-kubernetes: build ## run the Helm chart and the Argo example on Kubernetes with one node; needs root on Debian 12; the first run compiles Argo
+test-kubernetes: build cuda emulation ## run the Helm chart and the Argo example on Kubernetes with one node; needs root on Debian 12; the first run compiles Argo
 	scripts/deploy/kubernetes/test.sh
 
 .PHONY: docs
@@ -265,8 +279,8 @@ docs: ## build the manual as a site with search in bin/site, and fail on a dead 
 	@echo "To read it: python3 -m http.server --bind 127.0.0.1 --directory bin/site"
 
 .PHONY: lint
-lint: build tools ## check formatting, go vet, staticcheck, ruff, mypy, vulnerabilities, compatibility, generated code and notices
-	TOOLS=$(TOOLS) scripts/lint.sh
+lint: build cuda tools ## check formatting, go vet, staticcheck, ruff, mypy, shellcheck, vulnerabilities, compatibility, generated code and notices
+	TOOLS=$(TOOLS) DRIVER_API=$(DRIVER_API) scripts/lint.sh
 
 .PHONY: test-cublaslt
 test-cublaslt: deps ## check the declarations of cuBLASLt against versions 12 and 13; downloads 1 GB once

@@ -21,9 +21,11 @@ type DeviceOptions struct {
 	ISA         string // cap on a CPU's instruction set; empty: no cap
 	OwnProducts bool   // a GPU multiplies with this program's kernels, not with cuBLASLt
 	Lanes       int    // shards computed at the same time; 0: the device's default
-	// GPUs is how many GPUs the machine has for programs. If it is not 0, a build without kernels
-	// for GPUs opens one of them for programs alone.
+	// GPUs is how many GPUs the machine has for programs. If it is not 0, a GPU on which the
+	// kernels cannot run is opened for programs alone.
 	GPUs int
+	// OnlyPrograms leaves a GPU to programs, even if the kernels could run there.
+	OnlyPrograms bool
 }
 
 // OpenDevice opens a CPU or a GPU.
@@ -40,6 +42,9 @@ func openDevice(o DeviceOptions) (device.Device, error) {
 		if o.OwnProducts {
 			return nil, fmt.Errorf("--own-products: allowed for GPUs only; --device is %q", o.Name)
 		}
+		if o.OnlyPrograms {
+			return nil, fmt.Errorf("--only-programs: allowed for GPUs only; --device is %q", o.Name)
+		}
 		return cpu.Open(cpu.Options{Lanes: o.Lanes, ISA: o.ISA})
 	}
 	ordinal, ok := parseOrdinal(o.Name)
@@ -49,14 +54,22 @@ func openDevice(o DeviceOptions) (device.Device, error) {
 	if o.ISA != "" {
 		return nil, fmt.Errorf("--isa %q: allowed for CPUs only; --device is %q", o.ISA, o.Name)
 	}
-	dev, err := cuda.Open(ordinal, cuda.Options{Lanes: o.Lanes, OwnProducts: o.OwnProducts, WarmUp: true})
-	if errors.Is(err, cuda.ErrBuild) && o.GPUs > 0 {
-		dev, err = openProgramDevice(o, ordinal)
-	}
+	dev, err := openGPU(o, ordinal)
 	if err != nil {
 		return nil, fmt.Errorf("--device %q: %w", o.Name, err)
 	}
 	return dev, nil
+}
+
+func openGPU(o DeviceOptions, ordinal int) (device.Device, error) {
+	if o.OnlyPrograms {
+		return openProgramDevice(o, ordinal, errors.New("it was started with --only-programs"))
+	}
+	dev, err := cuda.Open(ordinal, cuda.Options{Lanes: o.Lanes, OwnProducts: o.OwnProducts, WarmUp: true, Shared: o.GPUs > 0})
+	if errors.Is(err, cuda.ErrUnsupported) && o.GPUs > 0 {
+		return openProgramDevice(o, ordinal, err)
+	}
+	return dev, err
 }
 
 // parseOrdinal returns N of "cuda:N", and 0 of "cuda".

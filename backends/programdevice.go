@@ -36,10 +36,11 @@ func openHostCPU(o DeviceOptions) (device.Device, error) {
 	return cpu.Open(cpu.Options{Lanes: cmp.Or(o.Lanes, programLanes), Threads: runtime.GOMAXPROCS(0)})
 }
 
-// programDevice is a GPU in a build without kernels for GPUs: only programs can compute there.
+// programDevice is a GPU without our kernels: only programs can compute there.
 type programDevice struct {
 	device.Device // the CPU
 	name          string
+	cause         error // why the kernels do not run
 }
 
 // Name implements device.Device.
@@ -54,12 +55,17 @@ func (d programDevice) Class() string { return "cuda/programs/" + path.Base(d.De
 func (d programDevice) Unwrap() device.Device { return d.Device }
 
 // OnlyPrograms tells whether nothing but programs can compute on a device.
-func OnlyPrograms(d device.Device) bool {
-	_, only := device.As[programDevice](d)
-	return only
+func OnlyPrograms(d device.Device) bool { return CheckKernels(d) != nil }
+
+// CheckKernels returns an error with the cause if nothing but programs can compute on a device.
+func CheckKernels(d device.Device) error {
+	if gpu, only := device.As[programDevice](d); only {
+		return fmt.Errorf("this worker trains only programs on its GPU: %w", gpu.cause)
+	}
+	return nil
 }
 
-func openProgramDevice(o DeviceOptions, ordinal int) (device.Device, error) {
+func openProgramDevice(o DeviceOptions, ordinal int, cause error) (device.Device, error) {
 	if ordinal >= o.GPUs {
 		return nil, fmt.Errorf("this machine has %d NVIDIA GPUs", o.GPUs)
 	}
@@ -67,7 +73,7 @@ func openProgramDevice(o DeviceOptions, ordinal int) (device.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	return programDevice{host, fmt.Sprintf("cuda:%d", ordinal)}, nil
+	return programDevice{host, fmt.Sprintf("cuda:%d", ordinal), cause}, nil
 }
 
 // gpuName matches an entry of CUDA_VISIBLE_DEVICES: a number, or the UUID of a GPU or an instance.

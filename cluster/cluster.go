@@ -37,6 +37,7 @@ type Config struct {
 	ISA     string // cap on the workers' instruction set; empty: no cap
 	Lanes   int    // --lanes of the workers; 0: the default
 
+	OnlyPrograms  bool          // the workers leave their GPUs to a program
 	RaftHeartbeat time.Duration // --raft-heartbeat of the coordinators; 0: the default
 	RingClear     bool          // --ring-encryption off of the coordinators
 	Environment   []string      // further variables of the processes, NAME=VALUE
@@ -196,6 +197,9 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 		c.config.ISA, "--id", name,
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
 		c.tokenFile, "--allow-programs", "--sandbox", "off", // the program is the user's own
+	}
+	if c.config.OnlyPrograms && c.config.Device == "cuda" && c.config.GPUs > 0 {
+		args = append(args, "--only-programs")
 	}
 	if c.config.Lanes > 0 {
 		args = append(args, "--lanes", fmt.Sprint(c.config.Lanes))

@@ -105,7 +105,8 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	p := r.plan
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
-		Lanes: p.Lanes, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil})
+		Lanes: p.Lanes, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil,
+		OnlyPrograms: p.Job.What.HasProgram()})
 	if err != nil {
 		return err
 	}

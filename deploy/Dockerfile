@@ -7,11 +7,12 @@ ARG GO=docker.io/library/golang:1.26-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 
 FROM ${GO} AS build
-RUN apt-get update && apt-get install -y --no-install-recommends g++ git libdnnl-dev make
+RUN apt-get update && apt-get install -y --no-install-recommends bsdextrautils g++ git libdnnl-dev make python3-pip
 WORKDIR /src
 COPY . .
 ARG VERSION=dev
-RUN make build VERSION=${VERSION}
+# With the CUDA kernels. pip downloads nvcc; the binary needs no driver until it opens a GPU.
+RUN make cuda VERSION=${VERSION}
 
 FROM ${DEBIAN}
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git libdnnl2 python3 python3-venv tzdata && \
@@ -26,7 +27,7 @@ RUN python3 -m venv /opt/python && pip install --no-cache-dir --only-binary :all
 # The packages for programs that bring no environment.
 ARG PACKAGES=numpy==2.4.6
 RUN uv pip install --no-cache --compile-bytecode --python /opt/python ${PACKAGES}
-COPY --from=build /src/bin/ringleader /usr/local/bin/ringleader
+COPY --from=build /src/bin/ringleader-cuda /usr/local/bin/ringleader
 USER 65532:65532
 WORKDIR /workspace
 ENTRYPOINT ["ringleader"]

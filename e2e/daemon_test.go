@@ -34,11 +34,15 @@ func startCoordinator(t *testing.T, flags ...string) *daemons {
 func (d *daemons) startWorker(name, device string, environment ...string) *daemon {
 	d.Helper()
 	args := append([]string{"worker", "--id", name, "--device", device, "--dir", filepath.Join(d.dir, name)}, d.flags...)
-	w := d.startDaemon(environment, args...)
+	return d.awaitAttachment(d.startDaemon(environment, args...))
+}
+
+func (d *daemons) awaitAttachment(w *daemon) *daemon {
+	d.Helper()
 	select {
 	case <-w.attached:
 	case <-w.done:
-		d.Fatalf("worker %s ended:\n%s", name, w.log.Bytes())
+		d.Fatalf("%v ended:\n%s", w.cmd.Args[1:4], w.log.Bytes())
 	}
 	return w
 }

@@ -1,8 +1,10 @@
 """Compiles the binary when pip or uv builds the wheel.
 
-That wheel loads oneDNN from the machine that has built it. scripts/wheel.sh adds the libraries.
+That wheel needs no CUDA toolkit, so it has no kernels for GPUs, and it loads oneDNN from the machine
+that has built it. scripts/wheel.sh names a binary with kernels, and adds the libraries.
 """
 
+import os
 import re
 import subprocess
 import sysconfig
@@ -28,12 +30,13 @@ def read_version() -> str:
 class BinaryHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         self.folder = tempfile.TemporaryDirectory()
-        if subprocess.run(["make", "build"], cwd=ROOT, check=False).returncode:
+        built = os.environ.get("RINGLEADER_WHEEL_BINARY")
+        if not built and subprocess.run(["make", "build"], cwd=ROOT, check=False).returncode:
             raise SystemExit("make has failed; docs/guides/cluster/install.md lists what it needs")
         if version == "editable":
             return  # the package finds bin/ringleader of the clone
         binary = Path(self.folder.name, "ringleader")
-        strip = ["strip", "--strip-unneeded", "-o", str(binary), "bin/ringleader"]
+        strip = ["strip", "--strip-unneeded", "-o", str(binary), built or "bin/ringleader"]
         subprocess.run(strip, cwd=ROOT, check=True)
         build_data["force_include"][str(binary)] = "ringleader/bin/ringleader"
         build_data["pure_python"] = False

@@ -2,9 +2,9 @@
 # Writes a wheel with the binary, the Python API, and the libraries that a plain Linux lacks. It
 # replaces the directory's earlier wheels, so that a pattern finds only one:
 #
-#   scripts/wheel.sh DIRECTORY       prints the wheel's path
+#   scripts/wheel.sh PROGRAM DIRECTORY       prints the wheel's path
 set -euo pipefail
-out=$(realpath "$1")
+program=$(realpath "$1") out=$(realpath "$2")
 cd "$(dirname "$0")/.."
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # of all files in the wheel
 export SOURCE_DATE_EPOCH
@@ -12,7 +12,7 @@ python=$(scripts/python-venv.sh scripts/wheel-requirements.txt)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-"$python" -m hatchling build --target wheel --directory "$work/plain" >&2
+RINGLEADER_WHEEL_BINARY=$program "$python" -m hatchling build --target wheel --directory "$work/plain" >&2
 PATH=$(dirname "$python"):$PATH "$python" -m auditwheel repair --wheel-dir "$work/repaired" "$work"/plain/*.whl >"$work/log" 2>&1 ||
   { cat "$work/log" >&2; exit 1; }
 

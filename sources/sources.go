@@ -5,7 +5,6 @@ package sources
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
-	"github.com/ringleader-dev/ringleader/device/cuda"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
@@ -51,8 +49,8 @@ func (o *Opener) openSource(ctx context.Context, spec job.Spec, host training.Ho
 	if spec.What.HasProgram() {
 		return o.openProgram(ctx, spec, host)
 	}
-	if backends.OnlyPrograms(o.Device) {
-		return nil, errors.New("this worker trains only programs on its GPU: " + cuda.ErrBuild.Error())
+	if err := backends.CheckKernels(o.Device); err != nil {
+		return nil, err
 	}
 	return o.openData(ctx, spec.What, host)
 }

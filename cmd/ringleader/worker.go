@@ -122,6 +122,7 @@ func (w *workerFlags) registerFlags(cmd *cobra.Command) {
 	w.metrics.registerFlags(f)
 	addLogFormat(cmd)
 	f.BoolVar(&w.programs, "allow-programs", false, "train jobs with a what.program, and so run the submitters' code")
+	f.BoolVar(&w.device.OnlyPrograms, "only-programs", false, "like --allow-programs, and leave all memory of the GPU to them: train no built-in model there")
 	f.StringVar(&w.runAs, "program-user", "", "NAME: user that runs programs (default: nobody if the worker is root, else the worker's user)")
 	w.sandbox.registerFlags(f)
 	registerSupervised(cmd, &w.supervised)
@@ -132,6 +133,7 @@ const maxCacheGiB = 1 << 30 // an exbibyte
 // openConfig checks the flags, opens the device and the listener, and returns the configuration of
 // the worker. runWorker closes both.
 func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
+	w.programs = w.programs || w.device.OnlyPrograms
 	confined := opener
 	confined.Allowed, confined.Programs, confined.ProgramUser, confined.ProgramDevice = w.allow, w.programs, w.programUser(), w.device.Name
 	log := newDaemonLog()
@@ -186,6 +188,9 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	}
 	if products := cuda.Products(cfg.Device); products != "" {
 		cfg.Log.Info("device", "name", cfg.Device.Name(), "class", cfg.Device.Class(), "products", products)
+	}
+	if err := backends.CheckKernels(cfg.Device); err != nil {
+		cfg.Log.Info("device", "name", cfg.Device.Name(), "class", cfg.Device.Class(), "limit", err)
 	}
 	w.sources.Device = cfg.Device
 	if cfg.HostDevice, err = backends.OpenProgramHost(cfg.Device, w.device); err != nil {

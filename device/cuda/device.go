@@ -42,9 +42,9 @@ var _ device.Device = (*gpu)(nil)
 
 // List returns the GPUs of this machine, including those that this process cannot open.
 func List() ([]Info, error) {
-	n, err := cu.NumDevices()
+	n, err := countGPUs()
 	if err != nil {
-		return nil, fmt.Errorf("list cuda devices: %w", err)
+		return nil, err
 	}
 	all := make([]Info, n)
 	for i := range all {
@@ -90,7 +90,7 @@ func Open(ordinal int, o Options) (device.Device, error) {
 	if o.Lanes < 0 {
 		return nil, fmt.Errorf("open %s: lanes is %d: want 0 (one) or more", nameOf(ordinal), o.Lanes)
 	}
-	n, err := cu.NumDevices()
+	n, err := countGPUs()
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", nameOf(ordinal), err)
 	}
@@ -99,6 +99,9 @@ func Open(ordinal int, o Options) (device.Device, error) {
 	}
 	d := &gpu{name: nameOf(ordinal), lanes: max(o.Lanes, 1), kernels: make(map[string]cu.Function), sizes: make(map[uintptr]int), pinned: make(map[unsafe.Pointer]int)}
 	if d.dev, err = cu.GetDevice(ordinal); err != nil {
+		return nil, fmt.Errorf("open %s: %w", d.name, err)
+	}
+	if err := checkGPU(d.dev, o); err != nil {
 		return nil, fmt.Errorf("open %s: %w", d.name, err)
 	}
 	if d.ctx, err = d.dev.RetainPrimaryCtx(); err != nil {

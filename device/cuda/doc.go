@@ -1,6 +1,7 @@
 // Package cuda implements device.Device on NVIDIA GPUs, with the kernels of kernels/*.cu and the
-// CUDA driver API. It is compiled with the build tag cuda (make cuda). In other builds, Open
-// returns an error that says so.
+// CUDA driver API. It is compiled with the build tag cuda (make cuda, and all packages). In other
+// builds, Open returns an error that says so. The first call of Open or List loads the driver
+// (loader/loader.h).
 //
 // A lane is a CUDA stream. Operators queue their work and return immediately. Only operators that
 // return a value wait for the GPU. Another lane may read the results of a lane after Sync.
@@ -14,7 +15,18 @@ package cuda
 import "errors"
 
 // ErrBuild is the error of builds without this backend.
-var ErrBuild = errors.New("this build has no kernels for GPUs: `make cuda` builds one that has; programs train there with --allow-programs")
+var ErrBuild error = unsupported("this build has no kernels for GPUs: those of `make cuda` and `make package` have; programs train there with --allow-programs")
+
+// ErrUnsupported matches the errors of a build, a driver or a GPU with which the kernels cannot
+// run. A program may still compute on the GPU, with its own library.
+var ErrUnsupported = errors.New("the kernels cannot run here")
+
+// unsupported is an ErrUnsupported that names its cause and a remedy.
+type unsupported string
+
+func (u unsupported) Error() string { return string(u) }
+
+func (unsupported) Is(target error) bool { return target == ErrUnsupported }
 
 // Options configure a device.
 type Options struct {
@@ -27,6 +39,9 @@ type Options struct {
 	// WarmUp makes Open compute small matrix products, so that cuBLASLt loads its kernels at this
 	// time. Otherwise the first step loads them, which may take seconds while other workers wait.
 	WarmUp bool
+	// Shared says that other processes will use the GPU too. Open then refuses a GPU whose compute
+	// mode would lock them out.
+	Shared bool
 }
 
 // Info describes a GPU.

@@ -44,7 +44,7 @@ const integerImage = "words"
 func imageSuffix(major, minor int) (string, error) {
 	switch {
 	case major < 8:
-		return "", fmt.Errorf("compute capability %d.%d: want at least 8.0", major, minor)
+		return "", unsupported(fmt.Sprintf("compute capability %d.%d: want at least 8.0, as from the A100 on; older GPUs train only programs, with --allow-programs", major, minor))
 	case major < 10:
 		return fmt.Sprintf(".sm_%d0.cubin", major), nil
 	}

@@ -41,7 +41,7 @@ GresTypes=gpu
 NodeName=slurm-test NodeAddr=127.0.0.1 Gres=gpu:2 CPUs=8 RealMemory=8000 State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
 CONF
-# Two files stand for GPUs: Slurm hands them out, and nothing computes on them.
+# Two files stand for GPUs: Slurm hands them out. Only the emulated driver in DIR/gpu computes.
 for i in 0 1; do mknod "$dir/gpu$i" c 1 3; done
 echo "Name=gpu File=$dir/gpu[0-1] Flags=nvidia_gpu_env" >"$dir/gres.conf"
 export SLURM_CONF=$dir/slurm.conf
@@ -105,8 +105,14 @@ done
 grep -q 'from checkpoint' "ringleader-$id.log" || die "the second batch job has not resumed the project"
 [ ! -e "/var/tmp/ringleader-job-$id" ] || die "the workers have left their files in /var/tmp/ringleader-job-$id"
 
-# Each task takes one GPU, whether it sees both or only its own. The job waits for a third worker.
+# PinnerFormer trains on two GPUs.
 mv run run-project
+id=$(LD_LIBRARY_PATH=$dir/gpu RINGLEADER_DEVICE=cuda sbatch --parsable --ntasks=2 --gpus-per-task=1 ringleader.sbatch "$dir/gpu/gpu-job.yaml" --set what.data="$dir/gpu/data")
+until_is COMPLETED scontrol show job "$id"
+ringleader checkpoint digest run/store >"$dir/gpu-digest"
+
+# Each task takes one GPU, whether it sees both or only its own. The job waits for a third worker.
+mv run run-gpu
 list_devices() { ringleader worker list | grep -o 'cuda:[0-9]' | sort | paste -sd ' '; }
 for case in '--gres=gpu:2 cuda:0 cuda:1' '--gpus-per-task=1 cuda:0 cuda:0'; do
   id=$(RINGLEADER_DEVICE=cuda sbatch --parsable --ntasks=2 "${case%% *}" ringleader.sbatch regression.yaml "${program[@]}" --set how.workers.min=3)

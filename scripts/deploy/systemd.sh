@@ -5,7 +5,7 @@ trap 'echo $? >/result; journalctl --no-pager --output=cat --unit="ringleader-*"
 set -euxo pipefail
 
 cd /source
-install -m 755 bin/ringleader /usr/bin/
+install -m 755 bin/ringleader-cuda /usr/bin/ringleader
 install -D -m 644 deploy/systemd/*.service -t /etc/systemd/system/
 install -D -m 644 deploy/systemd/ringleader.sysusers.conf /etc/sysusers.d/ringleader.conf && systemd-sysusers
 install -d /etc/ringleader/worker
@@ -49,7 +49,14 @@ ringleader token issue --role submitter --name researcher >/root/researcher
 ringleader job submit /source/project/job.yaml --set what.program.config.key=/etc/ringleader/worker/key \
   --token-file /root/researcher --wait --timeout 5m
 
-# A device has flags of its own. Nothing computes on this GPU.
+# PinnerFormer trains on a GPU.
+echo LD_LIBRARY_PATH=/gpu >/etc/ringleader/worker-cuda:0.env
+systemctl start ringleader-worker@cuda:0
+ringleader job submit /gpu/gpu-job.yaml --set what.data=/gpu/data --set how.store=/srv/ringleader/gpu --wait --timeout 5m
+ringleader checkpoint digest /srv/ringleader/gpu >/gpu-digest
+systemctl stop ringleader-worker@cuda:0
+
+# A device has flags of its own. This worker finds no driver, and so takes only programs.
 printf 'CUDA_VISIBLE_DEVICES=0,1\nFLAGS=--allow-programs --label gpu=second\n' >/etc/ringleader/worker-cuda:1.env
 systemctl start ringleader-worker@cuda:1
 until_ok sh -c 'ringleader worker list | grep -q "cuda:1.*gpu=second"'

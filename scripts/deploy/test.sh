@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the files of deploy/ with the programs that read them. Runs as root on Debian 12 or a like system.
 #
-#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [wheel] [prometheus]       default: all of them
+#   scripts/deploy/test.sh [chart] [units] [image] [compose] [slurm] [deb] [tarball] [wheel] [prometheus]       default: all of them
 #
 # Packages come from apt, PyPI and npm. They are installed on a copy of this machine's files. Downloads and images stay in .cache/deploy.
 set -euo pipefail
@@ -9,6 +9,7 @@ cd "$(dirname "$0")/../.."
 mkdir -p .cache/deploy
 cache=$(realpath .cache/deploy)
 here=$PWD/scripts/deploy
+program=bin/ringleader-cuda # of all packages
 [ -n "${RINGLEADER_COPY:-}" ] || exec "$here/copy.sh" /dev /sys "$(realpath .cache)" "$(go env GOMODCACHE)" "$(go env GOCACHE)" -- "$here/test.sh" "$@"
 mkdir -p "$cache/containers" /var/lib/containers
 mount --bind "$cache/containers" /var/lib/containers
@@ -64,6 +65,26 @@ debian() {
   echo "$file"
 }
 
+# add_gpu DIR: fills DIR with the emulated GPU, gpu.sh, its job and a data set.
+add_gpu() {
+  mkdir -p "$1"
+  cp .cache/cuda-build/emulation/lib{cuda.so.1,cublasLt.so.13} "$here"/gpu{.sh,-job.yaml} "$1"
+  $program data import examples/data/complete-journey/purchases.parquet --out "$1/data" \
+    --user household_id --item product_id --time unix_s --where 'household_id <= 40' >/dev/null 2>&1
+  chmod -R a+rX "$1"
+}
+
+# check_gpu_digest NAME DIGEST: compares a package's digest of gpu-job.yaml with that of the binary in bin/.
+check_gpu_digest() {
+  if [ -z "${gpu_digest:-}" ]; then
+    local dir=$cache/gpu
+    rm -rf "$dir" && add_gpu "$dir" && cp $program "$dir/ringleader"
+    gpu_digest=$(PATH=$dir:$PATH "$dir/gpu.sh" "$dir" "$dir/data" 2>"$cache/gpu.log") || die "$program does not train on the emulated GPU: see $cache/gpu.log"
+  fi
+  [ "$2" = "$gpu_digest" ] || die "$1 ends with the digest '$2' on the emulated GPU, and $program with $gpu_digest"
+  echo "$1 trains on the emulated GPU to the digest $gpu_digest"
+}
+
 test_chart() {
   local chart=deploy/helm/ringleader out=$cache/manifests helm python
   helm=$(helm) python=$(python)
@@ -82,7 +103,7 @@ test_units() {
   need systemd-analyze systemd
   local root=$cache/units
   rm -rf "$root" && mkdir -p "$root/usr/bin" "$root/etc/systemd/system"
-  install -m 755 bin/ringleader "$root/usr/bin/"
+  install -m 755 $program "$root/usr/bin/ringleader"
   cp deploy/systemd/*.service "$root/etc/systemd/system/"
   # verify looks for the program at the path that the unit names.
   sed -i "s|/usr/bin/ringleader|$root/usr/bin/ringleader|" "$root/etc/systemd/system/"*.service
@@ -99,7 +120,8 @@ boot_units() {
   local root=$cache/machine
   rm -rf "$root" && mkdir -p "$root/source/bin"
   tar -xf "$files" -C "$root"
-  cp bin/ringleader "$root/source/bin/"
+  cp $program "$root/source/bin/"
+  add_gpu "$root/gpu"
   cp -r deploy examples "$root/source/"
   cp -r "$here/project" "$root/source/"
   cp -r "$("$here/index.sh")" "$root/index"
@@ -113,6 +135,7 @@ boot_units() {
     die "the machine does not boot: see $cache/boot.log"
   [ "$(cat "$root/result")" = 0 ] || die "the units do not train a job: see $root/output and $root/journal"
   tail -n 20 "$root/output"
+  check_gpu_digest "the unit" "$(cat "$root/gpu-digest")"
 }
 
 # Podman settings that work in a container and without systemd.
@@ -152,7 +175,7 @@ base_images() {
 # test_image leaves the image in image.tar too. It builds nothing if that has this program and this Dockerfile.
 test_image() {
   local sources
-  sources=$(cat bin/ringleader deploy/Dockerfile deploy/uv-requirements.txt | sha256sum)
+  sources=$(cat $program deploy/Dockerfile deploy/uv-requirements.txt | sha256sum)
   [ "$(cat "$cache/image.sources" 2>/dev/null)" != "$sources" ] || { echo "the image is up to date"; return; }
   engine
   base_images
@@ -162,6 +185,9 @@ test_image() {
     --tag localhost/ringleader --file deploy/Dockerfile . >"$cache/build.log" 2>&1 || die "the image does not build: see $cache/build.log"
   podman run --rm --network none --read-only --entrypoint sh localhost/ringleader \
     -c 'ringleader version && uv --version && git --version && python3 -c "import numpy"'
+  rm -rf "$cache/image-gpu" && add_gpu "$cache/image-gpu"
+  check_gpu_digest "the image" "$(podman run --rm --network none --volume "$cache/image-gpu:/gpu:ro" --entrypoint /gpu/gpu.sh \
+    localhost/ringleader /gpu /gpu/data 2>"$cache/image-gpu.log")"
   buildah push --quiet localhost/ringleader "docker-archive:$cache/image.tar:localhost/ringleader:test"
   podman image prune --force --filter until=24h >/dev/null
   echo "$sources" >"$cache/image.sources"
@@ -180,7 +206,8 @@ test_slurm() {
   need slurmctld slurm-wlm munge
   local dir=$cache/slurm
   rm -rf "$dir" && mkdir -p "$dir/bin" "$dir/workspace"
-  cp bin/ringleader "$dir/bin/"
+  cp $program "$dir/bin/ringleader"
+  add_gpu "$dir/gpu"
   cp deploy/slurm/ringleader.sbatch "$dir/workspace/"
   (cd "$dir/workspace" && "$dir/bin/ringleader" data import "$here/../../examples/data/complete-journey/purchases.parquet" --out shop \
     --user household_id --item product_id --time unix_s)
@@ -191,6 +218,7 @@ test_slurm() {
   export PYTHON INDEX
   # A network of its own: Slurm's ports may be taken, and its daemons end with the namespace's last process.
   unshare --net --uts --mount "$here/slurm.sh" "$dir"
+  check_gpu_digest Slurm "$(cat "$dir/gpu-digest")"
 }
 
 test_prometheus() {
@@ -207,9 +235,9 @@ test_deb() {
   tar -xf "$(debian)" -C "$root"
   local version package
   version=$(git describe --tags --always)
-  package=$(scripts/deb.sh bin/ringleader "$version" "$cache")
+  package=$(scripts/deb.sh $program "$version" "$cache")
   mv "$package" "$root/ringleader.deb"
-  cmp "$(scripts/deb.sh bin/ringleader "$version" "$cache")" "$root/ringleader.deb" || die "two packages of one program differ"
+  cmp "$(scripts/deb.sh $program "$version" "$cache")" "$root/ringleader.deb" || die "two packages of one program differ"
   cp /etc/resolv.conf "$root/etc/"
   # Workers of an earlier version have the cluster's key, which is being changed here.
   local etc=$root/etc/ringleader key
@@ -224,20 +252,37 @@ test_deb() {
     die "apt-get cannot install the package: see $cache/deb.log"
   cmp "$root/want" "$etc/worker/key" || die "the package gives the workers of an earlier version no key"
   grep -q 'change this path.*/etc/ringleader/aws' "$cache/deb.log" || die "the package does not name a file that workers no longer see"
-  unshare --net bash -c "ip link set lo up; $(declare -f in_root); in_root '$root' 'cd /tmp && ringleader demo'" || die "ringleader demo fails after the installation"
+  offline_in_root "$root" 'cd /tmp && ringleader demo' || die "ringleader demo fails after the installation"
+  add_gpu "$root/gpu"
+  check_gpu_digest "the Debian package" "$(offline_in_root "$root" '/gpu/gpu.sh /gpu /gpu/data' 2>"$cache/deb-gpu.log")"
   in_root "$root" 'getent passwd ringleader && apt-get purge -y -q ringleader && ! command -v ringleader' >>"$cache/deb.log" 2>&1 ||
     die "the package cannot be removed, or made no user: see $cache/deb.log"
   rm -rf "$root"
 }
 
+# test_tarball unpacks the tarball in a Debian that has only oneDNN.
+test_tarball() {
+  need dpkg-shlibdeps dpkg-dev
+  need ip iproute2
+  local root=$cache/tarball
+  rm -rf "$root" && mkdir -p "$root"
+  tar -xf "$(debian libdnnl2)" -C "$root"
+  scripts/package.sh $program "$(git describe --tags --always)" "$root" >/dev/null
+  tar -xf "$root"/ringleader_*.tar.gz -C "$root/usr/local/bin" --strip-components 1
+  add_gpu "$root/gpu"
+  check_gpu_digest "the tarball" "$(offline_in_root "$root" 'PATH=/usr/local/bin:/usr/bin /gpu/gpu.sh /gpu /gpu/data' 2>"$cache/tarball-gpu.log")"
+  rm -rf "$root"
+}
+
 # test_wheel installs the wheel as an ordinary user of a Debian that has only Python, and compares the demo's digest with
-# that of bin/ringleader. Then pip builds the last commit from git.
+# that of bin/ringleader. It trains on the emulated GPU too, also with the demo's data. Then pip builds the last commit from git.
 test_wheel() {
   need ip iproute2
   local root=$cache/wheel wheel want
   rm -rf "$root" && mkdir -p "$root/wheels"
   tar -xf "$(debian python3-venv)" -C "$root"
-  wheel=$(scripts/wheel.sh "$root/wheels")
+  wheel=$(scripts/wheel.sh $program "$root/wheels")
+  add_gpu "$root/gpu"
   python3 -m pip download --quiet --only-binary :all: --python-version 3.11 --constraint scripts/python-requirements.txt --dest "$root/wheels" numpy safetensors
   cp examples/programs/regression.{py,yaml} "$root/wheels/"
   cat >"$root/wheels/try.sh" <<SH
@@ -247,9 +292,12 @@ python3 -m venv env
 env/bin/pip install --quiet --no-index --find-links /wheels /wheels/$(basename "$wheel")
 env/bin/ringleader demo --dir demo
 env/bin/python -c 'import ringleader; print(list(ringleader.local("/wheels/regression.yaml", "run", workers=2).arrays()))'
+. env/bin/activate
+/gpu/gpu.sh /gpu "\$PWD/demo/data"
+/gpu/gpu.sh /gpu /gpu/data >gpu-digest
 SH
-  unshare --net bash -c "ip link set lo up; $(declare -f in_root); in_root '$root' 'useradd -m ada && su - ada -c \"sh /wheels/try.sh\"'" ||
-    die "the wheel does not work in a fresh Debian"
+  offline_in_root "$root" 'useradd -m ada && su - ada -c "sh /wheels/try.sh"' || die "the wheel does not work in a fresh Debian"
+  check_gpu_digest "the wheel" "$(cat "$root"/home/*/gpu-digest)"
   bin/ringleader demo --dir "$root/own-demo" >/dev/null 2>&1
   want=$(bin/ringleader checkpoint digest "$root/own-demo/faulted")
   [ "$(bin/ringleader checkpoint digest "$root"/home/*/demo/faulted)" = "$want" ] || die "the wheel's demo does not end with the digest $want"
@@ -267,10 +315,15 @@ in_root() {
   unshare --mount --pid --fork --kill-child bash -c 'mount --rbind /dev "$1/dev" && mount -t proc proc "$1/proc" && exec chroot "$1" sh -c "$2"' - "$1" "$2"
 }
 
+# offline_in_root ROOT COMMAND: is in_root in a network that has only loopback.
+offline_in_root() {
+  unshare --net bash -c "ip link set lo up; $(declare -f in_root); in_root \"\$@\"" - "$@"
+}
+
 parts=("$@")
-[ $# -gt 0 ] || parts=(chart units image compose slurm deb wheel prometheus)
+[ $# -gt 0 ] || parts=(chart units image compose slurm deb tarball wheel prometheus)
 for part in "${parts[@]}"; do
-  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, wheel, prometheus"
+  declare -F "test_$part" >/dev/null || die "part $part: allowed: chart, units, image, compose, slurm, deb, tarball, wheel, prometheus"
   say "$part (after $SECONDS s)"
   "test_$part"
 done

@@ -23,9 +23,10 @@ library() {
 }
 [ $# -le 2 ] || { library "${@:3}"; exit; }
 
-# newer TARGET: something of the source is newer than it.
-newer() { [ ! -e "$1" ] || [ -n "$(find . ../kernels ../include ../blaslt -newer "$1" \( -name '*.cu' -o -name '*.cuh' -o -name '*.h' -o -name '*.cpp' -o -name '*.sh' \))" ]; }
-newer "$out/libplanted.so" || exit 0
+# A fresh clone has new times, so the contents of the files tell whether the folder is current.
+sources=$(find . ../kernels ../include ../blaslt -regextype egrep -regex '.*\.(cu|cuh|h|cpp|sh)' | LC_ALL=C sort | xargs cat | sha256sum)
+[ "$(cat "$out/sources" 2>/dev/null)" != "$sources" ] || exit 0
+rm -f "$out/sources"
 
 shopt -s nullglob
 rm -f "$out"/*.o "$out"/*.cpp
@@ -38,3 +39,4 @@ ln -sf libcuda.so.1 "$out/libcuda.so"
 g++ "${flags[@]}" -shared -Wl,-soname,libcublasLt.so.13 blaslt/blaslt.cpp -o "$out/libcublasLt.so.13" -L"$out" -lcuda
 [ ! -e "$toolkit/include/cublasLt.h" ] || g++ -std=c++17 -fsyntax-only -I"$toolkit/include" ../blaslt/header_check.cpp
 library "$out/libplanted.so" planted/planted.cu
+echo "$sources" >"$out/sources"

@@ -27,6 +27,9 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "sums=whole") return c.whole_sums = true;
   if (setting == "copies=counted") return c.counts_copies = true;
   if (setting == "work=late") return c.late = true;
+  if (setting == "mode=exclusive") return c.exclusive = true;
+  if (setting == "devices=none") return c.devices = 0, true;
+  if (name == "driver" && number(value, 99999, &n)) return c.driver = static_cast<int>(n), true;
   if (name == "memory" && number(value, 1 << 20, &n)) return c.memory = static_cast<size_t>(n) << 20, true;
   if (name == "devices" && number(value, 16, &n)) return c.devices = static_cast<int>(n), true;
   if (name == "fail" && number(value, 1L << 40, &n)) return c.fail = n, true;

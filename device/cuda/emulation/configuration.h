@@ -5,7 +5,9 @@
 // 	threads=reversed    run the last thread of a block first
 // 	work=late           run work when a caller waits for the stream (default: when it is queued)
 // 	memory=MIB          size of the device memory (default 4096)
-// 	devices=N           number of devices (default 1)
+// 	devices=N           number of devices (default 1); none: cuInit finds no device
+// 	driver=N            version of the driver (default 13000, for CUDA 13.0)
+// 	mode=exclusive      report the compute mode that admits one process
 // 	capability=N.M      compute capability (default 9.0)
 // 	sums=whole          cuBLASLt selects algorithms that do not split sums
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
@@ -15,9 +17,9 @@
 
 namespace emulation {
 struct Configuration {
-  bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false;
+  bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false, exclusive = false;
   size_t memory = size_t(4096) << 20;
-  int devices = 1, major = 9, minor = 0;
+  int devices = 1, major = 9, minor = 0, driver = 13000;
   long fail = 0; // 0: never
 };
 const Configuration &configuration();

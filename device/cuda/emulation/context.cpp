@@ -77,11 +77,12 @@ static CUresult destroy(Context *context) {
 CUresult CUDAAPI cuInit(unsigned) {
   std::lock_guard<DeviceLock> guard(device_lock());
   if (!read_configuration()) return CUDA_ERROR_INVALID_VALUE;
+  if (!configuration().devices) return CUDA_ERROR_NO_DEVICE;
   initialised = true;
   return CUDA_SUCCESS;
 }
 
-CUresult CUDAAPI cuDriverGetVersion(int *version) { return *version = 13000, CUDA_SUCCESS; }
+CUresult CUDAAPI cuDriverGetVersion(int *version) { return *version = configuration().driver, CUDA_SUCCESS; }
 
 CUresult CUDAAPI cuDeviceGetCount(int *n) { return *n = configuration().devices, CUDA_SUCCESS; }
 CUresult CUDAAPI cuDeviceGet(CUdevice *device, int i) {
@@ -100,6 +101,7 @@ CUresult CUDAAPI cuDeviceGetAttribute(int *value, CUdevice_attribute attribute, 
   case CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR: return *value = configuration().major, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MINOR: return *value = configuration().minor, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MULTIPROCESSOR_COUNT: return *value = 4, CUDA_SUCCESS;
+  case CU_DEVICE_ATTRIBUTE_COMPUTE_MODE: return *value = configuration().exclusive ? CU_COMPUTEMODE_EXCLUSIVE_PROCESS : CU_COMPUTEMODE_DEFAULT, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_WARP_SIZE: return *value = 32, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MAX_THREADS_PER_BLOCK: return *value = 1024, CUDA_SUCCESS;
   case CU_DEVICE_ATTRIBUTE_MAX_THREADS_PER_MULTIPROCESSOR: return *value = 2048, CUDA_SUCCESS;

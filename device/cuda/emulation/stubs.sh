@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints C in which every function of the driver API is defined, weakly: to link against where there is no driver, and to tell
-# what a program calls that is not emulated.
+# Prints C in which every function of the driver API is defined, weakly. A call then reports
+# that the function is not emulated.
 #
 #   stubs.sh cuda.h >stubs.c
 set -euo pipefail

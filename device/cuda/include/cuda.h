@@ -28,12 +28,3 @@ CUresult CUDAAPI cuGraphNodeGetDependentNodes(CUgraphNode, CUgraphNode *, size_t
 }
 #endif
 #endif
-// Since CUDA 12.8, another name may stand for this function, which older drivers lack. Some linkers
-// bind all functions when the program starts, so that it would not start with these drivers.
-#ifdef cuEventElapsedTime
-#undef cuEventElapsedTime
-#ifdef __cplusplus
-extern "C"
-#endif
-CUresult CUDAAPI cuEventElapsedTime(float *, CUevent, CUevent);
-#endif
