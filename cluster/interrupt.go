@@ -32,9 +32,14 @@ func (r *run) cancelFinishing(ctx context.Context) {
 // listLimit bounds how long an interrupted run looks for checkpoints. A person waits for it.
 const listLimit = 3 * time.Second
 
-// explainInterruption returns the error of an interrupted run whose workers have ended. The error
-// says whether the store has a checkpoint to resume from, and the report gets the newest one.
+// explainInterruption returns the error of an interrupted run whose workers have ended.
 func (p *Plan) explainInterruption(ctx context.Context, report *Report) error {
+	return exitcode.With(exitcode.Interrupted, p.addLastCheckpoint(ctx, report, errInterrupted))
+}
+
+// addLastCheckpoint completes the error of a run whose workers have ended before its job. The error
+// says whether the store has a checkpoint to resume from, and the report gets the newest one.
+func (p *Plan) addLastCheckpoint(ctx context.Context, report *Report, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listLimit)
 	defer cancel()
 	var found []checkpoints.Found
@@ -46,18 +51,19 @@ func (p *Plan) explainInterruption(ctx context.Context, report *Report) error {
 	newest := slices.IndexFunc(found, func(f checkpoints.Found) bool { return f.Committed })
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w; list checkpoints in %s: %w", errInterrupted, p.Job.How.Store, err)
+		err = fmt.Errorf("%w; list checkpoints in %s: %w", cause, p.Job.How.Store, err)
 	case newest >= 0:
-		err = fmt.Errorf("%w; the last checkpoint is in %s", errInterrupted, p.Job.How.Store)
+		err = fmt.Errorf("%w; the last checkpoint is in %s", cause, p.Job.How.Store)
 		dir := found[newest].Dir
 		if m, _, unread := checkpoints.ReadManifest(ctx, store, dir); unread != nil {
 			err = fmt.Errorf("%w; %w", err, unread)
 		} else {
+			err = fmt.Errorf("%w, at step %d", err, m.Step)
 			report.Steps = max(report.Steps, m.Step)
 			report.StateDigest, report.Checkpoint = m.State.String(), backends.JoinURL(p.Job.How.Store, dir)
 		}
 	default:
-		err = fmt.Errorf("%w; there is no checkpoint in %s", errInterrupted, p.Job.How.Store)
+		err = fmt.Errorf("%w; there is no checkpoint in %s", cause, p.Job.How.Store)
 	}
-	return exitcode.With(exitcode.Interrupted, err)
+	return err
 }

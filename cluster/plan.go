@@ -30,6 +30,9 @@ type Options struct {
 	// Program describes the program that was opened for Job, if any. It has the parts of a stream.
 	Program *program.Description
 
+	// Notes are what the user should know about Job. The run shows them first, and in its report.
+	Notes []string
+
 	LivePage bool // serve the page of the run while it trains
 
 	RaftHeartbeat time.Duration // see Config

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,9 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // StopLimit bounds how long a process may take to end after Stop has told it to.
@@ -24,15 +28,17 @@ const DrainLimit = 10 * time.Second
 // Process is a coordinator or a worker.
 type Process struct {
 	Name string
-	// Dismissed processes are expected to end. Any other process that ends fails the run.
+	// Dismissed processes are expected to end. The end of any other process is a death.
 	Dismissed bool
 	// Killed is set by Cluster.Stop for a process that did not end within StopLimit.
 	Killed bool
 
-	done  chan struct{} // closed when the process has ended
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
-	log   string // path
+	done     chan struct{} // closed when the process has ended
+	cmd      *exec.Cmd
+	stdin    io.WriteCloser
+	log      string           // path
+	logStart int64            // earlier processes of the same name wrote what is before this offset
+	state    *os.ProcessState // set before done is closed
 }
 
 // Message is an event of a process, or the end of the process.
@@ -58,6 +64,9 @@ func (c *Cluster) startProcess(name string, args []string) (*Process, error) {
 		return nil, err
 	}
 	defer logFile.Close() // the process has its own descriptor
+	if p.logStart, err = logFile.Seek(0, io.SeekEnd); err != nil {
+		return nil, err
+	}
 	if c.config.Lab {
 		args = append([]string{"lab"}, args...)
 	}
@@ -89,7 +98,8 @@ func (c *Cluster) receiveEvents(p *Process, stdout io.Reader) {
 			c.sendMessage(m)
 		}
 	}
-	_ = p.cmd.Wait() // the log says why the process ended
+	_ = p.cmd.Wait() // the state and the log say why the process ended
+	p.state = p.cmd.ProcessState
 	close(p.done)
 	c.sendMessage(Message{From: p, At: time.Now(), Ended: true})
 }
@@ -153,17 +163,37 @@ func (p *Process) stop() {
 	}
 }
 
-// errEnded is the cause of a run's failure if a process ends without being told to.
+// errEnded says that a process has ended without being told to.
 var errEnded = errors.New("ended unexpectedly")
 
-// unexpectedEnd returns an error with the last line of the process's log.
+// unexpectedEnd returns an error with the signal that has ended the process, or else with the last
+// line of its log.
 func (p *Process) unexpectedEnd() error {
+	if p.state != nil {
+		switch status := p.state.Sys().(syscall.WaitStatus); {
+		case status.Signaled() && status.Signal() == syscall.SIGKILL:
+			return fmt.Errorf("%s %w: signal SIGKILL (kill -9, or the kernel when memory is short)", p.Name, errEnded)
+		case status.Signaled():
+			return fmt.Errorf("%s %w: signal %s", p.Name, errEnded, unix.SignalName(status.Signal()))
+		case status.ExitStatus() == 0:
+			return fmt.Errorf("%s %w: a signal such as SIGTERM told it to stop", p.Name, errEnded)
+		}
+	}
 	text, err := os.ReadFile(p.log)
 	if err != nil {
 		return fmt.Errorf("%s %w: %w", p.Name, errEnded, err)
 	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return fmt.Errorf("%s %w: %s", p.Name, errEnded, lines[len(lines)-1])
+	return fmt.Errorf("%s %w: %s", p.Name, errEnded, findLastWords(string(text[min(p.logStart, int64(len(text))):])))
+}
+
+// crashLine matches the line with which Go's runtime begins the report of a crash. The runtime
+// catches signals such as SIGSEGV and SIGABRT, so the exit status does not have them.
+var crashLine = regexp.MustCompile(`(?m)^(SIG[A-Z]+|panic|fatal error): .*`)
+
+// findLastWords returns the line of a log that says why its process has failed.
+func findLastWords(log string) string {
+	lines := strings.Split(strings.TrimSpace(log), "\n")
+	return cmp.Or(crashLine.FindString(log), lines[len(lines)-1])
 }
 
 // CheckEnd returns an error if m is the end of a process that should still run.

@@ -31,7 +31,9 @@ type Report struct {
 	UsersPerS   float64      `json:"users_per_s"`
 	Faults      []*FaultCost `json:"faults"`
 	Losses      string       `json:"losses,omitempty"` // file with the loss of each step
-	// features that are off because the data set has no column for them
+	// the processes that ended without being told to, each with its signal or its error
+	Deaths []string `json:"deaths,omitempty"`
+	// see Options.Notes
 	Notes []string `json:"notes,omitempty"`
 	Error string   `json:"error,omitempty"`
 

@@ -44,14 +44,16 @@ func TestSteps(t *testing.T) {
 	}
 }
 
+// TestUnexpectedEnd: the report names a worker that ends by itself, and the others go on.
 func TestUnexpectedEnd(t *testing.T) {
 	r := startRun(t)
-	p := &Process{Name: "worker-1"}
-	if err := r.handleMessage(t.Context(), Message{From: p, Ended: true}); err == nil || !strings.Contains(err.Error(), "worker-1 ended unexpectedly") {
-		t.Errorf("a worker that ends by itself: %v", err)
+	r.cluster = &Cluster{Workers: []*Process{{Name: "worker-0"}, {Name: "worker-1"}, {Name: "worker-2", Dismissed: true}}}
+	for _, p := range r.cluster.Workers[1:] {
+		noError(t, r.handleMessage(t.Context(), Message{From: p, Ended: true}))
 	}
-	p.Dismissed = true
-	noError(t, r.handleMessage(t.Context(), Message{From: p, Ended: true}))
+	if d := r.report.Deaths; len(d) != 1 || !strings.Contains(d[0], "worker-1 ended unexpectedly") {
+		t.Errorf("deaths %q, want that of worker-1", d)
+	}
 }
 
 // TestReportJSON has the field names that --json promises.

@@ -35,9 +35,13 @@ type Hook interface {
 // has the checkpoints (unless the job names another store), the processes' logs, the loss of each
 // step and a page that shows the run. The report is never nil; after an error it is incomplete.
 func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
-	r := &run{plan: p, hook: hook, show: p.Show, report: NewReport()}
+	r := &run{plan: p, hook: hook, show: p.Show, report: NewReport(), restarts: map[string]restartCount{}}
+	r.report.Notes = p.Notes
 	if err := p.claimDir(); err != nil {
 		return r.report, err
+	}
+	for _, note := range p.Notes {
+		p.Show.Note("note: " + note)
 	}
 	if err := p.prepareStore(ctx); err != nil {
 		return r.report, err
@@ -98,6 +102,9 @@ type run struct {
 	submitted time.Time
 	lastEvent uint64 // number of the newest event of the job that was shown
 	shown     progress.State
+
+	dead     []*Process              // workers that have died, and were not restarted
+	restarts map[string]restartCount // by name of the process
 }
 
 // runCluster starts a cluster, runs the job, and stops the cluster.
@@ -118,8 +125,11 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 		hookErr = r.hook.FinishRun(r.report, err == nil)
 	}
 	stopErr := r.cluster.Stop()
-	if errors.Is(err, errInterrupted) { // workers may store a checkpoint while they stop
+	switch { // workers may store a checkpoint while they stop
+	case errors.Is(err, errInterrupted):
 		err = p.explainInterruption(ctx, r.report)
+	case errors.Is(err, errKeepsDying):
+		err = p.addLastCheckpoint(ctx, r.report, err)
 	}
 	for _, p := range slices.Concat(r.cluster.Workers, r.cluster.Coordinators) {
 		if p.Killed {
@@ -192,6 +202,7 @@ func (r *run) followJob(ctx context.Context) error {
 			if cannotSucceed(r.job) {
 				return fmt.Errorf("job %s: %s", r.job.Id, r.job.Reason)
 			}
+			err = r.restartNeededWorkers()
 		case m := <-r.cluster.messages:
 			err = r.handleMessage(ctx, m)
 		case call := <-r.cluster.calls:
@@ -228,10 +239,12 @@ func (r *run) watchJob(ctx context.Context, id string, updates chan *rpcpb.JobIn
 	})
 }
 
-// handleMessage records completed steps, and fails the run if a process has ended unexpectedly.
+// handleMessage records completed steps, and handles the end of a process.
 func (r *run) handleMessage(ctx context.Context, m Message) error {
-	if err := m.CheckEnd(); err != nil {
-		return err
+	if m.Ended {
+		if err := r.handleEnd(ctx, m.From); err != nil {
+			return err
+		}
 	}
 	if m.Name == "step" && m.Step > r.report.Steps {
 		r.report.addStep(m.At.Sub(r.submitted), m.Event)

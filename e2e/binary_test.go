@@ -115,7 +115,8 @@ type report struct {
 		Fault     string   `json:"fault"`
 		RecoveryS *float64 `json:"recovery_s"`
 	} `json:"faults"`
-	Error string `json:"error"`
+	Deaths []string `json:"deaths"`
+	Error  string   `json:"error"`
 }
 
 // runLocal runs ringleader local in a new directory, and returns the directory and the report.
@@ -125,6 +126,9 @@ func runLocal(t *testing.T, job string, args ...string) (dir string, r report) {
 	out := mustRun(t, append([]string{"local", "--job", job, "--dir", dir, "--json", "-"}, args...)...)
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		t.Fatalf("report of ringleader local: %v\n%s", err, out)
+	}
+	if len(r.Deaths) > 0 { // the run survives a crash, and no test may
+		t.Errorf("ringleader local: %q", r.Deaths)
 	}
 	return dir, r
 }

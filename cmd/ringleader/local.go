@@ -40,6 +40,9 @@ then has:
   report.html   speed, generations and faults of the run
   state         running, succeeded, failed or cancelled
 
+If a worker dies, the others go on. If none is left, the workers restart from the
+newest checkpoint.
+
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.
 
@@ -94,13 +97,9 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt > 0 {
 		spec.How.StopAt = l.stopAt
 	}
-	l.Job, l.Program, l.LivePage = spec, backends.DescribeProgram(m), true
-	var report *cluster.Report
+	l.Job, l.Program, l.Notes, l.LivePage = spec, backends.DescribeProgram(m), m.Notes(), true
 	if len(l.faults) > 0 {
-		report, err = chaos.RunFaults(ctx, opener, l.Options, l.faults, show)
-	} else {
-		report, err = cluster.Run(ctx, opener, l.Options, show)
+		return chaos.RunFaults(ctx, opener, l.Options, l.faults, show)
 	}
-	report.Notes = m.Notes()
-	return report, err
+	return cluster.Run(ctx, opener, l.Options, show)
 }

@@ -30,33 +30,41 @@ var opener = backends.Opener{Getenv: os.Getenv, Environment: os.Environ()}
 // stderr receives logs, progress and errors. In main it is a writer that waits for no reader.
 var stderr io.Writer = os.Stderr
 
+// pipes ends the command when the reader of its output is gone.
+var pipes = pipeGuard{stop: func() {}}
+
 func main() {
 	sandbox.RunLauncher()
 	build, _ := debug.ReadBuildInfo() // nil without module support
 	version = chooseVersion(version, build)
-	w := daemonlog.NewWriter(os.Stderr)
+	ctx, stop := context.WithCancel(context.Background())
+	pipes.stop = stop
+	w := daemonlog.NewWriter(pipes.guardFile(os.Stderr))
 	stderr = w
-	code := run(os.Args[1:])
+	code := run(ctx, os.Args[1:])
 	w.Close(3 * time.Second)
+	pipes.raiseSIGPIPE()
 	os.Exit(code)
 }
 
-func run(args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), endingSignals()...)
+func run(ctx context.Context, args []string) int {
+	ctx, stop := signal.NotifyContext(ctx, endingSignals()...)
 	defer stop()
 	// The workers that a command starts must not write to the file.
 	errorFile := os.Getenv(errorFileVariable)
 	_ = os.Unsetenv(errorFileVariable) // fails only for an invalid name
 	root := newRoot()
 	// No text of a user or of another machine may give orders to the terminal.
-	root.SetOut(&printable.Writer{To: os.Stdout})
+	root.SetOut(&printable.Writer{To: pipes.guardFile(os.Stdout)})
 	root.SetErr(&printable.Writer{To: stderr})
 	root.SetArgs(joinJSONFile(root, args))
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return exitcode.OK
 	}
-	reportError(err, errorFile)
+	if !pipes.isBroken() { // as in `ringleader job logs | head`, which wants no message
+		reportError(err, errorFile)
+	}
 	return exitCode(ctx, err)
 }
 

@@ -214,6 +214,7 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 	} else {
 		r.Wrong = append(r.Wrong, err.Error())
 	}
+	r.Wrong = append(r.Wrong, report.Deaths...)
 	for _, name := range report.Killed {
 		r.Wrong = append(r.Wrong, fmt.Sprintf("%s did not end within %v", name, cluster.StopLimit))
 	}

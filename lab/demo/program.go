@@ -37,13 +37,13 @@ func RunProgram(ctx context.Context, opener backends.Opener, o Options) (report 
 		}
 	}
 	o.printHeading("opening %s", filepath.Join(o.Dir, "chars.py"))
-	spec, _, err := opener.LoadJob(ctx, filepath.Join(o.Dir, "chars.yaml"), append([]string{fmt.Sprintf("what.seed=%d", o.Seed)}, o.Set...))
+	spec, m, err := opener.LoadJob(ctx, filepath.Join(o.Dir, "chars.yaml"), append([]string{fmt.Sprintf("what.seed=%d", o.Seed)}, o.Set...))
 	if err != nil {
 		return report, fmt.Errorf("%w\nthe demo needs a Python with PyTorch: --set how.python=.venv/bin/python", err)
 	}
 	half := int64(spec.LastStep()) / 2
 	o.printHeading("training on 2 workers; one will be killed at step %d", half)
-	run := cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2}
+	run := cluster.Options{Job: spec, Dir: filepath.Join(o.Dir, "faulted"), Coordinators: 1, Workers: 2, Notes: m.Notes()}
 	if report.Faulted, err = chaos.RunFaults(ctx, opener, run, []string{fmt.Sprintf("kill:worker:1@%d", half)}, o.Display()); err != nil {
 		return report, err
 	}
