@@ -65,6 +65,13 @@ func (d *decoder) addError(n *yaml.Node, err error) {
 	d.errs = append(d.errs, err)
 }
 
+// markGiven records that a field has a value. That of an assignment has no line in the file.
+func (d *decoder) markGiven(path string, n *yaml.Node) {
+	if d.given[path] = n.Line; d.label != "" {
+		d.given[path] = 0
+	}
+}
+
 // examplesPerShard is another name of what.users_per_shard.
 const examplesPerShard = "examples_per_shard"
 
@@ -105,7 +112,7 @@ func (d *decoder) decodeField(path string, n *yaml.Node, v reflect.Value) {
 		if err := values.mergeNode(n); err != nil {
 			d.addError(n, &FieldError{path, err.Error()})
 		}
-		d.given[path] = n.Line
+		d.markGiven(path, n)
 		return
 	}
 	if groups, ok := v.Addr().Interface().(*ParameterGroups); ok {
@@ -132,7 +139,7 @@ func (d *decoder) decodeField(path string, n *yaml.Node, v reflect.Value) {
 		d.addError(n, &FieldError{path, fmt.Sprintf("is %q; want %v", clipText(n.Value), err)})
 		return
 	}
-	d.given[path] = n.Line
+	d.markGiven(path, n)
 }
 
 // parseTimeLimit is parseScalar for a time that may be "none". It refuses 0, which could mean no
@@ -163,10 +170,14 @@ func parseScalar(text string, v reflect.Value) error {
 	case reflect.String:
 		v.SetString(text)
 	case reflect.Bool:
-		if text != "true" && text != "false" {
+		switch text { // the spellings of YAML 1.2, as in a program's config
+		case "true", "True", "TRUE":
+			v.SetBool(true)
+		case "false", "False", "FALSE":
+			v.SetBool(false)
+		default:
 			return errors.New("true or false")
 		}
-		v.SetBool(text == "true")
 	case reflect.Int, reflect.Int64:
 		x, err := strconv.ParseInt(digits, 10, v.Type().Bits())
 		if err != nil {

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -85,29 +84,23 @@ func (g *ParameterGroups) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// decodeGroups replaces groups by a YAML list. An assignment has the list as text.
+// decodeGroups replaces groups by a YAML list.
 func (d *decoder) decodeGroups(path string, n *yaml.Node, groups *ParameterGroups) {
-	items := n
-	if d.label != "" && n.Kind == yaml.ScalarNode {
-		if tree, err := readTree([]byte(cmp.Or(n.Value, "[]"))); err == nil && tree != nil {
-			items = withoutLines(tree)
-		}
-	}
-	if items.Kind != yaml.SequenceNode && items.Tag != "!!null" {
+	if n.Kind != yaml.SequenceNode && n.Tag != "!!null" {
 		d.addError(n, &FieldError{
 			path, fmt.Sprintf(`is %s; want a list, as in [{params: "*.bias", lr: 0.01}]`, describeNode(n)),
 		})
 		return
 	}
-	list := make([]ParameterGroup, len(items.Content))
-	for i, item := range items.Content {
+	list := make([]ParameterGroup, len(n.Content))
+	for i, item := range n.Content {
 		d.decodeMapping(fmt.Sprintf("%s[%d]", path, i), item, reflect.ValueOf(&list[i]).Elem())
 	}
 	var err error
 	if *groups, err = ParameterGroupsOf(list...); err != nil {
 		d.addError(n, &FieldError{path, "has a number that is not finite; want finite ones"})
 	}
-	d.given[path] = n.Line
+	d.markGiven(path, n)
 }
 
 // bareStar matches a pattern that YAML takes for an alias.
@@ -119,15 +112,6 @@ func findBareStar(doc []byte) string {
 		return `; a pattern that begins with * needs quotes, as in params: "*.bias"`
 	}
 	return ""
-}
-
-// withoutLines removes the numbers of lines from a tree that is no part of the file.
-func withoutLines(n *yaml.Node) *yaml.Node {
-	n.Line = 0
-	for _, child := range n.Content {
-		withoutLines(child)
-	}
-	return n
 }
 
 func (c *checker) checkGroups(field string, o *Optimizer) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -24,7 +23,8 @@ func Parse(doc []byte, dir string, assignments ...string) (Spec, error) {
 }
 
 // ParseWithNotes is like Parse. It also returns a line for each value that an earlier version named
-// in another way, and for each key that an assignment adds to what.program.config.
+// in another way, for each key that an assignment adds to what.program.config, and for a precision
+// that is slow on the job's device.
 func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, notes []string, _ error) {
 	root, err := readTree(doc)
 	if err != nil {
@@ -61,7 +61,17 @@ func ParseWithNotes(doc []byte, dir string, assignments ...string) (_ Spec, note
 	if errs = append(errs, spec.findProblems(given)...); errors.Join(errs...) != nil {
 		return Spec{}, nil, errors.Join(errs...)
 	}
-	return spec, notes, nil
+	return spec, append(notes, spec.noteSlowPrecision()...), nil
+}
+
+// noteSlowPrecision advises a PinnerFormer in float32 on GPUs. The default cannot follow the
+// device, which must change no bit of a job.
+func (s *Spec) noteSlowPrecision() []string {
+	if w := &s.What; s.How.Device != "cuda" || w.Precision != "float32" || w.HasProgram() || w.Task == TaskRank {
+		return nil
+	}
+	return []string{"what.precision is float32, so the matrix products use none of the GPU's tensor cores; " +
+		"bfloat16 does, and gives the job other bits (`ringleader job init --device cuda` writes such a job)"}
 }
 
 // layer is a source of values: the file or an assignment. Later layers win.
@@ -91,32 +101,6 @@ func (s *Spec) findProblems(given map[string]int) []error {
 		}
 	}
 	return errs
-}
-
-// parseAssignments returns a layer for each assignment.
-func parseAssignments(assignments []string) (layers []layer, errs []error) {
-	for _, a := range assignments {
-		tree, err := parseAssignment(a)
-		errs = append(errs, err)
-		layers = append(layers, layer{"--set " + clipText(a), tree})
-	}
-	return layers, errs
-}
-
-// parseAssignment turns "a.b.c=value" into the YAML tree of a job file with this one line.
-func parseAssignment(text string) (*yaml.Node, error) {
-	path, value, ok := strings.Cut(text, "=")
-	if !ok || path == "" {
-		return nil, fmt.Errorf("set %q: want field=value, as in what.seed=7", clipText(text))
-	}
-	n := &yaml.Node{Kind: yaml.ScalarNode, Value: value}
-	for _, key := range slices.Backward(strings.Split(path, ".")) {
-		n = &yaml.Node{
-			Kind: yaml.MappingNode, Tag: "!!map",
-			Content: []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: key}, n},
-		}
-	}
-	return n, nil
 }
 
 // findValue returns the text of a field in the last layer that has it, or "".

@@ -45,11 +45,6 @@ func (p *Patterns) UnmarshalJSON(text []byte) error {
 
 // mergeNode replaces p by a YAML list, or by one pattern.
 func (p *Patterns) mergeNode(n *yaml.Node) error {
-	if n.Line == 0 && strings.HasPrefix(n.Value, "[") { // an assignment gives a list as text
-		if list, err := readTree([]byte(n.Value)); err == nil {
-			n = list
-		}
-	}
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
 		items = n.Content

@@ -119,12 +119,6 @@ func valueOfNode(n *yaml.Node) (any, error) {
 		}
 		return list, nil
 	case yaml.ScalarNode:
-		// An assignment, which has no line, gives a list, a mapping or a quoted text as text.
-		if n.Line == 0 && strings.IndexAny(n.Value, `[{"'`) == 0 {
-			if tree, err := readTree([]byte(n.Value)); err == nil {
-				return valueOfNode(tree)
-			}
-		}
 		return valueOfScalar(n)
 	}
 	return nil, fmt.Errorf("has %s", describeNode(n))

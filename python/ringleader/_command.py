@@ -63,6 +63,9 @@ def run_command(command: str, operand: StrPath | None, env: Mapping[str, str], *
             env=make_environment({**env, "RINGLEADER_ERROR_FILE": error.name}),
             encoding="utf-8",
             errors="replace",
+            # Jupyter kills a kernel's whole process group. A run outside of it sees its standard
+            # error close, and stores a checkpoint.
+            start_new_session=command == "local",
         ) as process:
             assert process.stderr is not None
             try:
@@ -140,6 +143,8 @@ def format_value(field: str, value: Any) -> str:
     def simplify(other: Any) -> Any:
         if is_path(other):
             return os.fspath(other)
+        if isinstance(other, Mapping):
+            return dict(other)
         if hasattr(other, "tolist"):  # numbers and arrays of NumPy and PyTorch
             return other.tolist()
         raise TypeError(f"{field} has the value {other!r}; want numbers, texts, lists or dicts")

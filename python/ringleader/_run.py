@@ -126,7 +126,8 @@ def local(  # noqa: PLR0913
         file: the job file. Unless it has `how.python`, its program runs in this Python.
         dir: a new or empty directory for the run, or the one that `resume` names.
         workers: how many to start, at most `what.shards`. The result does not depend on it.
-        set: fields that replace those of the file, such as {"what.optimizer.lr": 0.01}.
+        set: fields that replace those of the file, such as {"what.optimizer.lr": 0.01}. A dict
+            is merged with the file's keys, as in {"what.stop": {"min": "loss", "patience": 2}}.
         resume: a run or checkpoint to continue, with its step and its optimizer's state.
         fork: `resume` may be of a job with another `what`.
         start_from: a run or checkpoint whose weights the job begins with, at step 0.

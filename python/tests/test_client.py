@@ -1,11 +1,13 @@
 import json
 import math
 import os
+import select
 import signal
 import socket
 import subprocess
 import sys
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any
 
 import numpy as np
@@ -125,6 +127,35 @@ def test_interruption_and_timeout_leave_the_job(
         job.wait()
     sweep.cancel()
     assert [j["state"] for j in cluster.jobs(sweep="waits")] == ["cancelled", "cancelled"]
+
+
+def test_set_takes_nested_values(capsys: pytest.CaptureFixture[str]) -> None:
+    config = {"sizes": [1, {"a": "[2]"}], "on": True}
+    optimizer = MappingProxyType({"lr": 0.25, "groups": ({"params": "w*", "lr": 2},)})
+    fields = {"what": {"steps": 3, "program": {"config": config}}, "what.optimizer": optimizer}
+    run = ringleader.local("job.yaml", "run", set=fields)
+    assert (run.arrays()["weight"] == -6).all()
+    assert json.loads(Path("run/job.json").read_text())["what"]["program"]["config"] == config
+    assert capsys.readouterr().err.startswith('note: the job file has no key "on"')
+
+
+def test_local_stores_a_checkpoint_when_its_caller_is_killed() -> None:
+    """Jupyter kills the whole process group of a kernel."""
+    fields = {"what.steps": 10**7, "how.checkpoint.every": 0}
+    code = f"import ringleader; ringleader.local('job.yaml', 'run', set={fields})"
+    with subprocess.Popen(
+        [sys.executable, "-c", code], stderr=subprocess.PIPE, text=True, start_new_session=True
+    ) as caller:
+        assert caller.stderr is not None
+        assert any("  loss " in line for line in caller.stderr)
+        command = os.pidfd_open(
+            int(Path(f"/proc/{caller.pid}/task/{caller.pid}/children").read_text())
+        )
+        os.killpg(caller.pid, signal.SIGKILL)
+    assert select.select([command], [], [], 120)[0], "the command has not ended"
+    os.close(command)
+    assert Path("run/state").read_text() == "cancelled\n"
+    assert ringleader.Run("run").digest()
 
 
 def test_bad_input_submits_nothing(cluster: ringleader.Cluster) -> None:
