@@ -219,12 +219,62 @@ def test_right_port_has_no_note(name: str) -> None:
     assert "joint_loss" in RIGHT[name] or open_job(RIGHT[name], recipe=False) == ""
 
 
-def test_noise_of_attention_is_no_lost_gradient() -> None:
-    source = loss(
+def reseed(source: str, seed: int) -> str:
+    """Gives a program other examples and first parameters."""
+    return f"""{source}
+made = dataset, model
+dataset = lambda c: (torch.manual_seed({seed}), made[0](c))[1]
+model = lambda c: (torch.manual_seed({seed} + 1000), made[1](c))[1]"""
+
+
+SEEDS = range(10)
+LAYERS = """
+def model(config):
+    m = nn.ModuleDict({'first': nn.Linear(8, 8), 'last': nn.Linear(8, 64), 'zeros': nn.Linear(8, 64)})
+    for p in m.zeros.parameters():
+        nn.init.zeros_(p)
+    return m
+"""
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
         "m.last(m.first(x)[:, :, None] * x[:, None]).softmax(1).square().sum()",
-        "model = lambda c: nn.ModuleDict({'first': nn.Linear(8, 8), 'last': nn.Linear(8, 64)})",
-    )
-    assert open_job(source, size=16) == ""
+        "m.last(m.first(x)[:, :, None] * x[:, None]).log_softmax(1)[:, 0].sum()",
+        "m.zeros(x[:, :7, None] * x[:, None]).log_softmax(1)[:, 0].sum()",
+        "F.instance_norm(m.last(x[:, :, None] * x[:, None]).mT).sin().sum()",
+        "(lambda h: ((h - h.mean(1, True)) * x[:, :7, None]).sum())(m.last(x[:, :7, None] * x[:, None]))",
+    ],
+)
+def test_noise_of_attention_is_no_lost_gradient(body: str) -> None:
+    """The true gradient of a bias is 0 in each of these."""
+    for seed in SEEDS:
+        assert open_job(reseed(loss(body, LAYERS), seed), size=16) == "", seed
+
+
+@pytest.mark.parametrize("name", ["a lost penalty", "a lost tensor"])
+def test_lost_gradient_is_named_for_each_seed(name: str) -> None:
+    source, want = WRONG[name]
+    for seed in SEEDS[:6]:
+        assert want in open_job(reseed(source, seed), recipe=seed % 2 == 0), seed
+
+
+def test_lost_gradient_of_changing_sign_is_named() -> None:
+    """With dropout, the gradients of examples neither agree in sign nor add up."""
+    body = "(F.dropout(m.first(x)) * x).sum() * 1e-9 + m.first.bias.sum() + m.last.weight.sum()"
+    assert "rounds most of the gradient of first.weight" in open_job(loss(body, LAYERS))
+
+
+def test_noise_and_lost_gradient_of_arrays() -> None:
+    """Each 16th element has a large gradient."""
+    noise = "(lambda h: (h - h.mean(1, keepdims=True)).sum((0, 1)))(x[:, :7, None] * p['v'] * w)"
+    for small, is_lost in ((noise, False), ("1e-9 * x.sum() * p['v']", True)):
+        source = arrays(
+            f"(x.sum(), {{'w': 0 * p['w'], 'v': {small} + (np.arange(300) % 16 == 0) * 1e3}})"
+        )
+        source += "\nw = np.linspace(1, 2, 300, dtype='f4')"
+        assert (ROUNDS in open_job(source)) == is_lost
 
 
 @pytest.mark.parametrize(

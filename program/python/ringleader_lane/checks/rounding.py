@@ -1,7 +1,9 @@
 """Finds gradients that exact32 or exact16 rounds to 0, because their neighbours are far larger.
 
 A count of zeros alone would name tensors whose true gradient is 0, such as the bias of attention's
-keys: they have only rounding errors. Those change their sign with the examples, and do not add up.
+keys: they have only rounding errors. Those can keep their sign and add up over examples, as a
+gradient does. But they change altogether with the last bits of the parameters, and a gradient
+hardly changes.
 """
 
 from __future__ import annotations
@@ -17,8 +19,10 @@ from ..step.words import BLOCK
 from .trial import Trials, probe_program
 
 MIN_LOST = 8  # elements of a tensor
-PIECES, MAX_EXAMPLES = 4, 4  # batches that must agree on a sign, and the examples of each
-TOLERANCE = 1e-3  # of an element, between two batches and their examples as one
+# Each flips some of the last 10 bits of the parameters. Rounding errors have few possible values,
+# so one comparison would often find them equal.
+JITTERS = (0x2B5, 0x1CE, 0x379)
+TOLERANCE = 0.03  # of an element, between its gradients with and without a jitter
 MAX_BLOCKS = 1 << 12  # of a tensor that are looked at
 
 
@@ -41,26 +45,27 @@ def find_lost(vector: Any, start: int, size: int, bits: int) -> tuple[Any, int]:
     return places[counted & (values <= half)] - start, int(counted.sum())
 
 
-def count_real(trials: list[Trials], lost: dict[str, Any], sizes: dict[str, int]) -> dict[str, int]:
-    """Counts the lost places of each tensor whose gradient is more than a rounding error."""
+def list_real(
+    trials: Trials, lost: dict[str, Any], sizes: dict[str, int], needed: dict[str, int]
+) -> list[str]:
+    """Returns the tensors in which the needed number of lost places are no rounding errors."""
 
-    def compute(trial: Trials, *pieces: list[int]) -> dict[str, Any]:
-        found = trial.compute(list(pieces)).gradients
+    def compute() -> dict[str, Any]:
+        found = trials.compute([trials.shard["indices"]]).gradients
         dense = {name: x for name, x in found.items() if len(x) == sizes.get(name)}
         return {n: dense[n][at] if n in dense else numpy.zeros(len(at)) for n, at in lost.items()}
 
-    n = max(1, min(len(trials[0].shard["indices"]) // PIECES, MAX_EXAMPLES))
-    pieces = [
-        (t, t.shard["indices"][at : at + n])
-        for t in trials
-        for at in range(0, min(len(t.shard["indices"]), PIECES * n), n)
-    ][:PIECES]
-    parts = [compute(*piece) for piece in pieces]
-    real = {name: abs(sum(numpy.sign(part[name]) for part in parts)) == PIECES for name in lost}
-    if pieces[1:] and pieces[1][0] is trials[0]:
-        for name, x in compute(trials[0], pieces[0][1], pieces[1][1]).items():
-            real[name] |= abs(parts[0][name] + parts[1][name] - x) < TOLERANCE * abs(x)
-    return {name: int(numpy.sum(places)) for name, places in real.items()}
+    plain = compute()
+    real = {name: x != 0 for name, x in plain.items()}
+    for bits in JITTERS:
+        with trials.jitter(bits):
+            jittered = compute()
+        for name in real:
+            real[name] &= abs(jittered[name] - plain[name]) <= TOLERANCE * abs(plain[name])
+        real = {name: places for name, places in real.items() if places.sum() >= needed[name]}
+        if not real:
+            break
+    return list(real)
 
 
 def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> list[str]:
@@ -69,21 +74,20 @@ def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> lis
     The program's vector must have the gradient of the first shard.
     """
     network, starts = cast(Any, program.network), list_starts(program)
-    vector, trials = network.gradient.floats, [Trials(program, shard) for shard in shards]
+    vector, trials = network.gradient.floats, Trials(program, shards[0])
     if program.functions.has_arrays():
         sizes = {name: size for name, (_, size) in network.gradient.ranges.items()}
     else:
         sizes = {name: p.numel() for name, p in network.gradient.parameters.items()}
     with probe_program():
         if program.is_joint:  # the vector has only what joint_loss adds
-            for name, x in trials[0].compute([shards[0]["indices"]]).gradients.items():
+            for name, x in trials.compute([shards[0]["indices"]]).gradients.items():
                 if len(x) == sizes.get(name):
                     vector[starts[name] :][: len(x)] = x
         found = {n: find_lost(vector, starts[n], size, bits) for n, size in sizes.items() if size}
         needed = {name: max(MIN_LOST, counted // 2 + 1) for name, (_, counted) in found.items()}
         lost = {n: places for n, (places, _) in found.items() if len(places) >= needed[n]}
-        real = count_real(trials, lost, sizes) if lost else {}
-        return [name for name, count in real.items() if count >= needed[name]]
+        return list_real(trials, lost, sizes, needed) if lost else []
     return []
 
 

@@ -6,7 +6,7 @@ import contextlib
 import pickle
 import random
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import numpy
@@ -18,6 +18,8 @@ from ..runtime.messages import ShardRequest
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
     from ..runtime.program import Program
+
+JITTERED_ZERO = 1e-5  # standard deviation that a jitter gives a tensor of zeros
 
 
 class Trial(NamedTuple):
@@ -52,6 +54,7 @@ class Trials:
     def __init__(self, program: Program, shard: ShardRequest) -> None:
         self.program, self.shard = program, shard
         self.has_arrays = program.functions.has_arrays()
+        self.scale = 1.0  # of PyTorch's loss; see jitter
 
     def read_examples(self, pieces: list[list[int]]) -> list[Any] | Columns:
         """Equal pieces get equal examples, also from a data set that augments them."""
@@ -82,7 +85,7 @@ class Trials:
         if not self.has_arrays:
             from ..torch.trial import differentiate
 
-            return differentiate(cast(Any, self.program.network), batches)
+            return differentiate(cast(Any, self.program.network), batches, self.scale)
         network = cast("ArrayProgram", self.program.network)
         loss, tree = network.call(batches[0])
         named = network.name_gradients(tree).items()
@@ -98,16 +101,54 @@ class Trials:
             with expose_faults(cast(Any, self.program.network).network):
                 yield
             return
+        draw = numpy.random.default_rng(0)
+
+        def fill(leaf: Any) -> Any:
+            if numpy.any(numpy.asarray(leaf)):
+                return leaf
+            return draw.normal(0, 0.1, numpy.shape(leaf)).astype("float32")
+
+        with self.replace_arrays(fill):
+            yield
+
+    @contextlib.contextmanager
+    def jitter(self, bits: int) -> Iterator[None]:
+        """Flips some of the last bits of each parameter, which gives all sums other rounding errors.
+
+        A tensor of zeros gets small random values. PyTorch's loss is scaled a little too, for the
+        parts of a backward pass that read no parameter.
+        """
+        if not self.has_arrays:
+            from ..torch.trial import jitter_parameters
+
+            with jitter_parameters(cast(Any, self.program.network), bits, JITTERED_ZERO):
+                self.scale = 1 + bits * 2.0**-20
+                try:
+                    yield
+                finally:
+                    self.scale = 1.0
+            return
+        draw = numpy.random.default_rng(bits)
+
+        def flip(leaf: Any) -> Any:
+            values = numpy.array(leaf, "float32")
+            if values.any():
+                values.view("int32")[...] ^= bits
+            else:
+                values[...] = draw.normal(0, JITTERED_ZERO, values.shape)
+            return values
+
+        with self.replace_arrays(flip):
+            yield
+
+    @contextlib.contextmanager
+    def replace_arrays(self, change: Callable[[Any], Any]) -> Iterator[None]:
+        """Gives a program of NumPy or JAX changed parameters for a while."""
         from ..arrays.pytrees import map_leaves
 
-        network, draw = cast("ArrayProgram", self.program.network), numpy.random.default_rng(0)
-
-        def fill(name: str, leaf: Any) -> Any:
-            if name not in network.shapes or numpy.any(numpy.asarray(leaf)):
-                return leaf
-            return draw.normal(0, 0.1, network.shapes[name]).astype("float32")
-
-        tree, network.parameters = network.parameters, map_leaves(network.parameters, fill)
+        network = cast("ArrayProgram", self.program.network)
+        tree = network.parameters
+        network.parameters = map_leaves(tree, lambda n, x: change(x) if n in network.shapes else x)
         try:
             yield
         finally:

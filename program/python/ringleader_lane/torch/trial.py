@@ -67,13 +67,15 @@ def fold_rows(gradient: torch.Tensor) -> Any:
     return folded.index_add_(0, gradient._indices()[0].cpu() % FOLDED_ROWS, values).ravel().numpy()
 
 
-def differentiate(model: TorchModel, batches: list[Any]) -> tuple[Loss, dict[str, Any], bool]:
-    """Returns the loss, the dense gradients, and whether they may be coarse."""
+def differentiate(
+    model: TorchModel, batches: list[Any], scale: float = 1.0
+) -> tuple[Loss, dict[str, Any], bool]:
+    """Returns the loss, the dense gradients times scale, and whether they may be coarse."""
     with lend_model(model.network):
         with TypeWatch() as watch:
             loss = compute_loss(model, batches)
         with model.make_tensors():
-            torch.autograd.backward(loss.total)
+            torch.autograd.backward(loss.total if scale == 1 else loss.total * scale)
         found = {name: p.grad for name, p in model.parameters.items() if p.grad is not None}
     dense = {n: g.detach().cpu().reshape(-1).numpy() for n, g in found.items() if not g.is_sparse}
     rows = {n: fold_rows(g) for n, g in found.items() if g.is_sparse}
@@ -97,3 +99,17 @@ def expose_faults(network: torch.nn.Module) -> Iterator[None]:
             layer.training = mode
         for t in zeros:
             t.zero_()
+
+
+@contextlib.contextmanager
+def jitter_parameters(model: TorchModel, bits: int, deviation: float) -> Iterator[None]:
+    """Flips bits of the dense parameters, and fills those that are all 0. It needs no copy."""
+    draw = torch.Generator().manual_seed(bits)
+    with contextlib.ExitStack() as undo:
+        for t in (p.data for p in model.gradient.parameters.values()):
+            if t.any():
+                undo.callback(t.view(torch.int32).bitwise_xor_(bits).bitwise_xor_, bits)
+            else:
+                undo.callback(t.zero_)
+                t.copy_(torch.randn(t.shape, generator=draw) * deviation)
+        yield
