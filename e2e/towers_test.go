@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"encoding/json"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 )
 
@@ -17,10 +20,21 @@ func TestTowersOnGroceries(t *testing.T) {
 	mustRun(t, "data", "import", shipped+"purchases.parquet", "--out", data, "--user", "household_id", "--item", "product_id",
 		"--time", "unix_s", "--cut", "2017-12-03", "--holdout", "0.25", "--eval-days", "28")
 	dir, _ := runLocal(t, "../examples/programs/towers.yaml", flagsOfExample(python, "what.data="+data, "what.epochs=0", "what.steps=20")...)
-	report := mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs")
-	t.Log(report)
-	if !strings.Contains(report, "towers_alone") || !strings.Contains(report, "tifu_knn") {
-		t.Errorf("evaluate printed\n%s", report)
+	var r evaluation.Report
+	noError(t, json.Unmarshal([]byte(mustRun(t, "evaluate", "--checkpoint", dir, "--data", data, "--allow-programs", "--json")), &r))
+	recall := func(name string) float64 { return r.Baselines[name].RecallAt10 }
+	// The baselines need no training, so they have the figures of docs/records/quality.md.
+	for name, want := range map[string]float64{"popular": .042, "ease_decayed_90d": .052, "own_repeats": .115, "tifu_knn": .120} {
+		if math.Abs(recall(name)-want) > .0005 {
+			t.Errorf("%s has a Recall@10 of %.4f, want %.3f", name, recall(name), want)
+		}
+	}
+	if recall("towers_alone") <= recall("popular") {
+		t.Errorf("the towers have %.4f, want more than the %.4f of popularity", recall("towers_alone"), recall("popular"))
+	}
+	if least := recall("own_repeats"); r.RecallAt10 <= least || recall("terms_alone") <= least {
+		t.Errorf("the model has %.4f and its terms alone %.4f, want more than the %.4f of own repeats",
+			r.RecallAt10, recall("terms_alone"), least)
 	}
 }
 

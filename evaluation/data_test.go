@@ -1,6 +1,8 @@
 package evaluation
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -48,10 +50,11 @@ const toyCut = 1_700_000_000_000
 func newToyDataset(t *testing.T, items int, heldout float64, users ...[]action) *dataset.Dataset {
 	t.Helper()
 	dir := t.TempDir()
-	w, err := dataset.NewWriter(dir, dataset.Meta{
+	meta := dataset.Meta{
 		Name: "toy", CutMS: toyCut, EvalDays: 14, Holdout: heldout,
 		Types: []string{"buy", "view"}, Positive: []bool{true, false}, Source: []string{"toy"},
-	})
+	}
+	w, err := dataset.NewWriter(dir, meta)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,6 +64,12 @@ func newToyDataset(t *testing.T, items int, heldout float64, users ...[]action) 
 		check(t, w.Item(string(rune('a'+i)), "", ""))
 	}
 	ids := strings.Fields("a Z h y c q d p f b x g e") // in the order of the data set
+	if len(users) > len(ids) {
+		for u := len(ids); u < len(users); u++ {
+			ids = append(ids, "u"+strconv.Itoa(u))
+		}
+		slices.SortFunc(ids, meta.CompareUsers)
+	}
 	for u, actions := range users {
 		s := dataset.Sequence{ID: ids[u]}
 		for _, a := range actions {

@@ -3,31 +3,40 @@ package evaluation
 import (
 	"math"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
-	"github.com/ringleader-dev/ringleader/internal/stats"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
-// The scores of the settings, from shortlists, are the recalls of ranking the whole catalogue.
+// The scores of all settings, from shortlists, are the recalls of ranking the whole catalogue.
+// Without towers, most items tie.
 func TestTermScoresEqualWholeRanking(t *testing.T) {
 	d := newSyntheticDataset(t, synth.Options{Users: 100, Items: 400, Dim: 8, Actions: 40})
-	o, m := newUntrainedOptions(t, d), d.Meta()
-	days, err := OpenDays(o, d, m.CutMS, m.EvalEndMS())
-	check(t, err)
-	for k := range days.future {
-		days.future[k] = nil // they lower the recalls of all settings alike
-	}
-	for i := 3; i < len(allSettings); i += 19 {
-		terms := allSettings[i]
-		terms.NewOnly = &newSettings[3*i]
-		o.Terms = &terms
-		whole, _, scores, err := days.Measure(t.Context(), o)
+	m := d.Meta()
+	for name, o := range map[string]Options{"towers": newUntrainedOptions(t, d), "no towers": {Data: d, OpenTowers: OpenZeroTowers}} {
+		o.Threads = 1
+		days, err := OpenDays(o, d, m.CutMS, m.EvalEndMS())
 		check(t, err)
-		all, newOnly := stats.Mean(whole.All)*float64(len(whole.All)), stats.Mean(whole.NewOnly)*float64(len(whole.NewOnly))
-		if all == 0 || math.Abs(scores.All[i]-all) > 1e-9 || math.Abs(scores.NewOnly[3*i]-newOnly) > 1e-9 {
-			t.Errorf("%+v: sums %g and %g, want %g and %g", terms, scores.All[i], scores.NewOnly[3*i], all, newOnly)
+		got, err := days.ScoreTerms(t.Context(), o)
+		check(t, err)
+		settings := slices.Concat(allSettings, newSettings)
+		want := make([]float64, len(settings))
+		check(t, days.scoreWithTowers(t.Context(), o, func(w *workspace, k int, towers []float64) {
+			prediction := days.predictTerms(days.catalogue, k)
+			for i := range settings {
+				scores, targets := w.copyScores(towers), days.members[k].targets
+				if prediction.AddTerms(scores, &settings[i]); i >= len(allSettings) {
+					targets = days.removeHistory(&days.members[k], scores)
+				}
+				want[i] += w.measureRecall(scores, targets)
+			}
+		}))
+		for i, sum := range slices.Concat(got.All, got.NewOnly) {
+			if want[i] == 0 || math.Abs(sum-want[i]) > 1e-9 {
+				t.Fatalf("%s, %+v: sum %g, want %g", name, settings[i], sum, want[i])
+			}
 		}
 	}
 }

@@ -181,6 +181,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 			const note = "the baseline ease_decayed_90d knows only the %d most popular of the %d items"
 			r.Notes = append(r.Notes, fmt.Sprintf(note, scoring.MostRelated, p.items))
 		}
+		r.Notes = append(r.Notes, collectTraining(o.Data, p.meta.CutMS).noteSample()...)
 	}
 	if err := r.addStaleness(ctx, &o, p, e, model); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -77,10 +78,20 @@ func (d *Days) ScoreTerms(ctx context.Context, o Options) (TermScores, error) {
 type grid struct {
 	*Days
 	all, newOnly [][]float64
+	byTrend      []int32 // all items, the highest trend first
 }
 
 func (d *Days) newGrid() *grid {
-	return &grid{d, make([][]float64, len(d.members)), make([][]float64, len(d.members))}
+	g := &grid{Days: d, all: make([][]float64, len(d.members)), newOnly: make([][]float64, len(d.members))}
+	if len(d.members) == 0 { // such days have no catalogue
+		return g
+	}
+	trends := d.catalogue.Trends
+	for item := range trends {
+		g.byTrend = append(g.byTrend, int32(item))
+	}
+	slices.SortStableFunc(g.byTrend, func(a, b int32) int { return cmp.Compare(trends[b], trends[a]) })
+	return g
 }
 
 func (g *grid) sum() TermScores {
@@ -97,65 +108,64 @@ func (g *grid) sum() TermScores {
 	return s
 }
 
-// shortlistTop is the number of best items that a setting puts on the shortlist.
-const shortlistTop = 3 * recallAt
-
-// listShort returns the targets of member k, and the best items of the settings at the corners and
-// in the middle of the grid, ascending. Ranking only these is dozens of times as fast, and other
-// items hardly reach the first ten places of a setting in between.
-func (g *grid) listShort(w *workspace, k int, towers []float64, p *scoring.Prediction) []int32 {
-	short := slices.Clone(g.members[k].targets)
-	for _, t := range []scoring.Terms{{}, {LeaveOut: true}, {LeaveOut: true, Related: 1}, {LeaveOut: true, Related: 8}} {
-		for _, t.Next = range []float64{0, 10, 40} {
-			scores, trend := w.copyScores(towers), 0.0
-			p.AddTerms(scores, &t)
-			for _, next := range []float64{0, .2, 1.6} {
-				p.AddTerms(scores, &scoring.Terms{Trend: next - trend})
-				w.top, trend = topItems(w.top, scores, shortlistTop), next
-				short = append(short, w.top...)
-			}
-		}
-	}
-	slices.Sort(short)
-	return slices.Compact(short)
-}
-
 // measureMember stores the recalls of member k. It does not change the towers' scores.
 func (g *grid) measureMember(w *workspace, k int, towers []float64, p *scoring.Prediction) {
-	short := g.listShort(w, k, towers, p)
-	pick := func(scores []float64) (some []float64) {
-		for _, item := range short {
-			some = append(some, scores[item])
+	m := &g.members[k]
+	distinct := listDistinct(m.targets)
+	findPlaces := func(targets []int32) (places []int32) {
+		for _, item := range targets {
+			place, _ := slices.BinarySearch(distinct, item)
+			places = append(places, int32(place))
 		}
-		return some
+		return places
 	}
-	term := func(t scoring.Terms) []float64 {
-		scores := w.copyScores(towers)
-		clear(scores)
-		p.AddTerms(scores, &t)
-		return pick(scores)
-	}
-	next, related, trend := term(scoring.Terms{Next: 1}), term(scoring.Terms{Related: 1}), term(scoring.Terms{Trend: 1})
-	base, had := pick(towers), term(scoring.Terms{LeaveOut: true})
-	var targets, newTargets []int32 // places on the shortlist
-	for _, item := range g.members[k].targets {
-		place, _ := slices.BinarySearch(short, item)
-		if targets = append(targets, int32(place)); had[place] == 0 {
-			newTargets = append(newTargets, int32(place))
-		}
-	}
-	measure := func(settings []scoring.Terms, targets []int32) (recalls []float64) {
+	lists := map[scoring.Terms]*shortlist{} // by setting without its trend
+	measure := func(settings []scoring.Terms, places []int32) (recalls []float64) {
 		for _, t := range settings {
-			scores := w.copyScores(base)
-			floats.AddScaled(scores, t.Next, next)
-			floats.AddScaled(scores, t.Related, related)
-			floats.AddScaled(scores, t.Trend, trend)
-			if t.LeaveOut {
-				floats.Add(scores, had)
+			trend := t.Trend
+			if t.Trend = 0; lists[t] == nil {
+				scores := w.copyScores(towers)
+				p.AddTerms(scores, &t)
+				lists[t] = g.listContenders(scores, distinct)
 			}
-			recalls = append(recalls, w.measureRecall(scores, targets))
+			scores := w.copyScores(lists[t].scores)
+			floats.AddScaled(scores, trend, lists[t].trends)
+			recalls = append(recalls, w.measureRecall(scores, places))
 		}
 		return recalls
 	}
-	g.all[k], g.newOnly[k] = measure(allSettings, targets), measure(newSettings, newTargets)
+	g.all[k] = measure(allSettings, findPlaces(m.targets))
+	g.newOnly[k] = measure(newSettings, findPlaces(g.removeHistory(m, w.copyScores(towers))))
+}
+
+// shortlist has some items' scores without the trend term, and their trends.
+type shortlist struct{ scores, trends []float64 }
+
+// listContenders returns the targets, which must be distinct and ascending, and then each other
+// item that can reach or tie the first ten places with some weight of the trend. An item cannot if
+// ten others have a higher score and at least its trend. So the shortlist has the same recall as
+// the whole catalogue, also with ties.
+func (g *grid) listContenders(scores []float64, targets []int32) *shortlist {
+	l := &shortlist{}
+	add := func(item int32) {
+		l.scores, l.trends = append(l.scores, scores[item]), append(l.trends, g.catalogue.Trends[item])
+	}
+	for _, item := range targets {
+		add(item)
+	}
+	best := slices.Repeat([]float64{removed}, recallAt) // the highest scores so far, ascending
+	for _, item := range g.byTrend {
+		score := scores[item]
+		if score < best[0] {
+			continue
+		}
+		if _, isTarget := slices.BinarySearch(targets, item); !isTarget {
+			add(item)
+		}
+		best[0] = score
+		for i := 1; i < len(best) && best[i] < score; i++ {
+			best[i-1], best[i] = best[i], score
+		}
+	}
+	return l
 }

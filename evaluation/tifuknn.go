@@ -2,6 +2,7 @@ package evaluation
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 )
@@ -23,8 +24,22 @@ type tifuKNN struct {
 }
 
 // mostTIFUUsers limits the number of training users among which neighbours are searched. It limits
-// the memory, and the time for a user. The paper's largest data set has 36,241 users.
+// the memory, and the time for a user. The paper's largest data set has 36,241 users. A sample need
+// not lower the recall: on KuaiRand-Pure, half of the 20,170 users give .008, and all give .006.
 const mostTIFUUsers = 20_000
+
+// sampleStride returns n if TIFU-KNN takes each n-th training user.
+func (t *training) sampleStride() int { return 1 + len(t.items)/mostTIFUUsers }
+
+// noteSample tells the reader of a report if TIFU-KNN has not seen all training users.
+func (t *training) noteSample() []string {
+	users, stride := len(t.items), t.sampleStride()
+	if stride == 1 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the baseline tifu_knn searches its neighbours in a sample of %d of the %d training users",
+		(users+stride-1)/stride, users)}
+}
 
 // tifuSetting has the parameters of TIFU-KNN, named as in the paper.
 type tifuSetting struct {
@@ -84,7 +99,7 @@ func newTIFUKNN(ctx context.Context, o *Options, p *population, t *training) (*t
 // fitTIFUKNN computes the vectors of the training users.
 func fitTIFUKNN(s tifuSetting, p *population, t *training) *tifuKNN {
 	x := &tifuKNN{tifuSetting: s, p: p, tie: scaleCounts(t.countSince(28), 1e-9), users: make([]sparseVector, p.items)}
-	for u := 0; u < len(t.items); u += 1 + len(t.items)/mostTIFUUsers {
+	for u := 0; u < len(t.items); u += t.sampleStride() {
 		vector, square := s.weighItems(t.items[u], t.times[u]), 0.0
 		for _, e := range vector {
 			square += float64(e.value) * float64(e.value)

@@ -2,9 +2,11 @@ package evaluation
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset/synth"
@@ -79,6 +81,18 @@ func TestMoveSmallest(t *testing.T) {
 					t.Fatalf("%d of %d: place %d has %g, want %g", k, n, i, values[index], want[i])
 				}
 			}
+		}
+	}
+}
+
+// A report says so if TIFU-KNN has only a sample of the training users.
+func TestSampleOfTIFUKNNIsNoted(t *testing.T) {
+	for _, users := range []int{19_999, 20_000, 50_001} {
+		past := &training{items: slices.Repeat([][]int32{{0}}, users), times: slices.Repeat([][]int64{{0}}, users)}
+		past.meta.Items = 1
+		used, note := len(fitTIFUKNN(tifuSettings[0], &population{items: 1}, past).vectors), strings.Join(past.noteSample(), "")
+		if strings.Contains(note, fmt.Sprintf(" %d of the %d ", used, users)) != (used < users) {
+			t.Errorf("%d of %d users are used, and the note is %q", used, users, note)
 		}
 	}
 }
