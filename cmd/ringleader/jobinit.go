@@ -20,13 +20,14 @@ import (
 )
 
 func jobInit() *cobra.Command {
-	var project string
+	var project, device string
 	var workers int
 	cmd := &cobra.Command{
 		Use: "init [PROGRAM]", Short: "Print a job file for a program, a project or the recommender",
 		Long: `
 PROGRAM is a Python file with a data set, a model and a loss. The command reads
-it, and does not run it. Without PROGRAM, the job trains the recommender.
+it, and does not run it. Without PROGRAM, the job trains the recommender: a small
+one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
 
 With --project, the folder's Python files travel with the job. Workers install
 the packages of the first of these that exists: uv.lock, PROGRAM.lock,
@@ -38,15 +39,19 @@ workers that you will use.
 
 The paths in the job file start at the working directory, so save it there.`,
 		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
-			"  ringleader job init > job.yaml",
+			"  ringleader job init > job.yaml\n  ringleader job init --device cuda > job.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if workers < 1 || workers > maxWorkersOfInit {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d: want 1 to %d", workers, maxWorkersOfInit))
 			}
-			text := job.Template()
+			text, ok := map[string][]byte{"cpu": job.Template(), "cuda": cudaJobText}[device]
+			if !ok {
+				return exitcode.With(exitcode.Usage, fmt.Errorf("--device %q: allowed: cpu, cuda", device))
+			}
 			if len(args) > 0 {
 				p, err := inspectProgram(args[0], project)
 				if err == nil {
+					p.Device = device
 					p.divideBatch(workers)
 					text, err = p.formatJob()
 				}
@@ -65,8 +70,12 @@ The paths in the job file start at the working directory, so save it there.`,
 	}
 	cmd.Flags().StringVar(&project, "project", "", "DIR: folder that contains PROGRAM, its modules and its list of packages")
 	cmd.Flags().IntVar(&workers, "workers", 8, "N: the most workers that will train PROGRAM; the job gets as many shards")
+	cmd.Flags().StringVar(&device, "device", "cpu", "DEVICE: kind of the workers that will train the job: cpu or cuda")
 	return cmd
 }
+
+//go:embed jobinitcuda.yaml
+var cudaJobText []byte
 
 // programOutline is what the text and the folder of a program say about its job.
 type programOutline struct {
@@ -76,6 +85,7 @@ type programOutline struct {
 	ConfigKeys           []string        // read without a default
 
 	Shards, ExamplesPerShard int
+	Device                   string
 }
 
 const (

@@ -69,6 +69,10 @@ how:
 {{- if not .Environment}}
   # python: python3        # interpreter with the program's packages
 {{- end}}
+{{- if eq .Device "cuda"}}
+  device: cuda
+{{- else}}
   # device: cpu            # or cuda
+{{- end}}
   # workers: {min: 1, max: {{.Shards}}}
   # queue: ads             # a queue of the cluster

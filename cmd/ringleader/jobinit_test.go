@@ -143,3 +143,26 @@ func TestInitRefuses(t *testing.T) {
 		}
 	}
 }
+
+// TestInitForGPUs: the recommender has the published sizes and the fast types, and needs no note.
+// A program gets only the device.
+func TestInitForGPUs(t *testing.T) {
+	writeFiles(t, map[string]string{"train.py": ""})
+	text, _ := initJob(t, "--device", "cuda")
+	spec, notes, err := job.ParseWithNotes([]byte(text), ".")
+	noError(t, err)
+	published, err := job.Default("pinnerformer")
+	noError(t, err)
+	if w := spec.What; w.Model != published.What.Model || w.UsersPerShard != published.What.UsersPerShard ||
+		w.Precision != "bfloat16" || w.Reduction != "exact32" || spec.How.Device != "cuda" || len(notes) > 0 {
+		t.Errorf("%+v with the notes %q", spec, notes)
+	}
+	onCPU, _ := initJob(t, "train.py")
+	onGPU, _ := initJob(t, "train.py", "--device", "cuda")
+	if cpu, gpu := parseJob(t, onCPU), parseJob(t, onGPU); cpu.What != gpu.What || cpu.How.Device != "cpu" || gpu.How.Device != "cuda" {
+		t.Errorf("for CPUs:\n%s\nfor GPUs:\n%s", onCPU, onGPU)
+	}
+	if _, err := command(t, "job", "init", "--device", "cuda:0"); err == nil || !strings.Contains(err.Error(), "allowed: cpu, cuda") {
+		t.Errorf("--device cuda:0: %v", err)
+	}
+}

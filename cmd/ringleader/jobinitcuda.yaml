@@ -1,0 +1,27 @@
+# A Ringleader job that trains the published PinnerFormer on GPUs (docs/guides/cluster/cuda.md).
+# Relative paths start at the folder of this file. `ringleader job init` shows
+# further fields, and docs/reference/job-file.md describes all.
+name: retail
+
+# What determines the bits of the result. Another value here makes another job.
+what:
+  data: data/retail        # a folder that `ringleader data import` has written
+  seed: 1
+  steps: 1000              # optimizer updates; or epochs: passes over the data
+  shards: 8                # micro-batches of a step, and the most GPUs
+  # users_per_shard: 128   # lower it if a GPU runs out of memory
+  model:
+    preset: pinnerformer   # 6 layers of width 768, and a window of 256 actions
+  precision: bfloat16      # matrix products use tensor cores; parameters and sums stay float32
+  reduction: exact32       # copies and sends half the bytes of exact64
+
+# Where the job runs, and with which resources. No bit of the result changes.
+how:
+  device: cuda
+  checkpoint:
+    interval: 5m           # time between checkpoints
+    every: 0               # or steps between them
+    keep: 3                # number of the newest checkpoints that are kept
+  # store: s3://bucket/{id} # needed by clusters whose coordinators have no --stores
+  # workers: {min: 1, max: 8}
+  # queue: ads             # a queue of the cluster
