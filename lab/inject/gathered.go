@@ -69,39 +69,47 @@ type gatheredSource struct {
 // Model implements training.Source.
 func (s gatheredSource) Model() training.Model {
 	m := s.Source.Model()
-	m.Keeper = gatheredKeeper{m.Keeper.(training.TableKeeper), s.faults}
+	m.Keeper = gatheredKeeper{m.Keeper.(programKeeper), s.faults}
 	return m
 }
 
 // OpenLane implements training.Source.
 func (s gatheredSource) OpenLane(l training.Lane) (training.Gradients, error) {
 	opened, err := s.Source.OpenLane(l)
-	if lane, ok := opened.(jointLane); ok {
-		return gatheredLane{lane, s.faults}, err
+	if err != nil {
+		return nil, err
 	}
-	return opened, err
+	return gatheredLane{opened.(programLane), s.faults}, nil
 }
 
+// programKeeper and programLane have all interfaces that a program's keeper and lanes implement. A
+// wrapper that hid one would change how the engine trains the job.
+type (
+	programKeeper interface {
+		training.TableKeeper
+		training.Forker
+	}
+	programLane interface {
+		training.Gradients
+		training.Reloader
+		training.Encoder
+		training.Adder
+	}
+)
+
 type gatheredKeeper struct {
-	training.TableKeeper
+	programKeeper
 	faults *gathered
 }
 
 // Hash implements training.Keeper. A step calls it after its shards and before their gather.
 func (k gatheredKeeper) Hash(ctx context.Context) (uint64, error) {
 	k.faults.flipIfDue(FlipRows, k.faults.swapRows(""))
-	return k.TableKeeper.Hash(ctx)
-}
-
-type jointLane interface {
-	training.Gradients
-	training.Reloader
-	training.Encoder
-	training.Adder
+	return k.programKeeper.Hash(ctx)
 }
 
 type gatheredLane struct {
-	jointLane
+	programLane
 	faults *gathered
 }
 
@@ -109,7 +117,7 @@ type gatheredLane struct {
 func (l gatheredLane) Gradient(
 	ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final,
 ) (training.Result, error) {
-	res, err := l.jointLane.Gradient(ctx, step, s, final)
+	res, err := l.programLane.Gradient(ctx, step, s, final)
 	l.faults.swapRows(res.Rows)
 	return res, err
 }
@@ -118,7 +126,7 @@ func (l gatheredLane) Gradient(
 func (l gatheredLane) AddShards(
 	ctx context.Context, step ringleader.Step, shards []ringleader.Shard, sum training.Words, final training.Final,
 ) ([]training.Added, error) {
-	added, err := l.jointLane.AddShards(ctx, step, shards, sum, final)
+	added, err := l.programLane.AddShards(ctx, step, shards, sum, final)
 	if len(added) > 0 {
 		l.faults.swapRows(added[len(added)-1].Rows)
 	}
@@ -128,5 +136,5 @@ func (l gatheredLane) AddShards(
 // SetEncoded implements training.Encoder. The gather has checked the values by now.
 func (l gatheredLane) SetEncoded(encoded []string) {
 	l.faults.flipIfDue(FlipEncoded, slices.MaxFunc(encoded, func(a, b string) int { return len(a) - len(b) }))
-	l.jointLane.SetEncoded(encoded)
+	l.programLane.SetEncoded(encoded)
 }

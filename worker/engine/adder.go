@@ -15,7 +15,7 @@ type recorder func(ringleader.Shard, shardResult, error) error
 
 // addShards has a training.Adder add all shards of the lane to the lane's sum, which is empty or
 // has the joint loss.
-func (l *lane) addShards(ctx context.Context, e *Engine, adder training.Adder, shards []ringleader.Shard, record recorder) error {
+func (l *lane) addShards(ctx context.Context, e *Engine, shards []ringleader.Shard, record recorder) error {
 	s, hasJoint := e.sum, l.cleared > 0
 	words := s.shareWords(l)
 	if words.File == nil {
@@ -36,7 +36,7 @@ func (l *lane) addShards(ctx context.Context, e *Engine, adder training.Adder, s
 			s.releaseBuckets(l, released)
 		}
 	}
-	added, err := adder.AddShards(ctx, e.step, shards, words, final)
+	added, err := l.adder.AddShards(ctx, e.step, shards, words, final)
 	switch {
 	case err == nil:
 		count(len(s.buckets))

@@ -1,13 +1,20 @@
 package engine
 
 import (
+	"context"
+	"sync/atomic"
+
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
 )
 
-// stateHash holds the hashes of a state's words, from which the state's digest is made.
-type stateHash struct{ params, moments uint64 }
+// memoryCheck says how a digest compares the state that it reads with the state that was written.
+type memoryCheck struct {
+	thorough bool // see WatchMemory
+	// A shard of this pass has failed. It may have changed the model, and its own error says more.
+	shardHasFailed bool
+}
 
 // WatchMemory makes the engine compare every state that it reads with the state that it wrote. In a
 // gang of two, a difference between the members does not tell whose memory has changed; in a larger
@@ -23,69 +30,49 @@ func (e *Engine) WatchMemory(on bool) {
 // when they were written: a change of a moment then shows in the digest after the next step. Only
 // the goroutine that trains calls Digest.
 //
-// Unlike the digest that a step compares, it covers whole tables.
+// Unlike the digest that a step compares, it covers whole embedding tables.
 func (e *Engine) Digest() ringleader.Digest {
-	return e.digestForPass(false) + ringleader.Digest(e.hashTables())
-}
-
-// digestForPass is Digest for a pass over the step's shards. The second pass of a step converts
-// gradients by other exponents, so its digest has those in the place of the state's own.
-func (e *Engine) digestForPass(wide bool) ringleader.Digest {
-	if e.kept != nil {
-		return e.hashKept(wide)
+	digest := e.readDigest(e.state.stepDigest, false)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.tables == nil || e.readErr != nil || len(e.failures) > 0 {
+		return digest
 	}
-	e.read = stateHash{e.hashVector(e.params, 0), e.written.moments}
-	if e.watchMemory {
-		e.read.moments = e.hashMoments()
+	var tables uint64
+	if tables, e.readErr = e.tables.HashTables(context.Background()); e.readErr != nil {
+		e.step = NoState
 	}
-	return e.finishDigest(e.read, wide)
+	return digest + ringleader.Digest(tables)
 }
 
 // FullDigest returns the digest of every word of the state, which a checkpoint stores. Only the
 // goroutine that trains calls FullDigest.
-func (e *Engine) FullDigest() ringleader.Digest {
-	if e.kept != nil {
-		return e.digestKept()
-	}
-	e.read = e.hashState()
-	return e.finishDigest(e.read, false)
-}
+func (e *Engine) FullDigest() ringleader.Digest { return e.readDigest(e.state.fullDigest, false) }
 
 // CheckMemory returns a *ChangedError if the last Digest or FullDigest has read another state than
 // the engine wrote. It returns the error of a training.Keeper that could not read the state.
-func (e *Engine) CheckMemory() error {
-	if e.kept != nil {
-		return e.kept.failure
-	}
-	if Fenced && (e.read.moments != e.written.moments || e.watchMemory && e.read.params != e.written.params) {
-		return &ChangedError{e.step}
-	}
-	return nil
+func (e *Engine) CheckMemory() error { return e.readErr }
+
+// readDigest calls stepDigest or fullDigest of the state, and keeps the error for CheckMemory. wide
+// is that of meta.
+func (e *Engine) readDigest(read func(stateMeta, memoryCheck) (ringleader.Digest, error), wide bool) ringleader.Digest {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	digest, err := read(e.meta(wide), memoryCheck{thorough: e.watchMemory, shardHasFailed: len(e.failures) > 0})
+	e.readErr = e.dropStateIfLost(err)
+	return digest
 }
 
-// recordUpdate sets written to the hashes that an update took of the words it wrote (waits). The
-// caller holds mu.
-func (e *Engine) recordUpdate() {
-	device.Download(e.lanes[0].ops, e.hashSumsHost, e.hashSums)
-	e.written = stateHash{}
-	for i := 0; i < len(e.hashSumsHost); i += 2 {
-		e.written.params += e.hashSumsHost[i]
-		e.written.moments += e.hashSumsHost[i+1]
-	}
+// finishDigest makes the digest of a state from the hash of its model. Exponents and scalars are
+// hashed as the words after three vectors of the given size.
+func (m stateMeta) finishDigest(hash uint64, size int) ringleader.Digest {
+	rest := exact.HashWords(append(exact.ExponentWords(m.exponents), m.scalars.Words()...), uint64(3*size))
+	return exact.FinishDigest(hash+rest, m.step, m.job)
 }
 
-func (e *Engine) hashState() stateHash {
-	return stateHash{e.hashVector(e.params, 0), e.hashMoments()}
-}
-
-func (e *Engine) hashMoments() uint64 {
-	n := uint64(e.size)
-	return e.hashVector(e.m1, n) + e.hashVector(e.m2, 2*n) + e.missingHash
-}
-
-// finishDigest makes the digest of a state from the hashes of its words and the present step,
-// exponents and scalars.
-func (e *Engine) finishDigest(h stateHash, wide bool) ringleader.Digest {
-	rest := exact.HashWords(append(e.exponents.words(wide), e.scalars.Words()...), uint64(3*e.size))
-	return exact.FinishDigest(h.params+h.moments+rest, e.step, e.digest)
+// digestOnHost returns the digest of a copy of a state. It advances the heartbeat, because a large
+// state takes longer than the hang deadline.
+func digestOnHost(st *checkpoints.State, heartbeat *atomic.Uint64) (digest ringleader.Digest) {
+	beatDuring(heartbeat, func() { digest = st.Digest() })
+	return digest
 }

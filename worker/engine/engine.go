@@ -1,6 +1,6 @@
-// Package engine computes a job's updates on one device. An Engine owns the state (parameters,
-// moments, exponents), computes gradients of shards on the device's lanes, sums them over lanes and
-// over the members of a group, and applies the sum. Step does all of that for one update.
+// Package engine computes a job's updates on one device. An Engine owns the state (a modelState,
+// step, scalars, exponents), computes gradients of shards on the device's lanes, sums them over
+// lanes and over the members of a group, and applies the sum. Step does all of that for one update.
 //
 // The package does not depend on coordinators and generations. Workers and benchmarks use the same
 // Step.
@@ -9,6 +9,7 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -24,34 +25,24 @@ import (
 type Engine struct {
 	what      job.What
 	digest    ringleader.Digest // of what
-	dev       device.Device
 	source    training.Source
-	model     training.Model
-	size      int // number of parameters
-	optimizer *training.Optimizer
-	lanes     []*lane // all of them work on the state
-	reserved  int     // number of the first lanes that have memory for shards
-	wanted    int     // the largest number of shards for which lanes were asked
+	model     training.Model // its Tensors and Spans are those of the gradient: see resizeSums
+	size      int            // elements of the gradient
 	heartbeat *atomic.Uint64
-	spare     *lane       // sums buckets while the lanes compute
-	helpers   []*lane     // work on the state beside the lanes: see device.Threads
-	copier    device.Lane // copies the state out while the lanes compute; guarded by mu
 
-	// The state. mu is held while the state is updated, replaced or copied out.
-	mu             sync.Mutex
-	params, m1, m2 device.F32
-	exponents      *exponents // nil if the reduction has none
-	scalars        checkpoints.Scalars
-	step           ringleader.Step // completed steps, or NoState
-	written        stateHash       // of the state, taken when the state was written
-	missingHash    uint64          // of the zeros that stand for an empty m2
-	read           stateHash       // of the state, taken by the last Digest or FullDigest
-	watchMemory    bool            // see WatchMemory
-	hashSums       device.U64      // of what an update writes: see training.State
-	hashSumsHost   []uint64        // room for a copy of hashSums
-	// Not nil if the source has a training.Keeper. There are no vectors then, and size and
-	// model.Tensors may change with the state.
-	kept *keptState
+	lanePool
+	reserved int // number of the first lanes that have memory for shards
+	wanted   int // the largest number of shards for which lanes were asked
+
+	// The state. mu is held while the state is updated, replaced, hashed or copied out.
+	mu          sync.Mutex
+	state       modelState
+	tables      training.TableKeeper // nil unless the model has sparse embedding tables
+	exponents   *exponents           // nil if the reduction has none
+	scalars     checkpoints.Scalars
+	step        ringleader.Step // completed steps, or NoState
+	watchMemory bool            // see WatchMemory
+	readErr     error           // see CheckMemory
 
 	sum         *gradientSum // used by the goroutine that trains
 	statistics  statistics
@@ -87,7 +78,7 @@ func Open(cfg Config) (*Engine, error) { return openWithBuckets(cfg, 0) }
 func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	m := cfg.Source.Model()
 	e := &Engine{
-		what: cfg.What, digest: cfg.What.Digest(), dev: cfg.Device, source: cfg.Source, model: m,
+		what: cfg.What, digest: cfg.What.Digest(), source: cfg.Source, model: m, lanePool: lanePool{dev: cfg.Device},
 		size: m.Size(), step: NoState, bucketSize: bucketSize, heartbeat: cfg.Heartbeat,
 		positions:  make([]checkpoints.Position, cfg.What.Shards),
 		statistics: statistics{tensors: training.Statistics(m.Tensors)},
@@ -99,38 +90,21 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 			err = adviseOnMemory(err, m.StateSettings)
 		}
 	}()
-	if m.Keeper != nil {
-		e.kept = &keptState{keeper: m.Keeper}
-	} else if err := e.reserveState(); err != nil {
+	abilities, err := findKeeperAbilities(&m)
+	if err != nil {
+		return nil, err
+	}
+	e.tables = abilities.tables
+	if err := e.openLanes(cfg.Heartbeat); err != nil {
+		return nil, err
+	}
+	if e.state, err = e.openState(abilities.forker); err != nil {
 		return nil, err
 	}
 	if err := e.reserveSums(); err != nil {
 		return nil, err
 	}
-	if err := e.openLanes(&cfg); err != nil {
-		return nil, err
-	}
 	return e, e.reserveLanes(cmp.Or(cfg.Shards, cfg.What.Shards))
-}
-
-func (e *Engine) reserveState() (err error) {
-	n := e.size
-	if e.optimizer, err = training.NewOptimizer(e.what.Optimizer, e.model.Tensors); err != nil {
-		return err
-	}
-	if e.params, err = e.allocVector(); err != nil {
-		return fmt.Errorf("reserve state of %d parameters: %w", n, err)
-	}
-	for _, vector := range e.momentsInMemory() {
-		if *vector, err = device.Alloc[float32](e.dev, n); err != nil {
-			return fmt.Errorf("reserve state of %d parameters: %w", n, err)
-		}
-	}
-	if e.hashSums, err = device.Alloc[uint64](e.dev, e.optimizer.HashSums()); err != nil {
-		return fmt.Errorf("reserve hashes of %d parameters: %w", n, err)
-	}
-	e.hashSumsHost = make([]uint64, e.hashSums.N)
-	return nil
 }
 
 // reserveSums reserves what the sum of a gradient needs, except for the memory of the lanes.
@@ -157,33 +131,32 @@ func (e *Engine) releaseSums() {
 	e.sum, e.exponents, e.reserved = nil, nil, 0
 }
 
-// allocVector reserves a vector that the source reads or writes: of parameters, or a gradient.
-func (e *Engine) allocVector() (device.F32, error) {
-	if e.model.SharedMemory {
-		return device.AllocShared[float32](e.dev, e.size)
+// resizeSums follows a state that was written. If the gradient has other tensors from now on, it
+// reserves sums and lanes anew, and the exponents begin as in the first step. The caller holds mu.
+func (e *Engine) resizeSums() (err error) {
+	tensors, spans := e.state.gradientLayout()
+	isSame := func(a, b training.Tensor) bool { return a.Name == b.Name && a.Len() == b.Len() }
+	if e.sum != nil && slices.EqualFunc(tensors, e.model.Tensors, isSame) {
+		return nil
 	}
-	return device.Alloc[float32](e.dev, e.size)
+	e.releaseSums()
+	e.model.Tensors, e.model.Spans, e.size, e.bucketSize = tensors, spans, training.SizeOf(tensors), 0
+	if err = e.reserveSums(); err == nil {
+		err = e.reserveLanes(e.wanted)
+	}
+	if err == nil || e.reserved > 0 { // fewer lanes compute the same bits
+		return nil
+	}
+	e.releaseSums()
+	return adviseOnMemory(err, e.model.StateSettings)
 }
 
-func (e *Engine) openLanes(cfg *Config) (err error) {
-	if e.copier, err = e.dev.NewLane(cfg.Heartbeat); err != nil {
-		return fmt.Errorf("open lane of %s: %w", e.dev.Name(), err)
+// allocVector reserves a vector that a model's source reads or writes: parameters, or a gradient.
+func allocVector(dev device.Device, m *training.Model) (device.F32, error) {
+	if m.SharedMemory {
+		return device.AllocShared[float32](dev, m.Size())
 	}
-	for i := range device.Threads(e.dev) + 1 {
-		ops, err := e.dev.NewLane(cfg.Heartbeat)
-		if err != nil {
-			return fmt.Errorf("open lane %d of %s: %w", i, e.dev.Name(), err)
-		}
-		if l := (&lane{index: i, ops: ops}); i < e.dev.Lanes() {
-			e.lanes = append(e.lanes, l)
-		} else if e.spare == nil {
-			e.spare = l
-		} else {
-			e.helpers = append(e.helpers, l)
-		}
-	}
-	e.hashMissingMoment()
-	return nil
+	return device.Alloc[float32](dev, m.Size())
 }
 
 // ReserveLanes reserves memory for as many lanes as this number of shards can keep busy. A lane
@@ -211,22 +184,11 @@ func (e *Engine) Close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.step = NoState
-	if e.copier != nil {
-		// The lane only copied, and every copy has reported its own error.
-		_ = e.copier.Close()
-		e.copier = nil
-	}
 	e.releaseSums()
-	for _, l := range append(append(e.lanes, e.spare), e.helpers...) {
-		if l != nil {
-			_ = l.ops.Close() // Sync has reported the lane's errors
-		}
+	e.closeLanes()
+	if e.state != nil { // Open may have failed
+		e.state.close()
 	}
-	e.lanes, e.spare, e.helpers = nil, nil, nil
-	for _, vector := range []*device.F32{&e.params, &e.m1, &e.m2} {
-		freeBuffer(e.dev, vector)
-	}
-	freeBuffer(e.dev, &e.hashSums)
 }
 
 func freeBuffer[T device.Number](dev device.Device, b *device.Buf[T]) {

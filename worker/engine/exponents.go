@@ -69,9 +69,12 @@ func (x *exponents) free(dev device.Device) {
 	}
 }
 
-// forPass returns the exponents that a pass converts by.
+// forPass returns the exponents that a pass converts by, or nil if x is nil.
 func (x *exponents) forPass(wide bool) []int8 {
-	if wide {
+	switch {
+	case x == nil:
+		return nil
+	case wide:
 		return x.next
 	}
 	return x.state
@@ -127,34 +130,14 @@ func (x *exponents) finishStep() {
 	}
 }
 
-// words returns a pass's exponents as the words that digests cover.
-func (x *exponents) words(wide bool) []uint32 {
-	if x == nil {
-		return nil
-	}
-	return exact.ExponentWords(x.forPass(wide))
-}
+func (x *exponents) count() int { return len(x.forPass(false)) }
 
-func (x *exponents) count() int {
-	if x == nil {
-		return 0
-	}
-	return len(x.state)
-}
-
-func (x *exponents) cloneState() []int8 {
-	if x == nil {
-		return nil
-	}
-	return slices.Clone(x.state)
-}
-
-// installState takes the exponents of another state. If that state has none, the next step begins
-// like the first step of a job.
+// installState takes the exponents of another state. If that state has none, or those of other
+// tensors, the next step begins like the first step of a job.
 func (x *exponents) installState(e []int8) {
 	switch {
 	case x == nil:
-	case len(e) == 0:
+	case len(e) != len(x.state):
 		copy(x.state, exact.FirstExponents(len(x.state)))
 	default:
 		copy(x.state, e)

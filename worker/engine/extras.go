@@ -13,7 +13,7 @@ import (
 // gatherResults gives all members the extras and the rows of all shards. It returns a hash of the
 // tables, which members compare as a part of their digests.
 func (e *Engine) gatherResults(ctx context.Context, group *allreduce.Group) (tables uint64, err error) {
-	if !e.model.Tables && !e.model.Joint {
+	if e.tables == nil && !e.model.Joint {
 		return 0, e.sumExtras(ctx, group)
 	}
 	data, failed, err := gatherParcels(ctx, group, e.step, resultsBucket, e.parcels)
@@ -21,10 +21,15 @@ func (e *Engine) gatherResults(ctx context.Context, group *allreduce.Group) (tab
 		return 0, fmt.Errorf("gather extras and rows of the shards: %w", err)
 	}
 	rows := data[copy(e.extras, data):]
-	if failed || !e.model.Tables { // a keeper may have ended with a shard that has failed
+	if failed || e.tables == nil { // a keeper may have ended with a shard that has failed
 		return 0, nil
 	}
-	return e.giveRows(rows, group.Size() > 1)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if tables, err = e.tables.TakeRows(context.Background(), e.step, rows, group.Size() > 1); err != nil {
+		e.step = NoState
+	}
+	return tables, err
 }
 
 // sumExtras gathers the extras of a job that workers of earlier versions may train too, which know

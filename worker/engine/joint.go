@@ -57,7 +57,7 @@ func (e *Engine) encodeShards(
 	living, end := WhileGroupLives(ctx, group)
 	err := end(e.spreadShards(living, shards, func(l *lane, mine iter.Seq[ringleader.Shard], _ func() bool) error {
 		for s := range mine {
-			encoded, err := l.gradients.(training.Encoder).Encode(living, e.step, s)
+			encoded, err := l.encoder.Encode(living, e.step, s)
 			if err == nil {
 				parcels[s] = newParcel(encoded)
 				continue
@@ -80,7 +80,7 @@ func (e *Engine) encodeShards(
 	if encoded, j.failed, err = gatherParcels(ctx, group, e.step, encodedBucket, parcels); err != nil {
 		return nil, fmt.Errorf("gather encoded values of the shards: %w", err)
 	}
-	e.lanes[0].gradients.(training.Encoder).SetEncoded(encoded)
+	e.lanes[0].encoder.SetEncoded(encoded)
 	return j, nil
 }
 

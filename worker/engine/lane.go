@@ -24,17 +24,19 @@ type shardResult struct {
 // lane for each lane of its device. Lanes cannot change a bit of the result: each shard is computed
 // on one lane, and sums are exact.
 type lane struct {
-	index     int // among the engine's lanes
-	ops       device.Lane
-	gradients training.Gradients
-	grad      device.F32 // gradient of the present shard
-	counts    device.I64 // of the present shard, three for each bucket: see device.Update
-	added     int        // buckets of the present shard that are in the lane's sum
-	counted   int        // those of them whose counts have been read
-	cleared   int        // buckets of the lane's sum that this pass has begun
-	zeroed    []bool     // zeroed[i]: bucket i of grad was cleared during accumulation
-	hasMean   bool       // grad is the mean gradient of the pass: see checkTotals
-	refused   refusals   // of the present shard, among the counted buckets
+	index         int // among the engine's lanes
+	ops           device.Lane
+	gradients     training.Gradients
+	laneAbilities // of gradients
+
+	grad    device.F32 // gradient of the present shard
+	counts  device.I64 // of the present shard, three for each bucket: see device.Update
+	added   int        // buckets of the present shard that are in the lane's sum
+	counted int        // those of them whose counts have been read
+	cleared int        // buckets of the lane's sum that this pass has begun
+	zeroed  []bool     // zeroed[i]: bucket i of grad was cleared during accumulation
+	hasMean bool       // grad is the mean gradient of the pass: see checkTotals
+	refused refusals   // of the present shard, among the counted buckets
 }
 
 // refusals counts the elements of a gradient that could not be added.
@@ -44,19 +46,28 @@ type refusals struct{ nan, large int64 }
 func (l *lane) reserve(e *Engine) (err error) {
 	l.zeroed = make([]bool, len(e.sum.buckets))
 	if err = e.sum.reserveLane(l); err == nil {
-		l.grad, err = e.allocVector()
+		l.grad, err = allocVector(e.dev, &e.model)
 	}
 	if err == nil {
 		l.counts, err = device.Alloc[int64](e.dev, 3*((e.size+e.bucketSize-1)/e.bucketSize))
 	}
 	if err == nil {
-		l.gradients, err = e.source.OpenLane(training.Lane{Device: e.dev, Lane: l.ops, Params: e.params, Grad: l.grad})
+		err = l.openGradients(e)
 	}
 	if err != nil {
 		e.sum.releaseLane(l)
-		freeBuffer(e.dev, &l.grad)
-		freeBuffer(e.dev, &l.counts)
+		l.release(e.dev)
 	}
+	return err
+}
+
+func (l *lane) openGradients(e *Engine) error {
+	gradients, err := e.source.OpenLane(training.Lane{Device: e.dev, Lane: l.ops, Params: e.state.laneParams(), Grad: l.grad})
+	if err != nil {
+		return err
+	}
+	l.gradients = gradients
+	l.laneAbilities, err = findLaneAbilities(&e.model, gradients)
 	return err
 }
 
@@ -64,7 +75,7 @@ func (l *lane) reserve(e *Engine) (err error) {
 func (l *lane) release(dev device.Device) {
 	if l.gradients != nil {
 		l.gradients.Close()
-		l.gradients = nil
+		l.gradients, l.laneAbilities = nil, laneAbilities{}
 	}
 	freeBuffer(dev, &l.grad)
 	freeBuffer(dev, &l.counts)

@@ -37,11 +37,12 @@ func (s *gradientSum) checkTotals(tr *exact.Trailer) error {
 
 // writeGradient writes the sum, divided by count, to grad, and returns its norm. Usually
 // checkTotals has done that already.
-func (s *gradientSum) writeGradient(grad device.F32, count int64) (norm float64) {
+func (s *gradientSum) writeGradient(grad device.F32, count int64) (norm float64, err error) {
 	if first := s.engine.lanes[0]; !first.hasMean || grad != first.grad || count != s.meanCount {
 		s.passOverSum(grad, count)
+		err = s.engine.syncLanes()
 	}
-	return s.meanNorm
+	return s.meanNorm, err
 }
 
 // passOverSum writes the sum, divided by count, to grad, and sets meanCount and meanNorm. It

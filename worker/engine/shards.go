@@ -45,8 +45,8 @@ func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []
 		if err != nil || joint != nil && joint.failed {
 			return err
 		}
-		if adder, ok := l.gradients.(training.Adder); ok && e.model.SteadyLanes && !e.keepHashes {
-			return l.addShards(ctx, e, adder, slices.Collect(mine), record)
+		if l.adder != nil && !e.keepHashes {
+			return l.addShards(ctx, e, slices.Collect(mine), record)
 		}
 		for s := range mine {
 			res, err := l.addShard(ctx, e, s, isLast)

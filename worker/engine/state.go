@@ -1,9 +1,9 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -11,12 +11,83 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
+// modelState holds the parameters and the optimizer's state. A deviceState has them in vectors on
+// the device, and a keeperState leaves them to a custom optimizer. The engine has the rest of a
+// job's state, a stateMeta.
+//
+// The engine holds its lock during a call, unless the method says otherwise. After an error, holds
+// tells whether the state has survived.
+type modelState interface {
+	// init writes the state at step 0, and returns its scalars.
+	init() (checkpoints.Scalars, error)
+	// load writes the state of a checkpoint that checkFits has accepted.
+	load(st *checkpoints.State) error
+	// fork is load for a checkpoint of another job, whose settings it leaves behind.
+	fork(f training.Fork) error
+	// checkFits refuses a checkpoint of another model or optimizer. It needs no lock.
+	checkFits(st *checkpoints.State) error
+	// matchFork adapts the checkpoint of another job to this model, and returns notes about the
+	// differences. It may read from a store, and needs no lock.
+	matchFork(ctx context.Context, f training.Fork) (_ *checkpoints.State, notes []string, _ error)
+	// holds reports whether the last state that was written is still there.
+	holds() bool
+
+	// laneParams returns training.Lane.Params. It never changes.
+	laneParams() device.F32
+	// gradientLayout returns the parts of the next gradient. Each write may change them.
+	gradientLayout() ([]training.Tensor, []training.Span)
+	// update applies the mean gradient, and returns the norm of the whole gradient.
+	update(u stateUpdate) (norm float64, err error)
+	// learningRate returns that of the update which has led to a step, if it is known.
+	learningRate(step ringleader.Step) (rate float64, known bool)
+	// learningRateName names the learning rate in advice to the user.
+	learningRateName() string
+
+	// stepDigest returns the digest that members compare in each step, and fullDigest the one that
+	// a checkpoint stores. They return a *ChangedError if the state is not as it was written.
+	stepDigest(m stateMeta, c memoryCheck) (ringleader.Digest, error)
+	fullDigest(m stateMeta, c memoryCheck) (ringleader.Digest, error)
+	// snapshot copies the state to the host. It may reuse the memory of old, which may be nil.
+	snapshot(m stateMeta, old *checkpoints.State) (*checkpoints.State, error)
+	// beginEvaluation returns a function that scores the present state while training goes on.
+	beginEvaluation(ctx context.Context, step ringleader.Step) (evaluator, error)
+
+	// close releases the memory. No operator uses it any more.
+	close()
+}
+
+// evaluator scores a state.
+type evaluator = func(context.Context) (training.Evaluation, error)
+
+// openState chooses who holds the state of the engine's model. The caller closes the state after
+// an error too.
+func (e *Engine) openState(forker training.Forker) (modelState, error) {
+	if e.model.Keeper != nil {
+		return newKeeperState(e.what, e.model, forker, e.heartbeat), nil
+	}
+	return openDeviceState(e.what, e.source, &e.lanePool)
+}
+
+// stateMeta is the part of a job's state that the engine holds itself.
+type stateMeta struct {
+	job       ringleader.Digest
+	step      ringleader.Step
+	scalars   checkpoints.Scalars
+	exponents []int8 // valid while the engine's lock is held
+}
+
+// meta returns the stateMeta for the first pass of a step or, with wide, for the second: that one
+// converts gradients by other exponents. The caller holds mu.
+func (e *Engine) meta(wide bool) stateMeta {
+	return stateMeta{e.digest, e.step, e.scalars, e.exponents.forPass(wide)}
+}
+
 // StateStep returns the completed steps of the state, or NoState.
 func (e *Engine) StateStep() ringleader.Step {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.kept != nil && !e.kept.keeper.Holds() {
-		return NoState // it was lost in a shard
+	if e.state != nil && !e.state.holds() {
+		return NoState // an optimizer process may end at any time
 	}
 	return e.step
 }
@@ -35,83 +106,77 @@ func (e *Engine) DropState() {
 	e.step = NoState
 }
 
+// dropStateIfLost gives up the state if it has not survived an error, and returns the error. Only
+// the goroutine that trains calls it, since a running step reads e.step. The caller holds mu.
+func (e *Engine) dropStateIfLost(err error) error {
+	if err != nil && !e.state.holds() {
+		e.step = NoState
+	}
+	return err
+}
+
 // InitialiseState makes the state at step 0, which is a pure function of the job.
 func (e *Engine) InitialiseState() error {
-	if e.kept != nil {
-		return e.restoreKept(&checkpoints.State{})
-	}
-	return e.installState(&checkpoints.State{Scalars: checkpoints.Scalars{Beta1Power: 1, Beta2Power: 1}},
-		func(ops device.Lane) error {
-			for _, vector := range []device.F32{e.params, e.m1, e.m2} {
-				device.Zero(ops, vector)
-			}
-			params := device.View(e.dev, e.params)
-			if params == nil {
-				params = make([]float32, e.size)
-			}
-			if err := e.source.Init(params); err != nil {
-				return &training.JobError{Err: fmt.Errorf("initialise parameters: %w", err)}
-			}
-			device.Upload(ops, e.params, params)
-			return nil
-		})
+	first := &checkpoints.State{}
+	return e.replaceState(first, func() (err error) {
+		first.Scalars, err = e.state.init()
+		return err
+	})
 }
 
 // LoadState replaces the state by the state of a checkpoint. A checkpoint of another job (a fork)
 // may lack exponents, or have exponents that this job does not need.
 func (e *Engine) LoadState(st *checkpoints.State) error {
-	if (st.Own != nil) != (e.kept != nil) {
-		return &training.JobError{Err: fmt.Errorf("the state at step %d is that of another optimizer than %s", st.Step, e.what.Optimizer.Name)}
-	}
-	if e.kept != nil && st.Job != e.digest {
-		return e.forkKept(training.Fork{State: st})
-	}
-	if e.kept != nil {
-		return e.restoreKept(st)
-	}
-	if err := st.Match(e.namedTensors(nil)); err != nil {
-		return &training.JobError{Err: err}
-	}
-	return e.installState(st, func(ops device.Lane) error {
-		for i, t := range e.model.Tensors {
-			lo, hi := t.Offset, t.Offset+t.Len()
-			device.Upload(ops, e.params.Slice(lo, hi), st.Params[i].Data)
-			device.Upload(ops, e.m1.Slice(lo, hi), st.Moment1[i].Data)
-			if e.m2.N > 0 {
-				device.Upload(ops, e.m2.Slice(lo, hi), st.Moment2[i].Data)
-			}
-		}
-		return nil
-	})
-}
-
-// installState takes step, scalars and exponents from st, and lets writeVectors write the rest.
-func (e *Engine) installState(st *checkpoints.State, writeVectors func(device.Lane) error) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	ops := e.lanes[0].ops
-	e.scalars, e.step = st.Scalars, NoState
-	e.exponents.installState(st.Exponents)
-	if err := writeVectors(ops); err != nil {
+	if err := e.state.checkFits(st); err != nil {
 		return err
 	}
-	err := ops.Sync()
-	e.written = e.hashState()
-	if err = errors.Join(err, e.syncLanes()); err != nil {
-		return fmt.Errorf("install state at step %d: %w", st.Step, err)
+	if st.Job != e.digest {
+		return e.replaceState(st, func() error { return e.state.fork(training.Fork{State: st}) })
 	}
-	e.step = st.Step
+	return e.replaceState(st, func() error { return e.state.load(st) })
+}
+
+// ForkState is LoadState for the source of a fork: it takes what was learned, and leaves all
+// settings to this job. It returns notes about what differs from the source. A source that cannot
+// be continued is a *training.JobError; other errors may come from the source's store.
+func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
+	forked := *f.State
+	forked.Scalars.Validations = "" // what.stop.patience counts from the fork
+	if choose := e.model.ForkPositions; choose != nil {
+		if forked.Scalars.Positions, err = choose(f); err != nil {
+			return nil, err
+		}
+	}
+	f.State = &forked
+	if f.State, notes, err = e.state.matchFork(ctx, f); err != nil {
+		return nil, err
+	}
+	if err := e.state.checkFits(f.State); err != nil {
+		return nil, err
+	}
+	return notes, e.replaceState(f.State, func() error { return e.state.fork(f) })
+}
+
+// replaceState lets write replace the model's state, and then takes step, scalars and exponents
+// from st. After an error the engine holds no state.
+func (e *Engine) replaceState(st *checkpoints.State, write func() error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.step = NoState
+	if err := write(); err != nil {
+		return err
+	}
+	if err := e.resizeSums(); err != nil {
+		return err
+	}
+	e.exponents.installState(st.Exponents)
+	e.scalars, e.step = st.Scalars, st.Step
 	return nil
 }
 
-// CopyParams copies the parameters to the host. Any goroutine may call it.
-func (e *Engine) CopyParams() ([]checkpoints.Tensor, error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.step == NoState || e.kept != nil {
-		return nil, errors.New("copy parameters: this worker holds none")
-	}
-	return e.copyVector(e.params, nil), e.copier.Sync()
+// refuseOptimizer returns the error for a checkpoint that the other kind of modelState has written.
+func refuseOptimizer(st *checkpoints.State, optimizer string) error {
+	return &training.JobError{Err: fmt.Errorf("the state at step %d is that of another optimizer than %s", st.Step, optimizer)}
 }
 
 // Snapshot copies the state to the host. Training waits only for this part of a checkpoint. The
@@ -123,47 +188,28 @@ func (e *Engine) Snapshot(old *checkpoints.State) (*checkpoints.State, error) {
 	if e.step == NoState {
 		return nil, errors.New("copy state: this worker holds none")
 	}
-	if e.kept != nil {
-		err := e.dumpKept()
-		return e.kept.dump, err
-	}
-	if old == nil {
-		old = &checkpoints.State{}
-	}
-	return &checkpoints.State{
-		Job: e.digest, Step: e.step, Exponents: e.exponents.cloneState(), Scalars: e.scalars,
-		Params: e.copyVector(e.params, old.Params), Moment1: e.copyVector(e.m1, old.Moment1),
-		Moment2: e.copyVector(e.m2, old.Moment2), Frozen: e.model.Frozen,
-	}, e.copier.Sync()
+	return e.state.snapshot(e.meta(false), old)
 }
 
-// copyElements is the size of one copy to the host, which advances the heartbeat. A whole vector of
-// a large model takes longer than the hang deadline.
-const copyElements = 1 << 24
-
-// copyVector copies a vector of the state to the host. It reuses the memory of old, if namedTensors
-// has cut old from a vector of this size. The caller holds mu.
-func (e *Engine) copyVector(from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
-	var flat []float32
-	if len(old) > 0 && cap(old[0].Data) >= e.size {
-		flat = old[0].Data[:e.size]
-	} else {
-		flat = make([]float32, e.size)
+// CopyParams copies the parameters to the host. Any goroutine may call it.
+func (e *Engine) CopyParams() ([]checkpoints.Tensor, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s, err := stateAs[*deviceState](e)
+	if err != nil || e.step == NoState {
+		return nil, errors.New("copy parameters: this worker holds none")
 	}
-	for lo := 0; lo < e.size; lo += copyElements {
-		e.downloadPart(flat[lo:min(lo+copyElements, e.size)], from, lo)
-	}
-	return e.namedTensors(flat)
+	return s.copyParams()
 }
 
-// namedTensors cuts a flat vector into the model's tensors, which share its memory. The tensors of
-// nil have no data.
-func (e *Engine) namedTensors(flat []float32) []checkpoints.Tensor {
-	ts := make([]checkpoints.Tensor, len(e.model.Tensors))
-	for i, t := range e.model.Tensors {
-		if ts[i].Name, ts[i].Shape = t.Name, slices.Clone(t.Shape); flat != nil {
-			ts[i].Data = flat[t.Offset : t.Offset+t.Len()]
-		}
+// BeginEvaluation returns a function that scores the present state while training goes on. The
+// caller calls the function once.
+func (e *Engine) BeginEvaluation(ctx context.Context) (func(context.Context) (training.Evaluation, error), error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.step == NoState {
+		return nil, errors.New("evaluate state: this worker holds none")
 	}
-	return ts
+	evaluate, err := e.state.beginEvaluation(ctx, e.step)
+	return evaluate, e.dropStateIfLost(err)
 }

@@ -33,7 +33,7 @@ func openGangWithStatistics(t *testing.T, reduction string, n int, values func(r
 	gang := openGang(t, rand.New(rand.NewPCG(5, uint64(n))), reduction, n, 1024)
 	for _, m := range gang {
 		m.model.Tensors[0].Decay = false
-		m.optimizer, _ = training.NewOptimizer(m.what.Optimizer, m.model.Tensors) // no groups
+		m.state.(*deviceState).optimizer, _ = training.NewOptimizer(m.what.Optimizer, m.model.Tensors)
 		m.statistics.tensors = m.model.Tensors[:1]
 		for _, l := range m.lanes {
 			l.gradients = withStatistics{l.gradients.(*testGradients), values}

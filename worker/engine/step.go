@@ -90,7 +90,7 @@ func (e *Engine) sumGradients(
 	for _, f := range work.Flags() {
 		tr.Raise(f)
 	}
-	digest := e.digestForPass(wide)
+	digest := e.readDigest(e.state.stepDigest, wide)
 	if err := e.CheckMemory(); err != nil {
 		return nil, err
 	}

@@ -281,7 +281,7 @@ func TestSumOnDevice(t *testing.T) {
 // more shards, so that the gang learns of the error soon.
 func TestErrorStopsLanes(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		e, broken, computed := &Engine{lanes: []*lane{{index: 0}, {index: 1}}, reserved: 2}, errors.New("broken"), 0
+		e, broken, computed := &Engine{lanePool: lanePool{lanes: []*lane{{index: 0}, {index: 1}}}, reserved: 2}, errors.New("broken"), 0
 		err := e.spreadShards(t.Context(), make([]ringleader.Shard, 100), func(l *lane, mine iter.Seq[ringleader.Shard], _ func() bool) error {
 			for range mine {
 				if l.index == 0 {

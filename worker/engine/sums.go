@@ -101,7 +101,7 @@ func (s *gradientSum) addEarly(l *lane, spans int) {
 // addRest adds what addEarly has left of the lane's gradient. more says that another shard may
 // follow on the lane.
 func (s *gradientSum) addRest(l *lane, more bool) {
-	wipe := more && s.engine.sharesMemory()
+	wipe := more && s.engine.onHost
 	for ; l.added < len(s.buckets); l.added++ {
 		s.addBucket(l, l.added, wipe)
 	}

@@ -1,49 +1,66 @@
 package engine
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"math"
-	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// A state travels from one engine to another as a header and its words: parameters, first moments,
-// second moments, exponents. The sender answers StateHeader and ReadWords. The receiver collects
-// the words in a Transfer.
+// A state travels from one engine to another as a header and a body, in one of two formats.
+//
+// The body of a deviceState is words of 4 bytes: parameters, first moments, second moments,
+// exponents. The sender answers StateHeader and ReadWords, and the receiver collects the words in a
+// Transfer.
+//
+// A keeperState has no fixed size. Its body is packed: the file of checkpoints.OwnState.Pack, and
+// then a byte for each exponent. Constants do not travel.
+
+// stateAs returns the engine's state for a method that only one kind of state supports.
+func stateAs[S modelState](e *Engine) (S, error) {
+	s, ok := e.state.(S)
+	if !ok {
+		return s, fmt.Errorf("transfer state: that of the optimizer %s has the other format", e.what.Optimizer.Name)
+	}
+	return s, nil
+}
+
+// stateToSend is stateAs for a state that must be at the given step. The caller holds mu.
+func stateToSend[S modelState](e *Engine, step ringleader.Step) (none S, _ error) {
+	if e.step == NoState {
+		return none, errors.New("this worker holds no state")
+	}
+	if e.step != step {
+		return none, fmt.Errorf("this worker holds the state at step %d, not %d", e.step, step)
+	}
+	return stateAs[S](e)
+}
+
+// IsKept tells whether a training.Keeper holds the state. It then travels by PackState and
+// UnpackState, not as words.
+func (e *Engine) IsKept() bool {
+	_, isKept := e.state.(*keeperState)
+	return isKept
+}
 
 // StateHeader describes the state, which must be at the given step. Any goroutine may call it.
 func (e *Engine) StateHeader(step ringleader.Step) (*rpcpb.StateHeader, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if err := e.checkStep(step); err != nil {
+	s, err := stateToSend[*deviceState](e, step)
+	if err != nil {
 		return nil, err
 	}
-	digest := e.finishDigest(stateHash{e.copier.Hash(e.params, 0), e.written.moments}, false)
-	return e.describeState(digest), e.copier.Sync()
-}
-
-func (e *Engine) describeState(digest ringleader.Digest) *rpcpb.StateHeader {
-	s := e.scalars
-	return &rpcpb.StateHeader{Step: int64(e.step), Digest: digest.String(), Parameters: uint64(e.size),
-		Beta1Power: s.Beta1Power, Beta2Power: s.Beta2Power, Ledger: s.Ledger, Users: s.Users, Tokens: s.Tokens,
-		Positions: string(s.Positions), Validations: string(s.Validations)}
-}
-
-func (e *Engine) checkStep(step ringleader.Step) error {
-	if e.step == NoState {
-		return errors.New("this worker holds no state")
-	}
-	if e.step != step {
-		return fmt.Errorf("this worker holds the state at step %d, not %d", e.step, step)
-	}
-	return nil
+	m := e.meta(false)
+	digest, err := s.transferDigest(m)
+	return newHeader(m, digest, e.size), err
 }
 
 // StateWords returns the number of words of a state.
@@ -54,27 +71,23 @@ func (e *Engine) StateWords() int { return 3*e.size + e.exponents.count() }
 func (e *Engine) ReadWords(step ringleader.Step, first int, into []float32) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if err := e.checkStep(step); err != nil {
+	s, err := stateToSend[*deviceState](e, step)
+	if err != nil {
 		return err
 	}
-	n := e.size
-	for i, v := range []device.F32{e.params, e.m1, e.m2} {
-		lo, hi := max(first, i*n), min(first+len(into), (i+1)*n)
-		if lo < hi {
-			e.downloadPart(into[lo-first:hi-first], v, lo-i*n)
-		}
-	}
-	for i, word := range e.exponents.words(false) {
-		if at := 3*n + i - first; at >= 0 && at < len(into) {
+	for i, word := range exact.ExponentWords(e.exponents.forPass(false)) {
+		if at := 3*e.size + i - first; at >= 0 && at < len(into) {
 			into[at] = math.Float32frombits(word)
 		}
 	}
-	return e.copier.Sync()
+	return s.readVectors(first, into)
 }
 
 // Transfer is a state that arrives from other engines, in chunks.
 type Transfer struct {
 	engine *Engine
+	state  *deviceState
+	err    error // the engine has no deviceState
 	// nil: the words go directly to the device. Otherwise the engine holds another state, which it
 	// keeps until the new one has been verified.
 	words []float32
@@ -83,6 +96,7 @@ type Transfer struct {
 // BeginTransfer makes the engine ready to receive a state.
 func (e *Engine) BeginTransfer() *Transfer {
 	t := &Transfer{engine: e}
+	t.state, t.err = stateAs[*deviceState](e)
 	if e.StateStep() != NoState {
 		t.words = make([]float32, e.StateWords())
 	}
@@ -94,54 +108,98 @@ func (e *Engine) BeginTransfer() *Transfer {
 func (t *Transfer) Place(at int, data []byte) {
 	if t.words != nil {
 		copy(littleendian.Bytes(t.words)[at:], data)
-		return
+	} else if t.err == nil {
+		t.overwrite(at, data)
 	}
-	t.engine.placeBytes(at, data)
 }
 
 // Finish makes the words the engine's state, if the digest is right and the state is at the given
 // step.
 func (t *Transfer) Finish(h *rpcpb.StateHeader, step ringleader.Step) error {
+	if t.err != nil {
+		return t.err
+	}
+	e := t.engine
 	if t.words != nil {
 		sum := exact.HashFloats(t.words, 0) + exact.HashWords(scalarsOf(h).Words(), uint64(len(t.words)))
-		if err := checkHeader(h, step, exact.FinishDigest(sum, step, t.engine.digest)); err != nil {
+		if err := checkHeader(h, step, exact.FinishDigest(sum, step, e.digest)); err != nil {
 			return err
 		}
-		t.engine.placeBytes(0, littleendian.Bytes(t.words))
+		t.overwrite(0, littleendian.Bytes(t.words))
 	}
-	return t.engine.adoptState(h, step)
-}
-
-// placeBytes writes bytes of a state's words to the device, from byte at on. The engine holds no
-// state until adoptState.
-func (e *Engine) placeBytes(at int, data []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.step = NoState
-	n := 4 * e.size
-	for i, v := range []device.F32{e.params, e.m1, e.m2} {
-		lo, hi := max(at, i*n), min(at+len(data), i*n+v.Bytes())
-		if lo < hi {
-			e.copier.Upload(v.Addr+uintptr(lo-i*n), unsafe.Pointer(&data[lo-at]), hi-lo)
-		}
-	}
-	e.exponents.placeBytes(at-3*n, data)
-}
-
-// adoptState makes the words on the device the state, if they have the header's digest.
-func (e *Engine) adoptState(h *rpcpb.StateHeader, step ringleader.Step) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	err := e.copier.Sync()
 	e.scalars, e.step = scalarsOf(h), step
-	e.written = e.hashState()
-	if err = errors.Join(err, e.syncLanes()); err == nil {
-		err = checkHeader(h, step, e.finishDigest(e.written, false))
+	digest, err := t.state.finishTransfer(e.meta(false))
+	if err == nil {
+		err = checkHeader(h, step, digest)
 	}
 	if err != nil {
 		e.step = NoState
 	}
 	return err
+}
+
+// overwrite writes bytes of the words to the engine, from byte at on. The engine holds no state
+// until Finish.
+func (t *Transfer) overwrite(at int, data []byte) {
+	e := t.engine
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.step = NoState
+	t.state.writeVectors(at, data)
+	e.exponents.placeBytes(at-3*4*e.size, data)
+}
+
+// PackState returns the state, which must be at the given step. The bytes stay valid while training
+// goes on. Any goroutine may call it.
+func (e *Engine) PackState(step ringleader.Step) (*rpcpb.StateHeader, io.Reader, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s, err := stateToSend[*keeperState](e, step)
+	if err != nil {
+		return nil, nil, err
+	}
+	m := e.meta(false)
+	st, err := s.snapshot(m, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	file, err := st.Own.Pack()
+	if err != nil {
+		return nil, nil, err
+	}
+	header, exponents := newHeader(m, s.dumpDigest, e.size), littleendian.Bytes(st.Exponents)
+	header.PackedBytes, header.Exponents = uint64(file.Size()), uint64(len(exponents))
+	return header, io.MultiReader(io.NewSectionReader(file, 0, file.Size()), bytes.NewReader(exponents)), nil
+}
+
+// UnpackState makes what PackState has returned the engine's state, if the digest is right and the
+// state is at the given step.
+func (e *Engine) UnpackState(h *rpcpb.StateHeader, r io.Reader, step ringleader.Step) error {
+	own, err := checkpoints.UnpackOwnState(r, int64(h.PackedBytes))
+	if err != nil {
+		return err
+	}
+	rest, err := io.ReadAll(r)
+	if err != nil {
+		return fmt.Errorf("read exponents: %w", err)
+	}
+	st := &checkpoints.State{Job: e.digest, Step: step, Own: own, Scalars: scalarsOf(h), Exponents: make([]int8, len(rest))}
+	copy(littleendian.Bytes(st.Exponents), rest)
+	if err := checkHeader(h, step, digestOnHost(st, e.heartbeat)); err != nil {
+		return err
+	}
+	return e.LoadState(st)
+}
+
+func newHeader(m stateMeta, digest ringleader.Digest, parameters int) *rpcpb.StateHeader {
+	s := m.scalars
+	return &rpcpb.StateHeader{
+		Step: int64(m.step), Digest: digest.String(), Parameters: uint64(parameters),
+		Beta1Power: s.Beta1Power, Beta2Power: s.Beta2Power, Ledger: s.Ledger, Users: s.Users, Tokens: s.Tokens,
+		Positions: string(s.Positions), Validations: string(s.Validations),
+	}
 }
 
 // checkHeader refuses a state whose step or digest differs from its header.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -25,10 +25,7 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 		return errTooNarrow
 	}
 	value := fmt.Sprintf("infinity or a value beyond the range of %s (%g)", e.what.Reduction, e.sum.maxLimit())
-	advice := "lower what.optimizer.lr"
-	if e.kept != nil {
-		advice = "lower the learning rate"
-	}
+	advice := "lower " + e.state.learningRateName()
 	if e.model.EarlyOverflow != "" {
 		advice += ", or, in the first steps, " + e.model.EarlyOverflow
 	}
@@ -36,6 +33,15 @@ func (e *Engine) checkFinite(tr *exact.Trailer) error {
 		Err: fmt.Errorf("step %d: %s; %s%s",
 			e.step+1, describeNonFinite(value, found, tensors, e.nameShard), advice, e.nameExamples(found[0].Shard)),
 	}
+}
+
+// stateUpdate is what a modelState needs for an update.
+type stateUpdate struct {
+	training.Update
+	norm       float64              // of Grad
+	statistics *statistics          // of the step's shards
+	examples   int64                // over which the statistics are averaged
+	scalars    *checkpoints.Scalars // the optimizer advances its own among them
 }
 
 // applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Nothing
@@ -46,30 +52,25 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	if e.validates(e.step) && e.findValidated() == nil {
 		return 0, fmt.Errorf("update step %d: its validation is missing", e.step)
 	}
-	if e.kept != nil {
-		return e.updateKept(tr)
+	u := stateUpdate{statistics: &e.statistics, examples: tr.Users(), scalars: &e.scalars}
+	u.Update = training.Update{
+		Step: e.step, Device: e.dev, Grad: e.lanes[0].grad, Count: max(tr.ValidUsers(), 1), Extras: e.extras,
+		Last: e.endsWithPass() || e.mayStopAfterPass(),
 	}
-	grad := e.lanes[0].grad
-	norm = e.sum.writeGradient(grad, max(tr.ValidUsers(), 1))
-	e.statistics.writeMeans(e.lanes[0], e.params, tr.Users()) // the update hashes them
-	st := training.State{
-		Params: e.params, Moment1: e.m1, Moment2: e.m2, Beta1Power: e.scalars.Beta1Power,
-		Beta2Power: e.scalars.Beta2Power, Hashes: e.hashSums,
+	if v := e.findValidated(); v != nil {
+		u.Metrics = v.Numbers
 	}
-	spread := func(n int, do func(l device.Lane, lo, hi int)) {
-		e.spreadOperators(n, func(l *lane, lo, hi int) { do(l.ops, lo, hi) })
+	if u.norm, err = e.sum.writeGradient(u.Grad, u.Count); err != nil {
+		return u.norm, fmt.Errorf("update: %w", err)
 	}
-	if err = e.optimizer.UpdateWithNorm(spread, &st, grad, norm, int64(e.step), int64(e.model.Steps)); err != nil {
-		return norm, &training.JobError{Err: err} // the state is unchanged
+	if norm, err = e.state.update(u); err != nil {
+		return norm, e.dropStateIfLost(err)
 	}
-	e.recordUpdate()
-	if err := e.syncLanes(); err != nil {
-		e.step = NoState // the device failed in the middle of the update
-		return norm, fmt.Errorf("update: %w", err)
-	}
-	e.scalars.Beta1Power, e.scalars.Beta2Power = st.Beta1Power, st.Beta2Power
 	e.finishStep(tr)
-	return norm, nil
+	if err = e.resizeSums(); err != nil {
+		e.step = NoState
+	}
+	return norm, err
 }
 
 // finishStep advances the parts of the state that no optimizer changes.
@@ -81,4 +82,12 @@ func (e *Engine) finishStep(tr *exact.Trailer) {
 	e.scalars.Validations = e.nextValidations()
 	e.exponents.finishStep()
 	e.step++
+}
+
+// LearningRate returns the rate of the last update. A training.Keeper may not know it. Only the
+// goroutine that trains calls LearningRate.
+func (e *Engine) LearningRate() (rate float64, known bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.state.learningRate(e.step)
 }

@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -44,7 +45,7 @@ func (e *Engine) Validate(ctx context.Context, group *allreduce.Group) (*Validat
 	evaluate, err := e.BeginEvaluation(living)
 	var failure error
 	if err == nil {
-		e.beatDuring(func() { v.Evaluation, failure = evaluate(living) })
+		beatDuring(e.heartbeat, func() { v.Evaluation, failure = evaluate(living) })
 		err = living.Err()
 	}
 	if err = end(err); err != nil {
@@ -112,8 +113,8 @@ func hashNumbers(numbers map[string]float64) int64 {
 	return int64(h.Sum64() >> 1)
 }
 
-// beatDuring advances the heartbeat while do runs, which has deadlines of its own.
-func (e *Engine) beatDuring(do func()) {
+// beatDuring advances a heartbeat, which may be nil, while do runs, which has deadlines of its own.
+func beatDuring(heartbeat *atomic.Uint64, do func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -124,8 +125,8 @@ func (e *Engine) beatDuring(do func()) {
 		case <-done:
 			return
 		case <-tick:
-			if e.heartbeat != nil {
-				e.heartbeat.Add(1)
+			if heartbeat != nil {
+				heartbeat.Add(1)
 			}
 		}
 	}

@@ -13,45 +13,19 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// ForkState is LoadState for the source of a fork: it takes what was learned, and leaves all
-// settings to this job. It returns notes about what differs from the source. A source that cannot
-// be continued is a *training.JobError; other errors may come from the source's store.
-func (e *Engine) ForkState(ctx context.Context, f training.Fork) (notes []string, err error) {
-	forked := *f.State
-	forked.Scalars.Validations = "" // the patience begins anew
-	if choose := e.model.ForkPositions; choose != nil {
-		if forked.Scalars.Positions, err = choose(f); err != nil {
-			return nil, err
-		}
-	}
-	f.State = &forked
-	st := f.State
-	switch {
-	case e.kept != nil && st.Own != nil:
-		return nil, e.forkKept(f)
-	case e.kept == nil && st.Own == nil:
-		if st, notes, err = e.matchSource(ctx, f); err != nil {
-			return nil, err
-		}
-	}
-	return notes, e.LoadState(st)
-}
+// fork needs no more than load: a built-in optimizer keeps no settings in its state.
+func (s *deviceState) fork(f training.Fork) error { return s.load(f.State) }
 
-func (e *Engine) forkKept(f training.Fork) error {
-	forker, ok := e.kept.keeper.(training.Forker)
-	if !ok {
-		return e.restoreKept(f.State)
+// matchFork finds the model's tensors by name. A tensor that the source kept frozen gets moments of
+// 0.
+func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkpoints.State, notes []string, err error) {
+	if f.State.Own != nil {
+		return nil, nil, refuseOptimizer(f.State, s.settings.Name)
 	}
-	return e.installKept(f.State, func() (training.Kept, error) { return forker.Fork(context.Background(), f) })
-}
-
-// matchSource returns the state of a fork with a built-in optimizer, whose tensors it finds by
-// name. A tensor that the source kept frozen gets moments of 0.
-func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoints.State, notes []string, err error) {
 	old, st := f.State, *f.State
 	var constants []checkpoints.Constant
-	if e.model.Frozen != nil {
-		constants = e.model.Frozen.Constants
+	if s.model.Frozen != nil {
+		constants = s.model.Frozen.Constants
 	}
 	var changed, thawed []string
 	for _, c := range constants {
@@ -72,7 +46,7 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 	}
 	st.Params, st.Moment1, st.Moment2 = nil, nil, nil
 	var first []checkpoints.Tensor // the job's own first parameters, once a table needs them
-	for at, t := range e.namedTensors(nil) {
+	for at, t := range s.namedTensors(nil) {
 		param, m1, m2 := t, t, t
 		if i, found := places[t.Name]; found {
 			param, m1, m2 = old.Params[i], old.Moment1[i], old.Moment2[i]
@@ -83,13 +57,13 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 			m1.Data = make([]float32, len(param.Data))
 			m2.Data, thawed = m1.Data, append(thawed, t.Name)
 		}
-		if slices.Contains(e.model.Growing, t.Name) && training.HasMoreRows(t.Shape, param.Shape) {
+		if slices.Contains(s.model.Growing, t.Name) && training.HasMoreRows(t.Shape, param.Shape) {
 			if first == nil {
-				flat := make([]float32, e.size)
-				if err := e.source.Init(flat); err != nil {
+				flat := make([]float32, s.size)
+				if err := s.source.Init(flat); err != nil {
 					return nil, nil, err
 				}
-				first = e.namedTensors(flat)
+				first = s.namedTensors(flat)
 			}
 			notes = append(notes, training.DescribeGrowth(t.Name, param.Shape, t.Shape))
 			t.Data = first[at].Data
@@ -104,9 +78,6 @@ func (e *Engine) matchSource(ctx context.Context, f training.Fork) (_ *checkpoin
 		if _, isLeft := places[t.Name]; isLeft {
 			return nil, nil, refuseFork("the source has trained %q, which the model lacks; want the model of the source", t.Name)
 		}
-	}
-	if len(st.Exponents) != e.exponents.count() {
-		st.Exponents = nil
 	}
 	if len(changed) > 0 {
 		notes = append(notes, "the fork takes the new values of "+listSome(changed)+", which training has never changed")
