@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -107,15 +106,14 @@ func (o Opener) OpenProgram(ctx context.Context, spec job.Spec, data *dataset.Da
 }
 
 func (o Opener) programOptions(spec job.Spec, data *dataset.Dataset) program.Options {
-	limits := spec.How.Deadlines
-	secrets, _ := job.ReadSecrets(spec.How.Secrets, o.Environment) // a trained model may need fewer
-	return program.Options{
-		What: spec.What, Python: spec.How.Python, Data: data, Recompute: spec.How.Recompute,
-		Hang: time.Duration(limits.Hang), Assemble: time.Duration(limits.Assemble),
-		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Log: o.Log,
-		OpenStore: o.OpenStore, Environments: o.Environments, EnvironmentsSize: o.EnvironmentsSize, Secrets: secrets,
-		Impatient: o.Impatient, Debug: o.Debug,
-	}
+	options := program.OptionsOf(spec)
+	options.Evaluate = 0 // the deadline protects a gang, and a command has none
+	// A trained model may need fewer secrets than its job.
+	options.Secrets, _ = job.ReadSecrets(spec.How.Secrets, o.Environment)
+	options.Data, options.Log, options.OpenStore, options.Impatient = data, o.Log, o.OpenStore, o.Impatient
+	options.User, options.Sandbox, options.Device, options.Debug = o.ProgramUser, o.Sandbox, o.ProgramDevice, o.Debug
+	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.EnvironmentsSize
+	return options
 }
 
 // embedderOpener is an opened program, or the source of a job with one.

@@ -49,10 +49,9 @@ import os, signal
 forks = []
 os.register_at_fork(after_in_parent=lambda: forks.append(1), after_in_child=lambda: forks and signal.pause())
 `))
-	p.opener.hang = 5 * time.Second
-	lane, err := p.opener.fork(&p.options)
+	lane, err := p.fork(t.Context())
 	noError(t, err)
-	if _, how := lane.end(); lane.signal != syscall.SIGKILL {
-		t.Errorf("the lane has ended with %q; want SIGKILL", how)
+	if lane.End(); lane.Signal() != syscall.SIGKILL {
+		t.Errorf("the lane has ended with the signal %d; want SIGKILL", lane.Signal())
 	}
 }

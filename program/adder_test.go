@@ -57,7 +57,7 @@ func trainOneByOne(t *testing.T, s *studio, o Options) ringleader.Digest {
 	p, err := s.open(t, o)
 	noError(t, err)
 	tr := newTrainer(t, p, 1)
-	tr.source.lacksWords.Store(true)
+	tr.source.needsFloats.Store(true)
 	return tr.finish(t).Digest()
 }
 
@@ -78,8 +78,8 @@ func TestWordsAreThoseOfTheTrainer(t *testing.T) {
 			noError(t, err)
 			tr := newTrainer(t, p, c.lanes)
 			got := tr.finish(t).Digest()
-			if want := trainOneByOne(t, s, o); got != want || tr.source.lacksWords.Load() {
-				t.Errorf("%s, %+v: digest %s, and %s from floats; without the library: %v", reduction, c, got, want, tr.source.lacksWords.Load())
+			if want := trainOneByOne(t, s, o); got != want || tr.source.needsFloats.Load() {
+				t.Errorf("%s, %+v: digest %s, and %s from floats; without the library: %v", reduction, c, got, want, tr.source.needsFloats.Load())
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // Debug runs a program for a person at a terminal. It has no deadlines then, and what it prints
@@ -24,9 +25,9 @@ type Debug struct {
 }
 
 // startDebugging gives the terminal to a new process, which ends with ctx also while pdb waits.
-func (p *process) startDebugging(ctx context.Context, d *Debug) error {
-	context.AfterFunc(ctx, func() { p.kill(syscall.SIGKILL) })
-	return p.call(ctx, map[string]any{"op": "debug", "breakpoints": d.Breakpoints, "on_error": d.OnError}, nil)
+func startDebugging(ctx context.Context, p *pyproc.Process, d *Debug) error {
+	context.AfterFunc(ctx, func() { p.Kill(syscall.SIGKILL) })
+	return callProcess(ctx, p, pyproc.DebugRequest{Breakpoints: d.Breakpoints, OnError: d.OnError}, nil, pyproc.CallOptions{})
 }
 
 // drawBatch returns the examples of a shard with Debug.OneBatch.

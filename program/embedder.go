@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // itemsAtATime is the number of items that a program embeds at a time.
@@ -20,10 +21,10 @@ const itemsAtATime = 4096
 // Embedder computes unit vectors with a program's functions users and items. It has a process of
 // its own. One goroutine uses it at a time. It implements model.Towers.
 type Embedder struct {
-	lane   *Lane
-	params *os.File // closed with the embedder; may be nil
-	items  int
-	dim    int
+	process *computeProcess
+	params  *os.File // closed with the embedder; may be nil
+	items   int
+	dim     int
 }
 
 // NewEmbedder opens an embedder with the parameters of a checkpoint, in the order of Tensors. Close
@@ -52,8 +53,8 @@ func (p *Program) openEmbedder(ctx context.Context, model *os.File) (*Embedder, 
 	if !p.Embeds || p.options.sequences == nil {
 		return nil, errors.New("the program makes no vectors; want the functions users(model, histories) and items(model, index), and a job with what.data")
 	}
-	e := &Embedder{lane: &Lane{program: p, params: model}, items: p.options.sequences.items}
-	first, err := e.embed(ctx, map[string]any{"op": "embed_items", "from": 0, "to": 1}, 1)
+	e := &Embedder{process: p.newModelProcess(model), items: p.options.sequences.items}
+	first, err := e.embed(ctx, pyproc.EmbedItemsRequest{To: 1}, 1)
 	if err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
@@ -84,7 +85,7 @@ func (e *Embedder) Users(b *dataset.Batch, out []float32) error {
 		return err
 	}
 	defer file.Close()
-	vectors, err := e.embed(context.Background(), map[string]any{"op": "embed_users"}, len(rows), file)
+	vectors, err := e.embed(context.Background(), pyproc.EmbedUsersRequest{}, len(rows), file)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (e *Embedder) Users(b *dataset.Batch, out []float32) error {
 func (e *Embedder) Items(ctx context.Context, out []float32) error {
 	for lo := 0; lo < e.items; lo += itemsAtATime {
 		hi := min(lo+itemsAtATime, e.items)
-		vectors, err := e.embed(ctx, map[string]any{"op": "embed_items", "from": lo, "to": hi}, hi-lo)
+		vectors, err := e.embed(ctx, pyproc.EmbedItemsRequest{From: lo, To: hi}, hi-lo)
 		if err != nil {
 			return err
 		}
@@ -108,13 +109,13 @@ func (e *Embedder) Items(ctx context.Context, out []float32) error {
 }
 
 // embed asks for the vectors of some rows.
-func (e *Embedder) embed(ctx context.Context, request any, rows int, files ...*os.File) ([]float32, error) {
-	file, err := memoryFile("vectors")
+func (e *Embedder) embed(ctx context.Context, request pyproc.Request, rows int, files ...*os.File) ([]float32, error) {
+	file, err := pyproc.MemoryFile("vectors")
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	if err := e.lane.ask(ctx, request, nil, append(files, file)...); err != nil {
+	if err := e.process.call(ctx, request, nil, pyproc.CallOptions{Files: append(files, file)}); err != nil {
 		return nil, err
 	}
 	memory, err := mapFile(file)
@@ -133,7 +134,7 @@ func (e *Embedder) embed(ctx context.Context, request any, rows int, files ...*o
 
 // Close ends the embedder's process.
 func (e *Embedder) Close() error {
-	e.lane.Close()
+	e.process.close()
 	if e.params == nil {
 		return nil
 	}

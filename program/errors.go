@@ -1,10 +1,10 @@
 package program
 
 import (
-	"io"
-	"os"
-	"path/filepath"
-	"regexp"
+	"context"
+	"errors"
+
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // Error is an error of the program. Its text is one line, with the place in the program's file.
@@ -24,26 +24,42 @@ func (e awayError) Error() string { return e.cause.Text }
 
 func (e awayError) Unwrap() error { return e.cause }
 
-// crashFrame matches a call in what Python writes about a crash. The innermost call is the first.
-var crashFrame = regexp.MustCompile(`File "([^"]+)", line (\d+) in (\S+)`)
+// retryableError is an *Error whose cause may be the GPU: see gpu.go.
+type retryableError struct{ cause *Error }
 
-// crash says where a process was when it ended.
-type crash struct {
-	place   string // the innermost call in the program's file, as in "train.py line 7 in loss"
-	reading bool   // it was reading examples
+func (e retryableError) Error() string { return e.cause.Text }
+
+func (e retryableError) Unwrap() error { return e.cause }
+
+func isRetryable(err error) bool { return errors.As(err, new(retryableError)) }
+
+// convertFailure makes an *Error of a *pyproc.Failure, and returns other errors as they are.
+func convertFailure(err error) error {
+	failure, ok := errors.AsType[*pyproc.Failure](err)
+	if !ok {
+		return err
+	}
+	cause := &Error{failure.Text, failure.Local}
+	switch {
+	case failure.Away:
+		return awayError{cause}
+	case failure.Retryable:
+		return retryableError{cause}
+	}
+	return cause
 }
 
-// findCrash reads what Python has written about a crash.
-func findCrash(crashes *os.File, program string) (c crash) {
-	text, err := io.ReadAll(io.NewSectionReader(crashes, 0, 1<<16))
-	if err != nil {
-		return c
+// callProcess is pyproc.Process.Call with the errors of this package.
+func callProcess(ctx context.Context, p *pyproc.Process, request pyproc.Request, answer any, o pyproc.CallOptions) error {
+	return convertFailure(p.Call(ctx, request, answer, o))
+}
+
+// endProcessAfter ends a process after an error. Unless the program has reported the error or ctx
+// has ended, it returns an *Error that says where the program was.
+func endProcessAfter(ctx context.Context, p *pyproc.Process, err error) error {
+	failure := p.EndAfter(err)
+	if ctx.Err() != nil || errors.As(err, new(*Error)) {
+		return err
 	}
-	for _, frame := range crashFrame.FindAllSubmatch(text, -1) {
-		if string(frame[1]) == program && c.place == "" {
-			c.place = filepath.Base(program) + " line " + string(frame[2]) + " in " + string(frame[3])
-		}
-		c.reading = c.reading || string(frame[3]) == "read_examples"
-	}
-	return c
+	return convertFailure(failure)
 }

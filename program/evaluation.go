@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -54,10 +55,11 @@ func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]
 
 // evaluateFile calls evaluate with the model in a file, as shareModel writes it.
 func (p *Program) evaluateFile(ctx context.Context, model *os.File, call *outputCall) ([]Number, error) {
-	l := Lane{program: p, params: model, patience: p.options.evaluationPatience()}
-	defer l.Close()
+	process := p.newModelProcess(model)
+	defer process.close()
 	var answer evaluated
-	err := l.ask(ctx, map[string]any{"op": "evaluate", "step": training.StepOf(ctx), "outputs": call.path()}, &answer)
+	request := pyproc.EvaluateRequest{Step: training.StepOf(ctx), Outputs: call.path()}
+	err := process.call(ctx, request, &answer, pyproc.CallOptions{Timeout: p.options.evaluationTimeout()})
 	return answer.list(), err
 }
 

@@ -6,20 +6,9 @@ import (
 	"encoding/json"
 	"os"
 
-	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
-
-// forkRequest says that the state which a process loads is that of another job.
-type forkRequest struct {
-	Step      ringleader.Step `json:"step"`
-	Reseeded  bool            `json:"reseeded"`
-	Beginning json.RawMessage `json:"beginning"` // see checkpoints.Outline; nil: unknown
-	// What the program's update does with the source's settings, and with this job's.
-	DryRuns     []json.RawMessage `json:"dry_runs"`
-	SameProgram bool              `json:"same_program"` // the source has the same code and config
-	Rate        string            `json:"rate"`         // what.program.fork_rate
-}
 
 // Fork implements training.Forker.
 func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, error) {
@@ -35,7 +24,7 @@ func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, erro
 	}
 	defer state.Close()
 	old, own := cmp.Or(f.Source, &p.options.What), &p.options.What.Program
-	request := &forkRequest{
+	request := &pyproc.JobFork{
 		Step: f.State.Step, Reseeded: f.Reseeded, Rate: own.ForkRate,
 		SameProgram: f.Source != nil && old.Program.Source == own.Source && old.Program.Files == own.Files &&
 			old.Program.Config == own.Config && old.Program.Env == own.Env,
@@ -44,10 +33,9 @@ func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, erro
 		request.Beginning = f.State.Frozen.Outline.Beginning
 	}
 	sampler := NewSampler(*old, cmp.Or(old.Program.Examples, p.Examples))
-	for _, source := range []map[string]any{
-		{"config": old.Program.Config, "steps": sampler.Steps(), "steps_per_epoch": sampler.stepsOfEpoch()}, nil,
-	} {
-		run, err := p.makeDryRun(ctx, map[string]any{"op": "dry_run", "step": request.Step, "source": source}, state)
+	ofSource := &pyproc.SourceSettings{Config: old.Program.Config, Steps: sampler.Steps(), StepsPerEpoch: sampler.stepsOfEpoch()}
+	for _, settings := range []*pyproc.SourceSettings{ofSource, nil} {
+		run, err := p.makeDryRun(ctx, pyproc.DryRunRequest{Step: request.Step, Source: settings}, state)
 		if err != nil {
 			return training.Kept{}, asTrainingError(err)
 		}
@@ -59,17 +47,12 @@ func (k *keeper) Fork(ctx context.Context, f training.Fork) (training.Kept, erro
 }
 
 // makeDryRun lets a process of its own repeat the program's updates. No code of the source runs.
-func (p *Program) makeDryRun(ctx context.Context, request any, state *os.File) (run json.RawMessage, err error) {
-	lane, err := p.fork(ctx)
-	if err != nil {
-		return nil, err
+func (p *Program) makeDryRun(ctx context.Context, request pyproc.DryRunRequest, state *os.File) (run json.RawMessage, err error) {
+	fork, err := p.fork(ctx)
+	if err == nil {
+		err = callOnce(ctx, fork, request, &run, p.options.openTimeout(), state)
 	}
-	lane.patience = patience{slowOpen * p.options.Assemble, "assemble"}
-	if err := lane.call(ctx, request, &run, state); err != nil {
-		return nil, lane.endAfter(ctx, err)
-	}
-	lane.end()
-	return run, nil
+	return run, err
 }
 
 // restartProcess gives the state to a new process. The caller holds mu.

@@ -2,10 +2,9 @@ package program
 
 import (
 	"context"
-	"errors"
-	"os"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -13,22 +12,9 @@ import (
 // a process with a GPU ends the job only if it comes back in a new process. The process of a
 // program's own optimizer holds the state, which is copied to the host before that.
 
-// doubtedError is an *Error whose cause may be the GPU.
-type doubtedError struct{ cause *Error }
-
-func (e doubtedError) Error() string { return e.cause.Text }
-
-func (e doubtedError) Unwrap() error { return e.cause }
-
-func isDoubted(err error) bool { return errors.As(err, new(doubtedError)) }
-
-// doubtsNumbers tells whether a NaN or an infinity must come back in a new process. A model that
-// has diverged has them in all shards, so a pass tries only one new process.
-func (l *Lane) doubtsNumbers() bool { return !l.program.options.isOnHost() && !l.hasRetried }
-
 // explain tells the trainer why the keeper has failed outside of a shard and an update.
 func (k *keeper) explain(err error) error {
-	if isDoubted(err) {
+	if isRetryable(err) {
 		return k.source.explainFailure(err, k.step, updateShard)
 	}
 	return asTrainingError(err)
@@ -65,22 +51,19 @@ func (k *keeper) renewProcess(ctx context.Context) error {
 	return k.startProcess(ctx, k.safe, nil)
 }
 
-// compute is call for a request about shards. t may show their progress, and early may be nil. If
-// the error is doubted and the keeper holds its state, it has a new process for another attempt.
-func (k *keeper) compute(ctx context.Context, t *tally, early func(span int), request, answer any, files ...*os.File) error {
+// computeShards sends a request about shards to the optimizer process, which the end of ctx does
+// not interrupt. After a retryable error a new process has the state, unless that is lost.
+func (k *keeper) computeShards(ctx context.Context, request pyproc.Request, answer any, o pyproc.CallOptions) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	p := k.process
-	if p == nil {
+	if k.process == nil {
 		return errNoState
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	p.tally, p.early = t, early
-	err := k.call(ctx, request, answer, files...)
-	p.tally, p.early = nil, nil
-	if isDoubted(err) || k.process == nil {
+	err := k.call(context.WithoutCancel(ctx), request, answer, o)
+	if isRetryable(err) || k.process == nil {
 		_ = k.renewProcess(ctx) // err says more
 	}
 	return err
@@ -97,11 +80,8 @@ func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(c
 	for attempt := 1; ; attempt++ {
 		var answer evaluated
 		call := s.program.folders.beginCall()
-		k.process.patience = s.program.options.evaluationPatience()
-		err := k.process.call(ctx, map[string]any{"op": "evaluate_here", "step": step, "outputs": call.path()}, &answer)
-		if err != nil && !errors.As(err, new(*Error)) {
-			err, k.process = k.process.endAfter(ctx, err), nil
-		}
+		request := pyproc.EvaluateHereRequest{Step: step, Outputs: call.path()}
+		err := k.call(ctx, request, &answer, pyproc.CallOptions{Timeout: s.program.options.evaluationTimeout()})
 		again := s.program.mayRepeatEvaluation(ctx, attempt, answer.list(), err)
 		if err != nil || again || answer.Spoiled {
 			if lost := k.renewProcess(ctx); lost != nil {

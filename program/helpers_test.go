@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // openUntilKilled is set in a process that TestKilledWhileOpening kills.
@@ -67,7 +68,7 @@ func openLane(t *testing.T, p *Program) (l *Lane, params, grad []float32) {
 	var memory [2][]float32
 	for i := range files {
 		var err error
-		if files[i], err = memoryFile("test"); err != nil {
+		if files[i], err = pyproc.MemoryFile("test"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := files[i].Write(p.FirstParameters()); err != nil {
@@ -94,10 +95,10 @@ func openErrors(t *testing.T, python string) func(source string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { opener.end() })
+	t.Cleanup(func() { opener.End() })
 	return func(source string) string {
 		o := optionsFor(python, source)
-		_, first, err := opener.open(t.Context(), &o)
+		_, first, err := loadProgram(t.Context(), opener, &o)
 		if err != nil {
 			return err.Error()
 		}

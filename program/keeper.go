@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -24,14 +25,14 @@ type keeper struct {
 	source *Source
 	memory *os.File // with the model; nil: the process is alone
 
-	mu      sync.Mutex // of the fields below; held during a call
-	process *process   // nil: the state is lost
+	mu      sync.Mutex      // of the fields below; held during a call
+	process *pyproc.Process // nil: the state is lost
 	kept    training.Kept
 	// what the next replay computes again, if the process is alone
-	repeats map[ringleader.Shard]shardRequest
-	rows    *rowsRequest    // of the coming update, for its replay; nil: the model has no tables
-	safe    *os.File        // a copy of the state, if the process is alone; may be nil
-	step    ringleader.Step // after the last update
+	repeats map[ringleader.Shard]pyproc.ShardRequest
+	rows    *pyproc.RowsRequest // of the coming update, for its replay; nil without tables
+	safe    *os.File            // a copy of the state, if the process is alone; may be nil
+	step    ringleader.Step     // after the last update
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -41,8 +42,8 @@ type keeper struct {
 type settings struct {
 	text json.RawMessage // only Python reads it
 	// see cutSpans
-	ranges []training.Span
-	spans  []int
+	spans     []training.Span
+	spanSizes []int
 }
 
 // published is the answer of a process that has written a state.
@@ -57,19 +58,6 @@ type published struct {
 	Restart  bool            // a fork has left more in the process than its state
 }
 
-// updateRequest asks for an update.
-type updateRequest struct {
-	Op          string            `json:"op"`
-	Step        uint64            `json:"step"`
-	Seed        uint64            `json:"seed"`
-	Shards      []json.RawMessage `json:"shards"`  // the extras of the shards that have examples
-	Count       int64             `json:"count"`   // see training.Update
-	Check       bool              `json:"check"`   // the answer must have a proof
-	Want        json.RawMessage   `json:"want"`    // the proof of another process; nil: none
-	Metrics     map[string]uint64 `json:"metrics"` // see packMetrics; nil: no validation
-	attachments                   // the buffers that joint_loss has written
-}
-
 // KeeperName is the name in ps of the process that holds the state of a program with its own
 // optimizer.
 const KeeperName = "ringleader-keep"
@@ -80,15 +68,23 @@ const updateShard ringleader.Shard = -1
 var errNoState = errors.New("the process that held the program's state has ended")
 
 func newKeeper(s *Source) (k *keeper, err error) {
-	k = &keeper{source: s, repeats: map[ringleader.Shard]shardRequest{}}
+	k = &keeper{source: s, repeats: map[ringleader.Shard]pyproc.ShardRequest{}}
 	if s.program.options.isOnHost() {
-		k.memory, err = memoryFile("model")
+		k.memory, err = pyproc.MemoryFile("model")
 	}
 	return k, err
 }
 
-// isAlone tells whether the keeper's process also computes the shards. k may be nil.
-func (k *keeper) isAlone() bool { return k != nil && k.memory == nil }
+// isAlone tells whether the keeper's process also computes the shards.
+func (k *keeper) isAlone() bool { return k.memory == nil }
+
+// newExecutor returns the executor for a lane with this gradient.
+func (k *keeper) newExecutor(grad *os.File) executor {
+	if k.isAlone() {
+		return residentExecutor{k, grad}
+	}
+	return newForkedExecutor(k.source.program, k.memory, grad, k)
+}
 
 // Holds implements training.Keeper.
 func (k *keeper) Holds() bool { return k.holds.Load() }
@@ -126,7 +122,7 @@ func (k *keeper) loadState(ctx context.Context, st *checkpoints.OwnState) (train
 
 // startProcess replaces the process by one that loads a state, or begins with the first one if
 // state is nil. The old process ends first, so that a GPU never holds two.
-func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkRequest) (err error) {
+func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *pyproc.JobFork) (err error) {
 	k.endProcess()
 	p := k.source.program
 	if k.process, err = p.fork(ctx); err != nil {
@@ -138,14 +134,15 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkReq
 			constants[c.Name] = c.SHA256
 		}
 	}
-	request := map[string]any{
-		"op": "start", "job": p.options.What.Digest().String(), "constants": constants,
-		"name": KeeperName, "alone": k.isAlone(), "restore": state != nil, "fork": fork,
+	request := pyproc.StartRequest{
+		Job: p.options.What.Digest().String(), Constants: constants, Name: KeeperName,
+		Alone: k.isAlone(), Restore: state != nil, Fork: fork,
 	}
 	var answer published
-	k.process.starting = true
 	files := slices.DeleteFunc([]*os.File{k.memory, state}, func(f *os.File) bool { return f == nil })
-	if err := k.change(ctx, request, &answer, files...); err != nil {
+	o := pyproc.CallOptions{Timeout: p.stepTimeout(), Starting: true, Files: files}
+	if err := k.call(context.WithoutCancel(ctx), request, &answer, o); err != nil {
+		k.endProcess()
 		return err
 	}
 	k.follow(answer)
@@ -159,38 +156,36 @@ func (k *keeper) startProcess(ctx context.Context, state *os.File, fork *forkReq
 func (k *keeper) endProcess() {
 	k.holds.Store(false)
 	if k.process != nil {
-		k.process.end()
+		k.process.End()
 		k.process = nil
 	}
 }
 
-// call sends a request. The end of ctx does not interrupt it, because that would end the process.
-// The caller holds mu.
-func (k *keeper) call(ctx context.Context, request, answer any, files ...*os.File) error {
+// call sends a request. After an error that the program has not reported itself, the process has
+// ended and the state is lost; so it is when ctx ends first. The caller holds mu.
+func (k *keeper) call(ctx context.Context, request pyproc.Request, answer any, o pyproc.CallOptions) error {
 	if k.process == nil {
 		return errNoState
 	}
-	ctx = context.WithoutCancel(ctx)
-	k.process.patience = k.source.program.findPatience()
-	err := k.process.call(ctx, request, answer, files...)
-	k.process.starting = false
+	err := callProcess(ctx, k.process, request, answer, o)
 	if err != nil && !errors.As(err, new(*Error)) {
 		k.holds.Store(false)
-		err, k.process = k.process.endAfter(ctx, err), nil
+		err, k.process = endProcessAfter(ctx, k.process, err), nil
 	}
 	return err
 }
 
 // repeatInReplay makes the next replay compute a shard again: the GPU holds only one process.
-func (k *keeper) repeatInReplay(request shardRequest) {
+func (k *keeper) repeatInReplay(request pyproc.ShardRequest) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.repeats[request.Shard] = request
 }
 
-// change is call for a request whose failure leaves no state.
-func (k *keeper) change(ctx context.Context, request, answer any, files ...*os.File) error {
-	err := k.call(ctx, request, answer, files...)
+// change is call for a request whose failure leaves no state. The end of ctx does not interrupt it.
+func (k *keeper) change(ctx context.Context, request pyproc.Request, answer any, files ...*os.File) error {
+	o := pyproc.CallOptions{Timeout: k.source.program.stepTimeout(), Files: files}
+	err := k.call(context.WithoutCancel(ctx), request, answer, o)
 	if err != nil {
 		k.endProcess()
 	}
@@ -209,8 +204,8 @@ func (k *keeper) follow(answer published) {
 	if answer.Summed != nil {
 		next := &settings{text: answer.Settings}
 		k.kept.Tensors = layOutTensors(answer.Summed)
-		k.kept.Spans, next.spans = cutSpans(k.kept.Tensors)
-		next.ranges = k.kept.Spans
+		k.kept.Spans, next.spanSizes = cutSpans(k.kept.Tensors)
+		next.spans = k.kept.Spans
 		k.settings.Store(next)
 	}
 }
@@ -220,12 +215,12 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.source.program
-	request := updateRequest{Op: "update", Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
+	request := pyproc.UpdateRequest{Step: uint64(u.Step), Seed: seedOf(&p.options.What, uint64(u.Step)), Count: u.Count}
 	request.Metrics = packMetrics(u.Metrics)
 	k.dropCopy()
 	p.forgetTables() // before the first replay, which then refuses an optimizer that needs them
 	if p.Joint {
-		request.attach([]string{k.source.joint.buffers})
+		request.Parts = []string{k.source.joint.buffers}
 	}
 	for _, extra := range u.Extras {
 		if extra != "" {
@@ -257,7 +252,7 @@ func (k *keeper) Hash(ctx context.Context) (uint64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var answer published
-	err := k.change(ctx, map[string]any{"op": "hash"}, &answer)
+	err := k.change(ctx, pyproc.HashRequest{}, &answer)
 	return answer.Hash, k.explain(err)
 }
 
@@ -284,11 +279,11 @@ func (k *keeper) Dump(ctx context.Context) (*checkpoints.OwnState, *checkpoints.
 // dumpState returns a file with the state. Unless it is whole, it lacks the optimizer.
 // outline, which may be nil, gets the present extra states of the layers.
 func (k *keeper) dumpState(ctx context.Context, whole bool, outline *checkpoints.Outline) (*os.File, error) {
-	file, err := memoryFile("state")
+	file, err := pyproc.MemoryFile("state")
 	if err != nil {
 		return nil, err
 	}
-	request := map[string]any{"op": "dump", "whole": whole, "outline": outline != nil && len(k.source.program.Outline.Extra) > 0}
+	request := pyproc.DumpRequest{Whole: whole, Outline: outline != nil && len(k.source.program.Outline.Extra) > 0}
 	if err := k.change(ctx, request, &outline, file); err != nil {
 		file.Close()
 		return nil, err

@@ -57,3 +57,29 @@ os.fork = lambda: fork() and %d
 		t.Errorf("the other process has ended with %v", err)
 	}
 }
+
+// TestPrintingProgram: standard error gets text, a part of a huge line, and the last words.
+func TestPrintingProgram(t *testing.T) {
+	const prints = `    if len(batch) == 1: import os; print("x" * 10**7); os.write(2, b"\x1b[2J\x9b\tend")`
+	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", prints+"\n    error ="))
+	o.Log = nil
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	defer func(old *os.File) { os.Stderr = old }(os.Stderr)
+	os.Stderr = log
+	t.Run("prints", func(t *testing.T) { // its end closes the program
+		l, _, _ := openLane(t, open(t, o))
+		if _, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil); err != nil {
+			t.Fatal(err)
+		}
+	})
+	text, err := os.ReadFile(log.Name())
+	notice, rest, _ := strings.Cut(string(text), "\n")
+	want := strings.Repeat("x", 2000) + "\n\\x1b[2J\uFFFD    end\n"
+	if err != nil || !strings.HasPrefix(notice, "the program prints too much") || rest != want {
+		t.Errorf("the log has %d bytes: %.80q, then %.3000q; %v", len(text), notice, rest, err)
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"os/exec"
@@ -16,14 +15,15 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
-
-	"golang.org/x/sys/unix"
 )
 
 func mapWritable(file *os.File) ([]byte, error) {
@@ -70,14 +70,12 @@ func TestKilledProcesses(t *testing.T) {
 		}
 	}
 	compute(-1.5)
-	l.process.kill(syscall.SIGKILL)
+	executor := l.executor.(*forkedExecutor)
+	executor.process.Kill(syscall.SIGKILL)
 	compute(-1.5)
-	p.opener.kill(syscall.SIGKILL) // the lane dies with it
-	if err := l.process.conn.SetReadDeadline(time.Time{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.process.conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Fatalf("the lane of a dead opener: %v; want its end", err)
+	p.opener.Kill(syscall.SIGKILL) // the lane dies with it
+	// The lane refuses this request for as long as it lives.
+	for errors.As(executor.process.Call(t.Context(), pyproc.HashRequest{}, nil, pyproc.CallOptions{}), new(*pyproc.Failure)) {
 	}
 	compute(-1.5)
 }
@@ -246,14 +244,14 @@ func TestEndlessLoop(t *testing.T) {
 	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error = params", "    while params['line']['weight'] == 7: pass\n    error = params"))
 	o.Hang = time.Second
 	p := open(t, o)
-	if got := p.findPatience().limit; got < busyHangs*o.Hang || got < slowShard*p.inspection || p.inspection == 0 {
+	if got := p.stepTimeout().Limit; got < 60*o.Hang || got < 100*p.inspection || p.inspection == 0 {
 		t.Errorf("a shard may take %v after an inspection of %v", got, p.inspection)
 	}
 	l, params, _ := openLane(t, p)
 	if _, err := l.Gradient(t.Context(), 3, 1, []int{1}, nil); err != nil {
 		t.Fatal(err)
 	}
-	p.options.Hang = time.Second / busyHangs // the lane's process keeps its own
+	p.options.Hang = time.Second / 60 // the lane's process keeps its own
 	p.longest.Store(0)
 	params[0] = 7
 	_, err := l.Gradient(t.Context(), 4, 1, []int{1}, nil)

@@ -5,19 +5,14 @@ import (
 	"bytes"
 	"cmp"
 	"embed"
-	"errors"
-	"fmt"
 	"io/fs"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/ringleader-dev/ringleader/internal/daemonlog"
 	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 //go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/*/*.py python/ringleader_lane/step/words*
@@ -39,76 +34,36 @@ var pythonArchive = sync.OnceValues(func() ([]byte, error) {
 })
 
 // startPython starts an interpreter that waits for requests.
-func startPython(o *Options) (*process, error) {
+func startPython(o *Options) (*pyproc.Process, error) {
 	archive, err := pythonArchive()
 	if err != nil {
 		return nil, err
 	}
-	script, err := memoryFile("ringleader.zip")
-	if err != nil {
-		return nil, err
+	in := pyproc.Interpreter{
+		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: o.What.Program.Project, Log: o.Log,
+		Env:     append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o)),
+		Sandbox: cmp.Or(o.Sandbox, sandbox.Unconfined(o.User)), Access: o.access,
 	}
-	defer script.Close()
-	if _, err := script.Write(archive); err != nil {
-		return nil, err
-	}
-	p, there, err := newProcess(o)
-	if err != nil {
-		return nil, err
-	}
-	defer there.Close()
-	python := cmp.Or(o.Python, "python3")
-	// The process has these files as 3, 4 and 5.
-	cmd := exec.Command(python, "/proc/self/fd/3", "4", "5")
-	cmd.ExtraFiles = []*os.File{script, there, p.crashes}
-	cmd.Env = append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o))
-	cmd.Dir = o.What.Program.Project
-	log := daemonlog.NewWriter(os.Stderr) // a blocked stderr must not stop the program
-	printed := &output{to: log, log: o.Log, now: time.Now, redactor: o.redactor}
-	cmd.Stdout, cmd.Stderr, p.printed = printed, printed, printed
-	if d := o.Debug; d != nil {
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = d.Input, d.Output, d.Output
-	}
-	cmd.WaitDelay = time.Second // a process that the program has started may keep the pipe open
-	box := cmp.Or(o.Sandbox, sandbox.Unconfined(o.User))
-	access := o.access
-	access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
+	in.Access.Variables = append(o.What.Program.Env.Entries(), o.Secrets.Entries()...)
 	if o.Job != "" {
-		access.Variables = append(access.Variables, "RINGLEADER_JOB_ID="+o.Job)
+		in.Access.Variables = append(in.Access.Variables, "RINGLEADER_JOB_ID="+o.Job)
 	}
-	p.tree, err = box.Start(cmd, access)
-	if err != nil {
-		log.Close(time.Second)
-		p.close()
-		if !errors.As(err, new(*exec.Error)) && !isErrorOf(cmd.Path, err) {
-			return nil, err
-		}
-		advice := "install Python there, or name the interpreter of a virtual environment"
-		if box.User() != "" && errors.Is(err, os.ErrPermission) {
-			advice = "programs run as " + box.User() + ": want a Python that this user can run, or another --program-user of the worker"
-		}
-		if errors.Is(err, os.ErrPermission) && box.Hides(cmd.Path) {
-			advice = "the worker hides this path from programs: want a Python elsewhere, or --sandbox-allow of the worker"
-		}
-		return nil, fmt.Errorf("how.python: %w; %s", err, advice)
+	if d := o.Debug; d != nil {
+		in.Terminal = &pyproc.Terminal{Input: d.Input, Output: d.Output}
 	}
-	p.pid, p.wait = p.tree.First, func() string {
-		_ = cmd.Wait() // the state says more
-		p.tree.Release()
-		printed.flush()
-		log.Close(time.Second)
-		if findCrash(p.crashes, p.program).place != "" && cmd.ProcessState.ExitCode() >= 0 {
-			return cmd.ProcessState.String() + "; the program must not end its process"
-		}
-		return cmd.ProcessState.String()
-	}
-	return p, nil
+	return pyproc.Start(o.processConfig(), in)
 }
 
-// isErrorOf tells whether an error concerns the file at path.
-func isErrorOf(path string, err error) bool {
-	failed, ok := errors.AsType[*fs.PathError](err)
-	return ok && failed.Path == path
+// forkPython makes a copy of an interpreter. Only the copies use the GPU.
+func forkPython(opener *pyproc.Process, o *Options, timeout pyproc.Timeout) (*pyproc.Process, error) {
+	cfg := o.processConfig()
+	cfg.UsesGPU = o.torchDevice() == "cuda"
+	fork, err := opener.Fork(cfg, timeout)
+	return fork, convertFailure(err)
+}
+
+func (o *Options) processConfig() pyproc.Config {
+	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang}
 }
 
 // environment returns the variables for a program: those of this process without secrets, and

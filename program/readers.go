@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // readers are processes that read the batches of the next steps while this one is computed: for a
@@ -32,9 +33,9 @@ type readers struct {
 
 // reader is one process of readers.
 type reader struct {
-	mu     sync.Mutex // held during a read
-	lane   Lane
-	shards []ringleader.Shard
+	mu      sync.Mutex // held during a read
+	process computeProcess
+	shards  []ringleader.Shard
 }
 
 // shardBatches belongs to the goroutine that computes the shard.
@@ -58,18 +59,12 @@ type batch struct {
 	hasDied  bool // the process that read it
 }
 
-// readRequest asks a reader for a batch.
-type readRequest struct {
-	shardRequest
-	Shards []ringleader.Shard `json:"shards"` // all for which the process reads
-}
-
 // newReaders returns n readers. Each process starts with its first batch.
 func newReaders(p *Program, n int) *readers {
 	r := &readers{program: p, shards: map[ringleader.Shard]*shardBatches{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for range n {
-		r.pool = append(r.pool, &reader{lane: Lane{program: p}})
+		r.pool = append(r.pool, &reader{process: computeProcess{program: p}})
 	}
 	return r
 }
@@ -77,7 +72,7 @@ func newReaders(p *Program, n int) *readers {
 // takeBatch returns the file with a request's batch, which is open until the next call for the
 // shard, and begins to read that of the next step. Without a file, the process that computes reads
 // the batch, and meets its errors. r may be nil.
-func (r *readers) takeBatch(ctx context.Context, request shardRequest) ([]*os.File, error) {
+func (r *readers) takeBatch(ctx context.Context, request pyproc.ShardRequest) ([]*os.File, error) {
 	if r == nil || request.Joint {
 		return nil, nil
 	}
@@ -102,7 +97,7 @@ func (r *readers) awaitStream(ctx context.Context, step ringleader.Step, s ringl
 		switch {
 		case err != nil:
 			return nil, err
-		case b.err == nil || !b.hasDied || errors.As(b.err, new(awayError)) || r.program.findPatience().endsWithin(time.Since(began)):
+		case b.err == nil || !b.hasDied || errors.As(b.err, new(awayError)) || r.program.stepTimeout().IsExceededBy(time.Since(began)):
 			return b, b.err
 		case attempt == maxAttempts:
 			return nil, fmt.Errorf("%w (%d attempts)", &Error{b.err.Error(), true}, attempt)
@@ -203,20 +198,20 @@ func (r *readers) readBatch(by *reader, s ringleader.Shard, b *batch) error {
 	if len(indices) == 0 {
 		return errNoExamples
 	}
-	if b.file, err = memoryFile("batch"); err != nil {
+	if b.file, err = pyproc.MemoryFile("batch"); err != nil {
 		return err
 	}
 	r.mu.Lock()
-	request := readRequest{newShardRequest(&p.options.What, b.step, s, indices), slices.Clone(by.shards)}
+	request := pyproc.ReadRequest{ShardRequest: newShardRequest(&p.options.What, b.step, s, indices), Shards: slices.Clone(by.shards)}
 	r.mu.Unlock()
-	request.Op, request.Position, by.lane.patience = "read", b.position, p.findPatience()
+	request.Position = b.position
 	var answer struct {
 		Position checkpoints.Position
 		Examples int
 		Opened   []partSize
 	}
-	err = by.lane.ask(r.ctx, request, &answer, b.file)
-	b.next, b.examples, b.opened, b.hasDied = answer.Position, answer.Examples, answer.Opened, by.lane.process == nil
+	err = by.process.call(r.ctx, request, &answer, pyproc.CallOptions{Timeout: p.stepTimeout(), Files: []*os.File{b.file}})
+	b.next, b.examples, b.opened, b.hasDied = answer.Position, answer.Examples, answer.Opened, !by.process.isRunning()
 	return err
 }
 
@@ -258,6 +253,6 @@ func (r *readers) close() {
 	r.cancel()
 	r.running.Wait()
 	for _, reader := range r.pool {
-		reader.lane.Close()
+		reader.process.close()
 	}
 }

@@ -217,7 +217,7 @@ func TestKilledKeeper(t *testing.T) {
 		_, err = tr.trainTo(t, 5)
 		noError(t, err)
 		other := tr.join(t, 1)
-		tr.source.keeper.process.kill(syscall.SIGKILL)
+		tr.source.keeper.process.Kill(syscall.SIGKILL)
 		if _, err = tr.trainTo(t, 6); err == nil || training.IsJobError(err) || tr.StateStep() != engine.NoState {
 			t.Fatalf("%s: %v at step %d; want an error of the worker, and no state", device, err, tr.StateStep())
 		}

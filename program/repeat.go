@@ -2,7 +2,6 @@ package program
 
 import (
 	"context"
-	"errors"
 	"io"
 	"maps"
 	"math/bits"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // A program may keep state that the job does not know, and the inspection sees only the first
@@ -33,34 +33,9 @@ func (p *Program) isChecked(step ringleader.Step) bool {
 	return int(step) == 1<<power+counter.Below(key, uint64(power), 1<<power)
 }
 
-// repeatShard computes a shard in a new process, which refuses the program if its result has
-// another checksum. It reads the batch itself. The lane's process and gradient stay as they are.
-func (l *Lane) repeatShard(ctx context.Context, request shardRequest, checksum *uint32) error {
-	request.Want, request.Early = checksum, false
-	if l.keeper.isAlone() {
-		l.keeper.repeatInReplay(request)
-		return nil
-	}
-	grad, err := memoryFileLike(l.grad)
-	if err == nil {
-		defer grad.Close()
-		fresh := Lane{program: l.program, params: l.params, grad: grad, keeper: l.keeper, patience: l.patience}
-		defer fresh.Close()
-		_, err = fresh.computeShard(ctx, request)
-	}
-	if failed := (*Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &failed) && !failed.Local {
-		return err
-	}
-	// The machine may lack the memory for one more process. That says nothing about the program.
-	if log := l.program.options.Log; log != nil {
-		log.Warn("a shard could not be checked in a new process", "step", request.Step, "error", err)
-	}
-	return nil
-}
-
 // updateTwice makes an update, and repeats it in a new process that has loaded the state from
 // before. That process refuses the program if it gets another state, and otherwise goes on.
-func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *os.File) (answer published, err error) {
+func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, grad *os.File) (answer published, err error) {
 	state, err := k.dumpState(ctx, true, nil)
 	if err != nil {
 		return answer, err
@@ -86,7 +61,7 @@ func (k *keeper) updateTwice(ctx context.Context, request updateRequest, grad *o
 	defer clear(k.repeats)
 	for _, shard := range slices.Sorted(maps.Keys(k.repeats)) {
 		if repeat := k.repeats[shard]; repeat.Step == request.Step {
-			if err := k.change(ctx, repeat, nil, grad); err != nil {
+			if err := k.change(ctx, pyproc.GradientRequest(repeat), nil, grad); err != nil {
 				return answer, err
 			}
 		}
@@ -109,7 +84,7 @@ func memoryFileLike(other *os.File) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := memoryFile("gradient")
+	file, err := pyproc.MemoryFile("gradient")
 	if err == nil {
 		if err = file.Truncate(info.Size()); err != nil {
 			file.Close()

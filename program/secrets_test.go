@@ -1,9 +1,9 @@
 package program
 
 import (
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/job"
@@ -17,15 +17,16 @@ func TestJobsCannotSetTheVariablesOfLanes(t *testing.T) {
 	}
 }
 
-// TestOutputHidesACutSecret moves a secret over the limit of a line.
-func TestOutputHidesACutSecret(t *testing.T) {
-	const secret = "QZ8VN3KLW7RTY2MXC5BD"
-	for inside := range len(secret) + 1 {
-		var printed strings.Builder
-		o := &output{to: &printed, now: time.Now, redactor: printable.NewRedactor([]string{"X=" + secret})}
-		_, _ = o.Write([]byte(strings.Repeat(".", maxLineBytes-inside) + secret + "\n"))
-		if strings.Contains(printed.String(), secret[:1]) {
-			t.Errorf("with %d bytes of the secret, the line ends in %q", inside, printed.String()[printed.Len()-30:])
-		}
+func TestHiddenNamesDiffer(t *testing.T) {
+	r := printable.NewRedactor([]string{"A=first", "B=second"})
+	got := hideInNames(r, []string{"first", "second", "****", "loss"})
+	if want := []string{"****~2", "****~3", "****", "loss"}; !slices.Equal(got, want) {
+		t.Errorf("%q; want %q", got, want)
+	}
+}
+
+func TestSamplesAreComparedByHashes(t *testing.T) {
+	if !SameData("2:aa a%3Fsig=x=0 b=0", "2:aa a=0 b=0") || SameData("2:aa a=0", "2:ab a=0") {
+		t.Error("the names decide whether two samples agree")
 	}
 }

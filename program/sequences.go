@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // sequences are the users of a data set who train. Python maps their memory.
@@ -63,7 +64,7 @@ func appendLong(to []int64, from []int32) []int64 {
 
 // share copies the histories to memory that the program can map.
 func (h *histories) share() (*os.File, error) {
-	file, err := memoryFile("histories")
+	file, err := pyproc.MemoryFile("histories")
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -30,8 +31,8 @@ type Source struct {
 	joint   jointLoss
 	checks  partChecks
 	drawn   sync.Map // by shard of a stream: a drawnBatch
-	// The program's processes cannot add to words, so the trainer converts each gradient.
-	lacksWords atomic.Bool
+	// The program's processes cannot add to an accumulator, so the trainer converts each gradient.
+	needsFloats atomic.Bool
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -78,7 +79,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		EvaluatesLast: p.Evaluates,
 		ValidateEvery: p.countValidationSteps(),
 		Finish:        func() { p.noteDropped(true) },
-		FlushLog:      func() { p.printed.Load().flush() },
+		FlushLog:      func() { p.printer.Load().FlushOutput() },
 		StateSettings: "the size of the program's network", ShardSettings: "what.examples_per_shard",
 		EarlyOverflow: "lower what.examples_per_shard", NameExamples: p.sampler.nameExamples,
 	}
@@ -152,11 +153,21 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	if s.readers == nil && (s.model.OneLane || s.model.Seek != nil) {
 		s.readers = newReaders(s.program, l.Device.Lanes())
 	}
+	lane := &Lane{program: s.program, readers: s.readers}
 	if s.keeper != nil {
-		params = s.keeper.memory
+		lane.executor = s.keeper.newExecutor(grad)
+	} else {
+		lane.executor = newForkedExecutor(s.program, params, grad, nil)
 	}
-	lane := &Lane{program: s.program, params: params, grad: grad, keeper: s.keeper, readers: s.readers}
 	return &gradients{source: s, Lane: lane}, nil
+}
+
+// listSpans returns the spans of the present gradient.
+func (s *Source) listSpans() []training.Span {
+	if s.keeper != nil {
+		return s.keeper.settings.Load().spans
+	}
+	return s.model.Spans
 }
 
 // Describe returns what the program is.
@@ -183,7 +194,7 @@ func (s *Source) Close() {
 type gradients struct {
 	source *Source
 	*Lane
-	tally *tally // nil: AddShards has not needed it
+	progress *pyproc.Progress // nil: AddShards has not needed it
 
 	releasedInitialWeights bool
 }
@@ -209,7 +220,7 @@ func (g *gradients) Gradient(
 	} else if request == nil {
 		return g.source.skipShard(s), nil
 	}
-	for ; final != nil && known < len(g.listSpans()); known++ {
+	for ; final != nil && known < len(g.source.listSpans()); known++ {
 		final(known)
 	}
 	return g.source.finishShard(request, answer)
@@ -226,25 +237,25 @@ func (g *gradients) releaseInitialWeights(step ringleader.Step) {
 // Close implements training.Gradients.
 func (g *gradients) Close() {
 	g.Lane.Close()
-	g.tally.close()
+	g.progress.Close()
 }
 
 // askShard has the lane do an operation on a shard. The request is nil if the shard is empty.
 func (g *gradients) askShard(
-	ctx context.Context, op string, step ringleader.Step, s ringleader.Shard, early func(span int),
-) (request *shardRequest, answer shardAnswer, err error) {
+	ctx context.Context, op shardOp, step ringleader.Step, s ringleader.Shard, early func(span int),
+) (request *pyproc.ShardRequest, answer shardAnswer, err error) {
 	if request, err = g.source.prepareShard(ctx, op, step, s); err != nil || request == nil {
 		return nil, answer, err
 	}
 	if g.failure != nil && s > g.failedShard {
 		return nil, answer, g.failure // only the first failure is shown, and each may take long
 	}
-	if g.keeper.isAlone() && g.source.hasFailedAt(step) { // the error may come back
-		if err := g.keeper.guardState(ctx); err != nil {
+	if g.source.hasFailedAt(step) { // the error may come back
+		if err := g.executor.prepareRetry(ctx); err != nil {
 			return nil, answer, err
 		}
 	}
-	if answer, err = g.attemptShard(ctx, *request, early); err != nil {
+	if answer, err = g.attemptShard(ctx, op, *request, early); err != nil {
 		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
 			g.failure, g.failedShard = err, s
 		}
@@ -255,7 +266,7 @@ func (g *gradients) askShard(
 // result returns the result of the shard that has these examples at a step.
 func (g shardAnswer) result(indices []int, step ringleader.Step) training.Result {
 	res := training.Result{
-		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.firstPart(),
+		Loss: math.Float64frombits(g.Loss), Count: g.Count, Extra: g.Extra, Position: g.Position, Rows: g.FirstPart(),
 		Examples: len(indices), Tokens: len(indices), Ledger: Ledger(indices, step),
 	}
 	if g.Position != (checkpoints.Position{}) {
@@ -281,7 +292,7 @@ func (s *Source) explainFailure(err error, step ringleader.Step, shard ringleade
 		return &training.MachineError{Err: err}
 	}
 	failed := (*Error)(nil)
-	if !errors.As(err, &failed) || !failed.Local && !isDoubted(err) {
+	if !errors.As(err, &failed) || !failed.Local && !isRetryable(err) {
 		return asTrainingError(s.nameParts(err, shard))
 	}
 	s.mu.Lock()

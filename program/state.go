@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // beatBytes is the size of one copy, which advances the heartbeat. The copy of a large state takes
@@ -35,7 +36,7 @@ func (p *Program) shareState(st *checkpoints.OwnState) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := memoryFile("state")
+	file, err := pyproc.MemoryFile("state")
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (p *Program) shareModel(st *checkpoints.State) (*os.File, error) {
 	if len(params) != len(p.Tensors) {
 		return nil, fmt.Errorf("parameters: %d tensors; the program's network has %d", len(params), len(p.Tensors))
 	}
-	file, err := memoryFile("parameters")
+	file, err := pyproc.MemoryFile("parameters")
 	for i, t := range p.Tensors {
 		if err == nil && (params[i].Name != t.Name || !slices.Equal(params[i].Shape, t.Shape)) {
 			err = fmt.Errorf("parameters: tensor %d is %s %v; the program's network has %s %v",
@@ -102,7 +103,7 @@ func (p *Program) readConstants(ctx context.Context, constants []checkpoints.Con
 	if known := p.small.Load(); known != nil && areSmall {
 		return *known, nil
 	}
-	file, err := memoryFile("constants")
+	file, err := pyproc.MemoryFile("constants")
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +112,9 @@ func (p *Program) readConstants(ctx context.Context, constants []checkpoints.Con
 	for _, c := range constants {
 		names = append(names, c.Name)
 	}
-	l := Lane{program: p}
-	defer l.Close()
-	if err := l.ask(ctx, map[string]any{"op": "constants", "names": names}, nil, file); err != nil {
+	process := computeProcess{program: p}
+	defer process.close()
+	if err := process.call(ctx, pyproc.ConstantsRequest{Names: names}, nil, pyproc.CallOptions{Files: []*os.File{file}}); err != nil {
 		return nil, fmt.Errorf("read the program's constants: %w", err)
 	}
 	st, err := p.readState(file)
@@ -134,7 +135,7 @@ func (p *Program) Export(ctx context.Context, st *checkpoints.State, directory s
 		return err
 	}
 	defer file.Close()
-	l := Lane{program: p, params: file}
-	defer l.Close()
-	return l.ask(ctx, map[string]any{"op": "export", "step": st.Step, "directory": directory}, nil)
+	process := p.newModelProcess(file)
+	defer process.close()
+	return process.call(ctx, pyproc.ExportRequest{Step: st.Step, Directory: directory}, nil, pyproc.CallOptions{})
 }

@@ -73,7 +73,7 @@ def read(part):
 		noError(t, err)
 		if r := tr.source.readers; kills {
 			r.running.Wait()
-			r.pool[0].lane.process.kill(syscall.SIGKILL)
+			r.pool[0].process.process.Kill(syscall.SIGKILL)
 		}
 		digests[tr.finish(t).Digest()] = true
 		// After a death, a lane opens a part for one step, and a new reader has up to two shards.

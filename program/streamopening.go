@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // A job owns its list of parts. The first opening makes a parts.Record. Whoever opens the job again
@@ -21,10 +22,9 @@ import (
 
 // streamOpening chooses the parts of a job in a process that has opened the program.
 type streamOpening struct {
-	opener  *process
-	options *Options
-	order   parts.Order
-	native  []string // threads of libraries that a fork of the process lacks
+	loader
+	order  parts.Order
+	native []string // threads of libraries that a fork of the process lacks
 
 	listing parts.Listing
 	openedStream
@@ -42,19 +42,20 @@ type openedStream struct {
 }
 
 // describeStream returns the field "stream" of the request that opens a program.
-func describeStream(o *Options) map[string]any {
-	return map[string]any{
-		"options": newOrder(&o.What), "secrets": append([]string{}, slices.Sorted(maps.Keys(o.Secrets.Map()))...),
-		"continues": o.Origin != nil && o.What.Epochs > 0 || o.record != nil && len(o.record.Parts) == 0, "apart": o.isApart,
+func describeStream(o *Options) *pyproc.Stream {
+	return &pyproc.Stream{
+		Order: pyproc.StreamOrder(newOrder(&o.What)), Secrets: append([]string{}, slices.Sorted(maps.Keys(o.Secrets.Map()))...),
+		Continues: o.Origin != nil && o.What.Epochs > 0 || o.record != nil && len(o.record.Parts) == 0, Apart: o.isApart,
 	}
 }
 
 // openStream makes some of the parts that dataset has returned those of the job.
-func (p *process) openStream(ctx context.Context, o *Options, native []string) (*openedStream, error) {
-	s := &streamOpening{opener: p, options: o, order: newOrder(&o.What), native: native}
+func openStream(ctx context.Context, l loader, native []string) (*openedStream, error) {
+	o := l.options
+	s := &streamOpening{loader: l, order: newOrder(&o.What), native: native}
 	s.changed = map[int]int64{}
 	began := time.Now()
-	if err := p.call(ctx, map[string]any{"op": "list_parts"}, &s.listing); err != nil {
+	if err := s.call(ctx, pyproc.ListPartsRequest{}, &s.listing); err != nil {
 		return nil, err
 	}
 	var err error
@@ -118,7 +119,7 @@ func (s *streamOpening) digestParts(ctx context.Context) error {
 // surveyParts fills in what only reading tells: the samples, the form and the empty shards.
 func (s *streamOpening) surveyParts(ctx context.Context) error {
 	const sampledParts = 4
-	r, request := s.record, surveyRequest{Refills: s.options.Advise && !s.order.Columns && s.order.Epochs == 0}
+	r, request := s.record, pyproc.SurveyRequest{Refills: s.options.Advise && !s.order.Columns && s.order.Epochs == 0}
 	for i, n := 0, len(r.Parts); i < n; i += (n + sampledParts - 1) / sampledParts {
 		request.Sampled = append(request.Sampled, i)
 	}
@@ -170,7 +171,7 @@ func (s *streamOpening) findRecorded(ctx context.Context, sample string) ([]int,
 	first, _, _ := strings.Cut(sample, " ")
 	_, digest, _ := strings.Cut(first, ":")
 	var found struct{ Listed []int }
-	err := s.opener.call(ctx, map[string]any{"op": "find_parts", "count": sampledExamples(first), "digest": digest}, &found)
+	err := s.call(ctx, pyproc.FindPartsRequest{Count: sampledExamples(first), Digest: digest}, &found)
 	return found.Listed, err
 }
 
@@ -230,7 +231,7 @@ func (s *streamOpening) followRecord(ctx context.Context) (err error) {
 }
 
 func (s *streamOpening) hashSamples(ctx context.Context, samples []parts.Sample) ([]string, error) {
-	var request surveyRequest
+	var request pyproc.SurveyRequest
 	for _, sample := range samples {
 		request.Sampled = append(request.Sampled, sample.Part)
 	}
@@ -266,39 +267,30 @@ type chosen struct{ Digest, Sizes string }
 // chooseParts tells Python the record as far as it is known. Later copies of the process have it.
 func (s *streamOpening) chooseParts(ctx context.Context) (answer chosen, err error) {
 	r := s.record
-	var inherited []map[string]any
+	request := pyproc.ChoosePartsRequest{Listed: append([]int{}, s.places...), Digest: r.Digest, Form: r.Form}
 	for i, p := range r.Parts {
 		if p.IsTouched() {
-			inherited = append(inherited, map[string]any{"part": i, "passes": p.Passes, "begun": p.Begun})
+			request.Inherited = append(request.Inherited, describeInherited(i, p))
 		}
 	}
-	var sampled []string
 	for _, sample := range r.Sampled {
-		sampled = append(sampled, sample.First)
+		request.Sampled = append(request.Sampled, sample.First)
 	}
-	return answer, s.opener.call(ctx, map[string]any{
-		"op": "choose_parts", "listed": append([]int{}, s.places...), "inherited": inherited,
-		"digest": r.Digest, "form": r.Form, "sampled": sampled,
-	}, &answer)
+	return answer, s.call(ctx, request, &answer)
 }
 
-// surveyRequest asks a copy of the process to read some examples: see survey.py.
-type surveyRequest struct {
-	Op      string `json:"op"`
-	Sampled []int  `json:"sampled"`
-	Spots   []spot `json:"spots"`
-	Ends    bool   `json:"ends"`
-	Refills bool   `json:"refills"`
+// describeInherited says what earlier jobs have trained of the part at a place of the record.
+func describeInherited(place int, p parts.Part) pyproc.InheritedPart {
+	inherited := pyproc.InheritedPart{Part: place, Passes: p.Passes}
+	for _, r := range p.Begun {
+		inherited.Begun = append(inherited.Begun, pyproc.Reading{
+			Order: pyproc.StreamOrder(r.Order), Digest: r.Digest, Spot: pyproc.Spot{Part: r.Part, Pass: r.Pass, Offset: r.Offset}, Hash: r.Hash,
+		})
+	}
+	return inherited
 }
 
-// spot is an offset in one pass over a part.
-type spot struct {
-	Part   int   `json:"part"`
-	Pass   int64 `json:"pass"`
-	Offset int64 `json:"offset"`
-}
-
-// surveyed is the answer to a surveyRequest.
+// surveyed is the answer to a pyproc.SurveyRequest.
 type surveyed struct {
 	Sampled []string
 	Hashes  []int64 // of the spots; -1: the part ends before
@@ -311,21 +303,20 @@ type surveyed struct {
 // errLacksThreads says that read has hung in a fork of a process with native threads.
 var errLacksThreads = errors.New("read runs in a fork, which lacks the native threads of the process")
 
-func (s *streamOpening) survey(ctx context.Context, request surveyRequest) (answer surveyed, err error) {
+func (s *streamOpening) survey(ctx context.Context, request pyproc.SurveyRequest) (answer surveyed, err error) {
 	if _, err := s.chooseParts(ctx); err != nil {
 		return answer, err
 	}
-	lane, err := s.opener.fork(s.options)
+	fork, err := s.fork()
 	if err != nil {
 		return answer, err
 	}
-	request.Op, lane.patience = "survey", s.opener.patience
-	if err = lane.call(ctx, request, &answer); err == nil {
-		lane.end()
+	if err = callProcess(ctx, fork, request, &answer, pyproc.CallOptions{Timeout: s.options.openTimeout()}); err == nil {
+		fork.End()
 		return answer, nil
 	}
-	hangs := errors.Is(err, errIdle) && len(s.native) > 0
-	if err = lane.endAfter(ctx, err); hangs {
+	hangs := errors.Is(err, pyproc.ErrIdle) && len(s.native) > 0
+	if err = endProcessAfter(ctx, fork, err); hangs {
 		err = fmt.Errorf("%w; or it waits for ever: %w (%s); want their library used only inside of dataset and read",
 			err, errLacksThreads, printable.Escape(strings.Join(s.native[:min(len(s.native), 4)], ", ")))
 	}

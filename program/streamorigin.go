@@ -14,6 +14,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/project"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/parts"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
 // Origin is the checkpoint of a stream that a job resumes or forks.
@@ -181,10 +182,10 @@ func (s *streamOpening) compareSamples(ctx context.Context, trained []parts.Part
 // hasSameBeginning tells whether read still yields what was trained of a part that no pass has
 // ended. A sample may reach beyond that, into rows that were repaired.
 func (s *streamOpening) hasSameBeginning(ctx context.Context, part int, p parts.Part) (bool, error) {
-	var request surveyRequest
+	var request pyproc.SurveyRequest
 	var hashes []int64
 	for pass, reading := range p.Begun {
-		request.Spots, hashes = append(request.Spots, spot{part, int64(pass), reading.Offset}), append(hashes, reading.Hash)
+		request.Spots, hashes = append(request.Spots, pyproc.Spot{Part: part, Pass: int64(pass), Offset: reading.Offset}), append(hashes, reading.Hash)
 	}
 	if len(hashes) == 0 {
 		return true, nil
@@ -198,11 +199,11 @@ func (s *streamOpening) hasSameBeginning(ctx context.Context, part int, p parts.
 func (s *streamOpening) comparePositions(ctx context.Context, was *parts.Record) error {
 	o, r := s.options.Origin, s.record
 	start := slices.Clone(o.Positions)
-	var spots []spot
+	var spots []pyproc.Spot
 	var hashes []*int64
 	for shard, at := range start {
 		if at.Offset > 0 && at.Place < int64(len(r.Parts)) {
-			spots = append(spots, spot{s.order.Deal(len(r.Parts), at.Pass)[at.Place], at.Pass, at.Offset})
+			spots = append(spots, pyproc.Spot{Part: s.order.Deal(len(r.Parts), at.Pass)[at.Place], Pass: at.Pass, Offset: at.Offset})
 			hashes = append(hashes, &start[shard].Hash)
 		}
 	}
@@ -215,11 +216,11 @@ func (s *streamOpening) comparePositions(ctx context.Context, was *parts.Record)
 
 // compareSpots reads open parts up to their offsets. A fork with other code or settings may yield
 // other values for the same files: it then skips as many examples, and gets new hashes.
-func (s *streamOpening) compareSpots(ctx context.Context, spots []spot, hashes []*int64, hasSameSize func(part int) bool) error {
+func (s *streamOpening) compareSpots(ctx context.Context, spots []pyproc.Spot, hashes []*int64, hasSameSize func(part int) bool) error {
 	if len(spots) == 0 {
 		return nil
 	}
-	found, err := s.survey(ctx, surveyRequest{Spots: spots})
+	found, err := s.survey(ctx, pyproc.SurveyRequest{Spots: spots})
 	var changed []string
 	for i, hash := range found.Hashes {
 		name := s.record.Parts[spots[i].Part].Name
@@ -268,7 +269,7 @@ func (s *streamOpening) inheritParts(ctx context.Context, was *parts.Record, tra
 	for _, p := range known {
 		sizes[p.Name] = p.Size
 	}
-	var spots []spot
+	var spots []pyproc.Spot
 	var hashes []*int64
 	for i, p := range r.Parts {
 		for j, reading := range p.Begun {
@@ -276,7 +277,7 @@ func (s *streamOpening) inheritParts(ctx context.Context, was *parts.Record, tra
 				return s.refuse("what.program.columns differs from the source, which has only begun %s; want a source "+
 					"that has ended its parts", parts.Show(p.Name))
 			}
-			spots, hashes = append(spots, spot{i, p.Passes + int64(j), reading.Offset}), append(hashes, &p.Begun[j].Hash)
+			spots, hashes = append(spots, pyproc.Spot{Part: i, Pass: p.Passes + int64(j), Offset: reading.Offset}), append(hashes, &p.Begun[j].Hash)
 		}
 		if was, isKnown := sizes[p.Name]; isKnown && was != p.Size && p.Passes == 0 && !mayChange(p) {
 			return s.refuse("%v", parts.RefuseChange(parts.Part{Name: p.Name, Size: was}, p.Size))

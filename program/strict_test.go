@@ -36,7 +36,7 @@ func newStrictStudio(t *testing.T, counts bool) strictStudio {
 	o.Device, o.Environment = "cuda", slices.Concat(device.Environment, os.Environ(), device.Environment)
 	opener, err := startPython(&o)
 	noError(t, err)
-	t.Cleanup(func() { opener.end() })
+	t.Cleanup(func() { opener.End() })
 	return strictStudio{&studio{device.Python, opener}, device}
 }
 

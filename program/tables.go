@@ -6,24 +6,17 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
 var _ training.TableKeeper = (*keeper)(nil)
 
-// rowsRequest gives the keeper's process the rows of all shards, for its next update.
-type rowsRequest struct {
-	Op      string `json:"op"`
-	Step    uint64 `json:"step"`
-	Compare bool   `json:"compare"`
-	attachments
-}
-
 // TakeRows implements training.TableKeeper.
 func (k *keeper) TakeRows(ctx context.Context, step ringleader.Step, rows []string, compare bool) (uint64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.rows = &rowsRequest{Op: "rows", Step: uint64(step), Compare: compare, attachments: attachments{rows}}
+	k.rows = &pyproc.RowsRequest{Step: uint64(step), Compare: compare, Attachments: pyproc.Attachments{Parts: rows}}
 	var answer published
 	err := k.change(ctx, k.rows, &answer)
 	return answer.Hash, k.explain(err)
@@ -34,7 +27,7 @@ func (k *keeper) HashTables(ctx context.Context) (uint64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var answer published
-	err := k.change(ctx, map[string]any{"op": "hash_tables"}, &answer)
+	err := k.change(ctx, pyproc.HashTablesRequest{}, &answer)
 	return answer.Hash, k.explain(err)
 }
 
@@ -45,8 +38,7 @@ func (p *Program) forgetTables() {
 	defer p.mu.Unlock()
 	if len(p.Tables) > 0 && !p.lacksTables {
 		p.lacksTables = true
-		// If the process is dead, the next fork finds that out.
-		_ = p.opener.call(context.Background(), map[string]any{"op": "forget"}, nil)
+		p.forgetInOpener()
 	}
 }
 

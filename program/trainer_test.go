@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
@@ -22,7 +23,7 @@ const standIn = "cpu:0"
 // studio opens one program after another in one process, since it takes seconds to import PyTorch.
 type studio struct {
 	python string
-	opener *process
+	opener *pyproc.Process
 }
 
 func newStudio(t *testing.T, python string) *studio {
@@ -30,7 +31,7 @@ func newStudio(t *testing.T, python string) *studio {
 	o := optionsFor(python, "")
 	opener, err := startPython(&o)
 	noError(t, err)
-	t.Cleanup(func() { opener.end() })
+	t.Cleanup(func() { opener.End() })
 	return &studio{python, opener}
 }
 
@@ -50,7 +51,7 @@ func (s *studio) open(t *testing.T, o Options) (p *Program, err error) {
 	p.folders, err = openFolders(&p.options)
 	noError(t, err)
 	t.Cleanup(p.folders.close)
-	if p.Description, p.first, err = s.opener.open(t.Context(), &p.options); err != nil {
+	if p.Description, p.first, err = loadProgram(t.Context(), s.opener, &p.options); err != nil {
 		return nil, err
 	}
 	t.Cleanup(func() { _ = unix.Munmap(p.first) })

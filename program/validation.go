@@ -31,7 +31,7 @@ func (p *Program) mayRepeatEvaluation(ctx context.Context, attempt int, numbers 
 	case ctx.Err() != nil || attempt >= maxAttempts:
 		return false
 	case err != nil:
-		return attempt == 1 && isDoubted(err) || isValidation && (failed == nil || failed.Local)
+		return attempt == 1 && isRetryable(err) || isValidation && (failed == nil || failed.Local)
 	}
 	_, refused := p.checkValidation(numbers)
 	return attempt == 1 && isValidation && refused != nil && !p.options.isOnHost()

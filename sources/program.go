@@ -3,7 +3,6 @@ package sources
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/job"
@@ -12,21 +11,18 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// openProgram opens the user's program of a job. A lane that stands still is replaced before the
-// other workers take this one for hung.
+// openProgram opens the user's program of a job.
 func (o *Opener) openProgram(ctx context.Context, spec job.Spec, host training.Host) (training.Source, error) {
 	if !o.Programs {
 		return nil, errors.New("what.program: " + job.NoPrograms)
 	}
-	options := program.Options{
-		What: spec.What, Python: spec.How.Python, Hang: time.Duration(spec.How.Deadlines.Hang) / 2,
-		Assemble: time.Duration(spec.How.Deadlines.Assemble), Evaluate: time.Duration(spec.How.Deadlines.Evaluate),
-		Heartbeat: host.Heartbeat, Log: host.Log, Note: host.Note,
-		User: o.ProgramUser, Sandbox: o.Sandbox, Device: o.ProgramDevice, Environment: o.Environment, Checkpoint: spec.How.Checkpoint,
-		OpenStore: host.OpenStore, UseStore: host.UseStore, Environments: o.Environments, EnvironmentsSize: o.CacheLimit.Bytes,
-		Secrets: host.Secrets, Job: string(host.Job), Debug: o.Debug,
-	}
-	options.Checkpoint.Best = spec.Metric()
+	options := program.OptionsOf(spec)
+	// A lane that stands still is replaced before the other workers take this one for hung.
+	options.Hang /= 2
+	options.Heartbeat, options.Log, options.Note = host.Heartbeat, host.Log, host.Note
+	options.OpenStore, options.UseStore, options.Secrets, options.Job = host.OpenStore, host.UseStore, host.Secrets, string(host.Job)
+	options.User, options.Sandbox, options.Device, options.Debug = o.ProgramUser, o.Sandbox, o.ProgramDevice, o.Debug
+	options.Environment, options.Environments, options.EnvironmentsSize = o.Environment, o.Environments, o.CacheLimit.Bytes
 	if spec.What.Data == "" { // the program has a data set of its own
 		s, err := program.OpenSource(ctx, options)
 		if err != nil {

@@ -1,4 +1,4 @@
-"""The JSON about a stream. Its peers are program/streamopening.go and the Go package parts."""
+"""The JSON about a stream. Its peers are the Go packages pyproc, program and parts."""
 
 from __future__ import annotations
 

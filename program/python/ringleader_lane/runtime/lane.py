@@ -60,7 +60,7 @@ SET_NAME = 15  # of prctl
 
 
 def expand_indices(*shards: ShardRequest) -> None:
-    """Replaces a number n by the indices 0 to n - 1: see indexList in lane.go."""
+    """Replaces a number n by the indices 0 to n - 1: see IndexList in pyproc/requests.go."""
     for shard in shards:
         sent: object = shard["indices"]
         if isinstance(sent, int):
@@ -109,7 +109,7 @@ class Lane:
         program.watch_compiler()
         return {}
 
-    def load(self, _: BindRequest, state: int) -> Empty:
+    def load(self, _: Empty, state: int) -> Empty:
         """Is bind for evaluate and export of a program with its own optimizer."""
         self.program.begin_call(0, self.program.seed)
         self.recipe.load_model(read_state(state))
@@ -159,7 +159,7 @@ class Lane:
         return {**self.keeper.describe(), "notes": notes, "restart": self.keeper.must_restart}
 
     def dry_run(self, request: DryRunRequest, state: int) -> DryRun:
-        """Spoils this process."""
+        """Replays update without gradients. Discard the process afterwards."""
         program = self.program
         if program.functions.has_arrays():  # the rates of Optax follow from its counters
             return {}

@@ -1,7 +1,8 @@
-"""The JSON that a worker and its Python processes exchange. The Go package program is the peer.
+"""The JSON that a worker and its Python processes exchange.
 
 Each request also has "op", the name of the method that answers it. A class with total=False has
-the fields that only some messages have.
+the fields that only some messages have. A test of the Go package pyproc compares the requests with
+its requests.go. The Go package program reads the answers.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class DebugRequest(TypedDict):
 
 
 class Plan(TypedDict):
-    """What a trainer must agree with. See describePlan in plan.go."""
+    """What a trainer must agree with."""
 
     batch: int  # examples of a step
     seed: int  # what.seed
@@ -142,7 +143,7 @@ Position = TypedDict("Position", {"pass": int, "place": int, "offset": int, "has
 
 
 class ShardRequest(TypedDict):
-    """See shardRequest in lane.go."""
+    """See ShardRequest in pyproc/requests.go."""
 
     step: int
     seed: int
@@ -216,7 +217,7 @@ class WordsRequest(TypedDict):
 
 
 class ShardsRequest(TypedDict):
-    """See shardsRequest in adder.go."""
+    """See AddShardsRequest in pyproc/requests.go."""
 
     shards: list[ShardRequest]
     words: WordsRequest
@@ -391,7 +392,7 @@ class RowsRequest(TypedDict):
 
 
 class UpdateRequest(TypedDict):
-    """See updateRequest in keeper.go."""
+    """See UpdateRequest in pyproc/requests.go."""
 
     step: int
     seed: int

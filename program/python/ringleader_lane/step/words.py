@@ -24,7 +24,7 @@ LARGE = 1 << 14  # elements from which on a tensor is worth a call of its own
 
 ADD, STORE, DRAIN = range(3)  # see words.c
 NO_ELEMENT = -1
-FINISHED, LONGEST, STOPPED, HEADER = range(4)  # the int64 before the totals: see program/tally.go
+FINISHED, LONGEST, STOPPED, HEADER = range(4)  # the int64 before the totals: see pyproc/progress.go
 
 Range = tuple[int, int]  # the first element, and the number of elements
 

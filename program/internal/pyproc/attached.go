@@ -1,4 +1,4 @@
-package program
+package pyproc
 
 import (
 	"encoding/binary"
@@ -10,25 +10,29 @@ import (
 // Rows and encoded values are too large for JSON. They travel before their message as raw bytes:
 // each part has the length 0, and then 8 bytes with its true length.
 
-// attachments is embedded in the requests and answers that have such parts.
-type attachments struct{ parts []string }
+// Attachments is embedded in the requests and answers that have such parts. Python has them in the
+// field "attached".
+type Attachments struct {
+	Parts []string `json:"-"`
+}
 
-func (a attachments) listAttached() []string { return a.parts }
-
-func (a *attachments) attach(parts []string) { a.parts = parts }
-
-func (a attachments) firstPart() string {
-	if len(a.parts) == 0 {
+// FirstPart returns the first part, or "" if there is none.
+func (a Attachments) FirstPart() string {
+	if len(a.Parts) == 0 {
 		return ""
 	}
-	return a.parts[0]
+	return a.Parts[0]
 }
+
+func (a Attachments) listAttached() []string { return a.Parts }
+
+func (a *Attachments) attach(parts []string) { a.Parts = parts }
 
 // maxAttached bounds the memory that a program can make the worker allocate for one part.
 const maxAttached = 16 << 30
 
 // sendAttached sends the parts of a request, if it has any.
-func (p *process) sendAttached(request any) error {
+func (p *Process) sendAttached(request Request) error {
 	r, ok := request.(interface{ listAttached() []string })
 	if !ok {
 		return nil
@@ -41,7 +45,7 @@ func (p *process) sendAttached(request any) error {
 }
 
 // receiveAttached reads a part after its length of 0.
-func (p *process) receiveAttached() error {
+func (p *Process) receiveAttached() error {
 	var head [8]byte
 	if _, err := io.ReadFull(p.incoming, head[:]); err != nil {
 		return err
@@ -52,6 +56,6 @@ func (p *process) receiveAttached() error {
 	}
 	part := make([]byte, length)
 	_, err := io.ReadFull(p.incoming, part)
-	p.attached = append(p.attached, unsafe.String(unsafe.SliceData(part), len(part)))
+	p.call.attached = append(p.call.attached, unsafe.String(unsafe.SliceData(part), len(part)))
 	return err
 }

@@ -1,7 +1,6 @@
-package program
+package pyproc
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -21,19 +20,5 @@ func TestHideInAnswer(t *testing.T) {
 		if got := hideInAnswer(r, []byte(broken)); string(got) != broken {
 			t.Errorf("%s has become %s", broken, got)
 		}
-	}
-}
-
-func TestHiddenNamesDiffer(t *testing.T) {
-	r := printable.NewRedactor([]string{"A=first", "B=second"})
-	got := hideInNames(r, []string{"first", "second", "****", "loss"})
-	if want := []string{"****~2", "****~3", "****", "loss"}; !slices.Equal(got, want) {
-		t.Errorf("%q; want %q", got, want)
-	}
-}
-
-func TestSamplesAreComparedByHashes(t *testing.T) {
-	if !SameData("2:aa a%3Fsig=x=0 b=0", "2:aa a=0 b=0") || SameData("2:aa a=0", "2:ab a=0") {
-		t.Error("the names decide whether two samples agree")
 	}
 }

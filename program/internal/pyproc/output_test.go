@@ -1,15 +1,13 @@
-package program
+package pyproc
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/daemonlog"
-	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/printable"
 )
 
 const printsTooMuch = "the program prints too much"
@@ -79,28 +77,15 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// TestPrintingProgram: standard error gets text, a part of a huge line, and the last words.
-func TestPrintingProgram(t *testing.T) {
-	const prints = `    if len(batch) == 1: import os; print("x" * 10**7); os.write(2, b"\x1b[2J\x9b\tend")`
-	o := optionsFor(pythontest.NumPy(t), replaced(t, "    error =", prints+"\n    error ="))
-	o.Log = nil
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	defer func(old *os.File) { os.Stderr = old }(os.Stderr)
-	os.Stderr = log
-	t.Run("prints", func(t *testing.T) { // its end closes the program
-		l, _, _ := openLane(t, open(t, o))
-		if _, err := l.Gradient(t.Context(), 0, 0, []int{1}, nil); err != nil {
-			t.Fatal(err)
+// TestOutputHidesACutSecret moves a secret over the limit of a line.
+func TestOutputHidesACutSecret(t *testing.T) {
+	const secret = "QZ8VN3KLW7RTY2MXC5BD"
+	for inside := range len(secret) + 1 {
+		var printed strings.Builder
+		o := &output{to: &printed, now: time.Now, redactor: printable.NewRedactor([]string{"X=" + secret})}
+		_, _ = o.Write([]byte(strings.Repeat(".", maxLineBytes-inside) + secret + "\n"))
+		if strings.Contains(printed.String(), secret[:1]) {
+			t.Errorf("with %d bytes of the secret, the line ends in %q", inside, printed.String()[printed.Len()-30:])
 		}
-	})
-	text, err := os.ReadFile(log.Name())
-	notice, rest, _ := strings.Cut(string(text), "\n")
-	want := strings.Repeat("x", maxLineBytes) + "\n\\x1b[2J\uFFFD    end\n"
-	if err != nil || !strings.HasPrefix(notice, printsTooMuch) || rest != want {
-		t.Errorf("the log has %d bytes: %.80q, then %.3000q; %v", len(text), notice, rest, err)
 	}
 }

@@ -1,0 +1,155 @@
+package pyproc
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// CallOptions are the optional parts of a call.
+type CallOptions struct {
+	Timeout Timeout
+	// Starting lets the process wait for StartLimit, for example for the driver of a GPU. That time
+	// does not count towards Timeout.
+	Starting bool
+	OnSpan   func(span int) // called when a span of the gradient is complete, before the answer
+	Progress *Progress      // shows the ends of shards; Timeout then applies to each shard
+	Files    []*os.File     // the further arguments of the method in Python
+}
+
+// Call sends a request, and decodes the answer unless answer is nil. An error that the program
+// reports is a *Failure. After another error the caller must end the process, usually by EndAfter.
+// If ctx ends first, Call kills the process.
+func (p *Process) Call(ctx context.Context, request Request, answer any, o CallOptions) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	stop := context.AfterFunc(ctx, func() { p.Kill(syscall.SIGKILL) })
+	p.call = callState{CallOptions: o}
+	defer func() { p.call = callState{} }()
+	if p.paces != nil {
+		key := paceKey(request)
+		p.call.Timeout = p.paces.shorten(key, o.Timeout, p.config.Hang)
+		defer func() { p.paces.record(key, p.call.slowest) }()
+	}
+	err := p.send(request, o.Files)
+	var text []byte
+	var head envelope
+	for err == nil {
+		if text, head, err = p.receive(); err != nil || !p.takeNotice(head) {
+			break
+		}
+	}
+	switch {
+	case !stop():
+		return context.Cause(ctx)
+	case err != nil:
+		return err
+	case head.Error != "" || head.Away || head.Doubted:
+		return &Failure{Text: head.Error, Local: head.Local || head.Away, Away: head.Away, Retryable: head.Doubted}
+	case answer == nil:
+		return nil
+	}
+	if a, ok := answer.(interface{ attach([]string) }); ok {
+		a.attach(p.call.attached)
+	}
+	return json.Unmarshal(text, answer)
+}
+
+// envelope has the fields that tell a notice and a failure from an answer.
+type envelope struct {
+	Span      *int // is complete
+	Compiling bool
+	Reading   bool // an example has arrived
+
+	Error                string
+	Local, Away, Doubted bool
+}
+
+// takeNotice reports whether a message is one that comes before the answer, and acts on it.
+func (p *Process) takeNotice(notice envelope) bool {
+	c := &p.call
+	if notice.Span != nil && c.OnSpan != nil {
+		c.OnSpan(*notice.Span)
+	}
+	if notice.Compiling { // it may wait for another process that compiles the same kernel
+		c.noticeShardEnd() // the shard that compiles has begun since
+		c.Starting = true
+	}
+	if notice.Reading {
+		c.computed = 0 // a reader that skips to its position is in no endless loop
+		p.beat()
+	}
+	return notice.Span != nil || notice.Compiling || notice.Reading
+}
+
+// encodeRequest returns the JSON of a request, with the field "op".
+func encodeRequest(request Request) ([]byte, error) {
+	object, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	text := fmt.Appendf(nil, `{"op":%q`, request.Op())
+	if string(object) != "{}" {
+		text = append(text, ',')
+	}
+	return append(text, object[1:]...), nil
+}
+
+func (p *Process) send(request Request, files []*os.File) error {
+	text, err := encodeRequest(request)
+	if err != nil {
+		return err
+	}
+	if err := p.sendAttached(request); err != nil {
+		return err
+	}
+	message := append(binary.LittleEndian.AppendUint32(nil, uint32(len(text))), text...)
+	if len(files) > 0 { // they travel with the first bytes
+		var fds []int
+		for _, f := range files {
+			fds = append(fds, int(f.Fd()))
+		}
+		n, _, err := p.conn.WriteMsgUnix(message, unix.UnixRights(fds...), nil)
+		if err != nil {
+			return errEnded
+		}
+		message = message[n:]
+	}
+	_, err = watchedConn{p}.Write(message)
+	return err
+}
+
+// receive returns the next message, without secrets.
+func (p *Process) receive() (text []byte, head envelope, err error) {
+	p.call.beginWait()
+	var length [4]byte
+	for {
+		if _, err := io.ReadFull(p.incoming, length[:]); err != nil {
+			return nil, head, err
+		}
+		if length != [4]byte{} {
+			break
+		}
+		if err := p.receiveAttached(); err != nil {
+			return nil, head, err
+		}
+	}
+	text = make([]byte, binary.LittleEndian.Uint32(length[:]))
+	if _, err := io.ReadFull(p.incoming, text); err != nil {
+		return nil, head, err
+	}
+	text = hideInAnswer(p.config.Redactor, text)
+	if err := json.Unmarshal(text, &head); err != nil {
+		return nil, head, fmt.Errorf("read the program's answer: %w", err)
+	}
+	return text, head, nil
+}

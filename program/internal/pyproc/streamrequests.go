@@ -1,0 +1,77 @@
+package pyproc
+
+// These requests choose the parts of a stream: see data/streammessages.py. A fork answers the
+// survey, and the interpreter the others.
+
+// Stream is the part of an OpenRequest that only a stream has.
+type Stream struct {
+	Order     StreamOrder `json:"options"`
+	Secrets   []string    `json:"secrets"`   // the variables whose values no name may have
+	Continues bool        `json:"continues"` // an earlier job has trained, so there may be no parts
+	Apart     bool        `json:"apart"`     // dataset runs in a process of its own
+}
+
+// StreamOrder has the fields of parts.Order.
+type StreamOrder struct {
+	Seed     uint64 `json:"seed"`
+	Shards   int    `json:"shards"`
+	Batch    int    `json:"batch"`
+	Block    int    `json:"block"`
+	Epochs   int64  `json:"epochs"`
+	Columns  bool   `json:"columns"`
+	Shuffled bool   `json:"shuffled"`
+	Compared bool   `json:"compared"`
+}
+
+// ListPartsRequest lists what dataset has returned.
+type ListPartsRequest struct{}
+
+// FindPartsRequest looks for parts in that list by their digest.
+type FindPartsRequest struct {
+	Count  int    `json:"count"`
+	Digest string `json:"digest"` // its beginning
+}
+
+// ChoosePartsRequest names the parts of the job. Later forks have them.
+type ChoosePartsRequest struct {
+	Listed    []int             `json:"listed"` // their places in the list
+	Inherited []InheritedPart   `json:"inherited"`
+	Digest    string            `json:"digest"` // empty: that of the parts as they are now
+	Form      map[string]string `json:"form"`
+	Sampled   []string          `json:"sampled"`
+}
+
+// InheritedPart says what earlier jobs have trained of a part.
+type InheritedPart struct {
+	Part   int       `json:"part"`
+	Passes int64     `json:"passes"`
+	Begun  []Reading `json:"begun"`
+}
+
+// Reading is a pass over a part that an earlier job has begun: see parts.Reading.
+type Reading struct {
+	Order  StreamOrder `json:"options"`
+	Digest string      `json:"digest"`
+	Spot
+	Hash int64 `json:"hash"`
+}
+
+// Spot is an offset in one pass over a part.
+type Spot struct {
+	Part   int   `json:"part"`
+	Pass   int64 `json:"pass"`
+	Offset int64 `json:"offset"`
+}
+
+// SurveyRequest reads some examples: see data/survey.py.
+type SurveyRequest struct {
+	Sampled []int  `json:"sampled"` // parts
+	Spots   []Spot `json:"spots"`
+	Ends    bool   `json:"ends"`    // the answer must have the empty shards
+	Refills bool   `json:"refills"` // it must say whether read fills a buffer again
+}
+
+func (ListPartsRequest) Op() string   { return "list_parts" }
+func (FindPartsRequest) Op() string   { return "find_parts" }
+func (ChoosePartsRequest) Op() string { return "choose_parts" }
+func (SurveyRequest) Op() string      { return "survey" }

@@ -1,0 +1,193 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/internal/project"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
+)
+
+// openLimit is how long a program may wait while it is opened, for example for a download.
+const openLimit = pyproc.StartLimit
+
+// openProgram starts a process that opens the program. The first parameters are mapped memory.
+func openProgram(ctx context.Context, o *Options) (*pyproc.Process, Description, []byte, error) {
+	patient := *o
+	if o.Debug == nil {
+		// This limit stays: the process waits for its forks, and a GPU takes seconds to release.
+		patient.Hang = max(o.Hang, openLimit)
+	}
+	opener, err := startPython(&patient)
+	if err != nil {
+		return nil, Description{}, nil, err
+	}
+	d, first, err := loadProgram(ctx, opener, &patient)
+	if err != nil {
+		err = endProcessAfter(ctx, opener, err)
+		if errors.Is(err, errLacksThreads) && !o.isApart {
+			patient.isApart = true
+			return openProgram(ctx, &patient)
+		}
+		return nil, d, nil, err
+	}
+	return opener, d, first, nil
+}
+
+// loader loads a program into an interpreter.
+type loader struct {
+	opener  *pyproc.Process
+	options *Options
+}
+
+// call sends a request to the interpreter.
+func (l loader) call(ctx context.Context, request pyproc.Request, answer any, files ...*os.File) error {
+	return callProcess(ctx, l.opener, request, answer, pyproc.CallOptions{Timeout: l.options.openTimeout(), Files: files})
+}
+
+// fork makes a copy of the interpreter as it is now.
+func (l loader) fork() (*pyproc.Process, error) {
+	return forkPython(l.opener, l.options, l.options.openTimeout())
+}
+
+// loadProgram loads the program's data set and model into an interpreter, and runs the preflight
+// checks in a copy of it.
+func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Description, first []byte, err error) {
+	if o.Debug != nil {
+		if err := startDebugging(ctx, opener, o.Debug); err != nil {
+			return d, nil, err
+		}
+	}
+	l, what := loader{opener, o}, o.What
+	if d.Examples, d.Joint, err = l.loadData(ctx); err != nil {
+		return d, nil, err
+	}
+	if err := checkLength(&what, d.Examples); err != nil {
+		return d, nil, err
+	}
+	if what.Program.Shuffle == job.ShuffleAll {
+		what.Program.Shuffle = "" // the inspection may decide it, and must repeat on the workers
+	}
+	sampler := NewSampler(what, d.Examples)
+	sampler.heartbeat = o.Heartbeat
+	var left struct { // open by the program
+		Threads, Native []string
+		Sockets         int
+	}
+	model := pyproc.ModelRequest{Steps: sampler.Steps(), StepsPerEpoch: sampler.stepsOfEpoch(), Validates: what.Validates()}
+	if err := l.call(ctx, model, &left); err != nil {
+		return d, nil, err
+	}
+	opener.RecordThreads(left.Threads)
+	if what.Program.Stream {
+		if d.stream, err = openStream(ctx, l, left.Native); err != nil {
+			return d, nil, err
+		}
+		d.Examples = len(d.stream.places)
+	}
+	if first, err = l.inspect(ctx, sampler, &d); err != nil {
+		return d, nil, err
+	}
+	if s := d.stream; s != nil {
+		d.DataSample, s.record.Statistics = s.record.Sample, d.Statistics
+		if o.Advise {
+			d.Notes = append(d.Notes, s.notes...)
+		}
+	}
+	if o.Advise && left.Sockets > 0 {
+		d.Notes = append(d.Notes, filepath.Base(what.Program.File)+" keeps a socket open, which all lanes share; "+
+			"if examples come through it, open it in data[i], once for each process")
+	}
+	return d, first, nil
+}
+
+// loadData runs the program's file and opens its data set. It tells whether the loss is joint.
+func (l loader) loadData(ctx context.Context) (examples int, isJoint bool, err error) {
+	o, w := l.options, &l.options.What
+	request := pyproc.OpenRequest{
+		File: w.Program.File, Source: w.Program.Source, Config: w.Program.Config, Seed: seedOf(w), Shards: w.Shards,
+		Device: o.torchDevice(), CustomOptimizer: w.HasOwnOptimizer(), Sparse: w.Program.Sparse, Withheld: o.listWithheld(),
+		Project: w.Program.Project, Files: project.ReadHashes(w.Program.Files),
+		Plan: pyproc.Plan{
+			Batch: w.Shards * w.UsersPerShard, Seed: w.Seed, Shuffle: w.Program.Shuffle, DropLast: w.Program.DropLast,
+			Validate: int64(w.Validation.Every), Stop: w.Stop, Waive: append([]string{}, w.Program.Waive.List()...),
+		},
+	}
+	if w.Program.Stream {
+		request.Stream = describeStream(o)
+	}
+	var files []*os.File
+	if s := o.sequences; s != nil {
+		request.Data, request.Items, files = s.digest, s.items, []*os.File{s.file}
+	}
+	var opened struct {
+		Examples int
+		Joint    bool
+	}
+	err = l.call(ctx, request, &opened, files...)
+	return opened.Examples, opened.Joint, err
+}
+
+// inspect runs the preflight checks, and completes d. It returns the first parameters, unless the
+// program has a custom optimizer.
+func (l loader) inspect(ctx context.Context, sampler *Sampler, d *Description) (first []byte, err error) {
+	o, w := l.options, &l.options.What
+	request := pyproc.InspectRequest{
+		Advise: o.Advise, Imports: append([]string{}, o.imports...), Sample: sampledExamples(w.Program.DataSample),
+		Batch: w.UsersPerShard, Bits: exact.KeptBits(w.Reduction, w.Shards), Statistics: d.stream != nil && d.stream.record.Statistics,
+	}
+	if request.Shards, err = l.chooseInspectedShards(ctx, sampler, d); err != nil {
+		return nil, err
+	}
+	file, err := pyproc.MemoryFile("first parameters")
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	began := time.Now()
+	for attempt := 1; ; attempt++ {
+		for i := range request.Shards {
+			request.Shards[i].RetryNonFinite = attempt == 1 && !o.isOnHost()
+		}
+		fork, err := l.fork()
+		if err != nil {
+			return nil, err
+		}
+		if err = callOnce(ctx, fork, request, d, o.openTimeout(), file); err == nil {
+			break
+		} else if attempt > 1 || !isRetryable(err) {
+			return nil, err
+		}
+	}
+	if d.inspection = time.Since(began); w.HasOwnOptimizer() {
+		return nil, nil
+	}
+	return mapFile(file)
+}
+
+// chooseInspectedShards returns the first two shards of step 0 that have examples: a small data set
+// leaves some empty. A joint loss may need all examples, and gets all shards.
+func (l loader) chooseInspectedShards(ctx context.Context, sampler *Sampler, d *Description) ([]pyproc.ShardRequest, error) {
+	var start []checkpoints.Position
+	if d.stream != nil {
+		start = d.stream.record.Start
+	}
+	w, shards := &l.options.What, []pyproc.ShardRequest{}
+	for s := ringleader.Shard(0); int(s) < w.Shards && (len(shards) < 2 || d.Joint); s++ {
+		indices, err := sampler.drawIndices(ctx, 0, s)
+		if err != nil {
+			return nil, err
+		}
+		if len(indices) > 0 && (start == nil || !start[s].HasEnded()) {
+			shards = append(shards, newShardRequest(w, 0, s, indices))
+		}
+	}
+	return shards, nil
+}

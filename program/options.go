@@ -1,0 +1,87 @@
+package program
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/printable"
+	"github.com/ringleader-dev/ringleader/internal/sandbox"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/parts"
+	"github.com/ringleader-dev/ringleader/training"
+)
+
+// Options describe a program and how to run it.
+type Options struct {
+	What   job.What // with a program
+	Python string   // interpreter; empty: python3
+	// Hang is how long a lane may go without using a processor. The program may do so for a minute
+	// while it is opened.
+	Hang time.Duration
+	// Assemble is the time in which the program should be open. It counts as an endless loop if it
+	// takes slowOpen times as long to be opened, or for its first gradients; 0: no limit.
+	Assemble  time.Duration
+	Evaluate  time.Duration  // how long evaluate may take; 0: any time
+	Heartbeat *atomic.Uint64 // advanced while the program computes; may be nil
+	User      string         // name of the user that runs the program; empty: this process's
+	// variables of the program's environment, NAME=VALUE; those with secrets are left out
+	Environment []string
+	Secrets     job.Secrets  // further variables, whose values are hidden in what the program says
+	Job         string       // Job sets $RINGLEADER_JOB_ID. It is empty until the job has an id.
+	Device      string       // on which the program computes: cpu, or cuda:N; empty: cpu
+	Log         *slog.Logger // for replaced lanes and printed lines; nil: print to stderr
+	// Data is the data set of Ringleader on which the program trains; nil: it has one of its own.
+	// Only Open reads it.
+	Data *dataset.Dataset
+	// Advise fills in Description.Notes and DataSample, which takes some further shards' time.
+	Advise bool
+	// Impatient: Open does not wait for a stream whose data is away.
+	Impatient bool
+	// Note, which may be nil, adds a note to the job's history. Any goroutine may call it.
+	Note func(text string)
+	// UseStore is that of training.Host. It gets the outputs of evaluate, and has the list of a
+	// stream's parts; nil: there is no store.
+	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
+	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
+	Recompute bool
+	// Checkpoint says which number of evaluate is the score.
+	Checkpoint job.Checkpoint
+	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
+	// It may be nil.
+	MeasureTowers func(context.Context, func(context.Context) (*Embedder, error)) (training.Evaluation, error)
+	// Sandbox starts the interpreter, as its own user in the place of User; nil: unconfined.
+	Sandbox *sandbox.Sandbox
+	// OpenStore opens the place of What.Program.Archive, if the program has one.
+	OpenStore    func(ctx context.Context, url string) (checkpoints.Store, error)
+	Environments string // directory for What.Program.Environment; empty: the user's cache
+	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
+	EnvironmentsSize int64
+	Debug            *Debug // nil: the program has no terminal
+	// Continues has no effect: Advise accepts a lock file that is out of date for every run.
+	Continues bool
+
+	// Origin is the checkpoint whose stream the job goes on with, for Advise; nil: none.
+	Origin *Origin
+
+	record    *parts.Record       // of a stream that was opened before
+	isApart   bool                // see parts.Record
+	imports   []string            // names of the packages to hash
+	sequences *sequences          // of Data
+	access    sandbox.Access      // to the project and the environment
+	redactor  *printable.Redactor // of Secrets
+}
+
+// OptionsOf returns the options that a job decides. The caller adds those of its machine.
+func OptionsOf(spec job.Spec) Options {
+	deadlines := spec.How.Deadlines
+	o := Options{
+		What: spec.What, Python: spec.How.Python, Recompute: spec.How.Recompute, Checkpoint: spec.How.Checkpoint,
+		Hang: time.Duration(deadlines.Hang), Assemble: time.Duration(deadlines.Assemble), Evaluate: time.Duration(deadlines.Evaluate),
+	}
+	o.Checkpoint.Best = spec.Metric()
+	return o
+}
