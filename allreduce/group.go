@@ -22,15 +22,17 @@ var ErrBusy = errors.New("another operation of this group is running")
 // the data of an interrupted operation is undefined. Close must always be called. Methods may be
 // called from any goroutine, but operations run one at a time.
 type Group struct {
-	cfg        Config
-	next, prev *neighbour // nil in a ring with one member
-	busy       atomic.Bool
+	cfg       Config
+	gang      *ring
+	near, far *ring // MachineRing and CrossRing; nil without levels. Guarded by busy
+	busy      atomic.Bool
 
 	done    chan struct{}
 	running sync.WaitGroup // watchNeighbours, and the closing of links
 
 	mu    sync.Mutex
 	fault *Fault // not nil after done is closed
+	links []Link // of all rings
 }
 
 // NewGroup creates a group from the links of this member: next sends frames to rank+1, prev
@@ -47,13 +49,31 @@ func NewGroup(cfg Config, next, prev Link) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{cfg: cfg, done: make(chan struct{})}
-	if cfg.Size > 1 {
-		n := ringleader.Rank(cfg.Size)
-		g.next = &neighbour{rank: (cfg.Rank + 1) % n, link: next}
-		g.prev = &neighbour{rank: (cfg.Rank + n - 1) % n, link: prev}
-		g.running.Go(g.watchNeighbours)
+	ranks := make([]ringleader.Rank, cfg.Size)
+	for i := range ranks {
+		ranks[i] = ringleader.Rank(i)
 	}
+	g.gang = newRing(g, ranks)
+	g.gang.next.link, g.gang.prev.link = next, prev
+	g.addRing(g.gang)
 	return g, nil
+}
+
+// addRing makes the group own and watch the links of a ring, if it has any.
+func (g *Group) addRing(r *ring) {
+	if r.next.link == nil {
+		return
+	}
+	g.mu.Lock()
+	fault := g.fault
+	if fault == nil {
+		g.links = append(g.links, r.next.link, r.prev.link)
+		g.running.Go(r.watchNeighbours)
+	}
+	g.mu.Unlock()
+	if fault != nil {
+		_, _ = r.next.link.Close(fault), r.prev.link.Close(fault) // as in endGroup
+	}
 }
 
 // Rank returns this member's rank.
@@ -62,14 +82,9 @@ func (g *Group) Rank() ringleader.Rank { return g.cfg.Rank }
 // Size returns the number of members.
 func (g *Group) Size() int { return g.cfg.Size }
 
-// FramesReceived returns how many frames this member has received. No member can complete an
-// operation of which another member has received no frame.
-func (g *Group) FramesReceived() uint64 {
-	if g.prev == nil {
-		return 0
-	}
-	return g.prev.frames.Load()
-}
+// FramesReceived returns how many frames this member has received on the gang's ring. No member can
+// complete an operation there of which another member has received no frame.
+func (g *Group) FramesReceived() uint64 { return g.gang.prev.frames.Load() }
 
 // LongSum returns the size in bytes from which on a sum uses the whole bandwidth of the links. In a
 // shorter sum, a member waits for its next segment longer than the segment travels. The size is 0
@@ -117,7 +132,7 @@ func (g *Group) SumFloat32(ctx context.Context, step ringleader.Step, bucket uin
 // SumLent is like SumInt64, SumInt32, SumInt16 and SumFloat32, but lets links send from data
 // without a copy. The caller may read the sum at once. It must neither change nor free data until
 // the next operation of the group has returned, or Close after a fault: only then has the next
-// member received all of it.
+// member received all of it. After ConnectLevels, the sum passes the two levels.
 func SumLent[T Number](ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T) error {
 	return allReduce(ctx, g, step, bucket, data, vectoradd.Add, loan{lent: true})
 }
@@ -156,7 +171,7 @@ func (g *Group) Close(cause error) {
 	g.running.Wait()
 }
 
-// endGroup records the first fault and closes both links.
+// endGroup records the first fault and closes all links.
 func (g *Group) endGroup(f *Fault) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -165,13 +180,8 @@ func (g *Group) endGroup(f *Fault) {
 	}
 	g.fault = f
 	close(g.done)
-	for _, n := range []*neighbour{g.next, g.prev} {
-		if n != nil {
-			g.running.Go(func() {
-				// If a link cannot be closed properly, the peer sees a broken link and reports
-				// that.
-				_ = n.link.Close(f)
-			})
-		}
+	for _, l := range g.links {
+		// If a link cannot be closed properly, the peer sees a broken link and reports that.
+		g.running.Go(func() { _ = l.Close(f) })
 	}
 }

@@ -27,7 +27,8 @@ func (r *Region) Offset(part []byte) (offset int, inside bool) {
 // SumInPlace is like SumLent for data that lies in a region. If the next member can map the region,
 // it reads data there: without a copy, and without a checksum. So the caller must verify the sum
 // before it uses it, for example with totals (exact.Trailer.CheckBucketSum). Members may mix
-// SumInPlace with the other sums of the same type. With a nil region it is SumLent.
+// SumInPlace with SumLent, and without levels with all sums of the same type. With a nil region it
+// is SumLent.
 func SumInPlace[T Number](
 	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, region *Region,
 ) error {

@@ -5,7 +5,7 @@ import "context"
 // chunkSender sends the chunks of one operation in order: first a segment of this member, then the
 // chunks that it has received.
 type chunkSender struct {
-	g  *Group
+	r  *ring
 	op *operation
 	// ready has the checksum of each received chunk that may be forwarded. Its capacity covers all
 	// chunks of the operation, so that receiving never blocks on sending.
@@ -22,18 +22,18 @@ type chunkSender struct {
 	frame      Frame
 }
 
-func newChunkSender(g *Group, r *operation) *chunkSender {
+func newChunkSender(r *ring, op *operation) *chunkSender {
 	received := 0
-	for hop := range r.hops {
-		received += r.chunkCount(g.sentSegment(hop + 1))
+	for hop := op.firstHop; hop < op.hops; hop++ {
+		received += op.chunkCount(r.sentSegment(hop + 1))
 	}
 	return &chunkSender{
-		g: g, op: r,
-		checks:  r.region == nil && !ProvesFrames(g.next.link),
+		r: r, op: op, hop: op.firstHop,
+		checks:  op.region == nil && !ProvesFrames(r.next.link),
 		ready:   make(chan uint32, received),
 		wake:    make(chan struct{}, 1),
 		sending: make(chan struct{}, 1),
-		frame:   Frame{Tag: r.tag, Payload: make(Payload, 1), Lent: r.lent, Region: r.region},
+		frame:   Frame{Payload: make(Payload, 1), Lent: op.lent, Region: op.region},
 	}
 }
 
@@ -47,7 +47,7 @@ func (o *chunkSender) sendAll(ctx context.Context) bool {
 		}
 		select {
 		case <-o.wake:
-		case <-o.g.done:
+		case <-o.r.g.done:
 			return false
 		}
 	}
@@ -85,14 +85,14 @@ func (o *chunkSender) sendWaiting(ctx context.Context) (all, ok bool) {
 // sendReady sends the chunks that are ready. all is true after the last chunk of the operation, ok
 // is false if the group has ended. Unless wait is true, sendReady stops when the link has no room.
 func (o *chunkSender) sendReady(ctx context.Context, wait bool) (all, ok bool) {
-	g := o.g
+	r, g := o.r, o.r.g
 	for ; o.hop < o.op.hops; o.hop, o.chunk = o.hop+1, 0 {
-		segment := g.sentSegment(o.hop)
+		segment := r.sentSegment(o.hop)
 		for ; o.chunk < o.op.chunkCount(segment); o.chunk++ {
-			if !wait && !g.next.link.Room() {
+			if !wait && !r.next.link.Room() {
 				return false, true
 			}
-			if o.hop > 0 {
+			if o.hop > o.op.firstHop {
 				select {
 				case o.frame.payloadSum = <-o.ready:
 					o.frame.summed = o.checks
@@ -101,9 +101,9 @@ func (o *chunkSender) sendReady(ctx context.Context, wait bool) (all, ok bool) {
 				}
 			}
 			o.frame.Payload[0] = o.op.chunkMemory(segment, o.chunk)
-			o.frame.Tag.Hop, o.frame.Tag.Chunk = uint32(o.hop), uint32(o.chunk)
-			if err := g.next.sendFrame(ctx, &o.frame); err != nil {
-				g.endAfterError(ctx, g.next, err)
+			o.frame.Tag = o.op.tagOf(o.hop, o.chunk)
+			if err := r.next.sendFrame(ctx, &o.frame); err != nil {
+				g.endAfterError(ctx, r.next, err)
 				return false, false
 			}
 			g.cfg.Heartbeat.Add(1)

@@ -18,7 +18,7 @@ const ticksPerHang = 20
 // neighbour. The neighbour therefore has at least half of the deadline to react to a new wait.
 const unawaitedTicks = ticksPerHang / 2
 
-// neighbour is the group's view of one of its two neighbours.
+// neighbour is the group's view of a neighbour in one of its rings.
 type neighbour struct {
 	rank ringleader.Rank
 	link Link
@@ -70,40 +70,43 @@ func (n *neighbour) countIdleTicks() int {
 }
 
 // watchNeighbours sends heartbeats, and ends the group when a link breaks or a neighbour hangs.
-func (g *Group) watchNeighbours() {
+func (r *ring) watchNeighbours() {
+	g := r.g
 	interval := g.cfg.Hang / ticksPerHang
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	next, prev := g.next.link.Done(), g.prev.link.Done()
+	next, prev := r.next.link.Done(), r.prev.link.Done()
 	// The first value must not be 0, which means "no heartbeat yet".
 	g.cfg.Heartbeat.Add(1)
 	for {
-		g.sendHeartbeats()
+		r.sendHeartbeats()
 		select {
 		case <-g.done:
 			return
 		case <-next:
 			next = nil
-			g.handleLinkEnd(g.next)
+			g.handleLinkEnd(r.next)
 		case <-prev:
 			prev = nil
-			g.handleLinkEnd(g.prev)
+			g.handleLinkEnd(r.prev)
 		case <-ticker.C:
-			g.endIfHung(g.next, interval)
-			g.endIfHung(g.prev, interval)
+			g.endIfHung(r.next, interval)
+			g.endIfHung(r.prev, interval)
 		}
 	}
 }
 
-func (g *Group) sendHeartbeats() {
+func (r *ring) sendHeartbeats() {
+	g := r.g
 	// A member that waits for another member is alive, so its counter advances. If the other member
-	// is dead, this member ends within the deadline and reports it.
-	if g.next.isAwaited() || g.prev.isAwaited() {
+	// is dead, this member ends within the deadline and reports it. All rings of a member share the
+	// counter.
+	if r.next.isAwaited() || r.prev.isAwaited() {
 		g.cfg.Heartbeat.Add(1)
 	}
 	heartbeat := g.cfg.Heartbeat.Load()
-	g.next.link.SendHeartbeat(heartbeat)
-	g.prev.link.SendHeartbeat(heartbeat)
+	r.next.link.SendHeartbeat(heartbeat)
+	r.prev.link.SendHeartbeat(heartbeat)
 }
 
 func (g *Group) endIfHung(n *neighbour, interval time.Duration) {
@@ -135,7 +138,7 @@ func (g *Group) linkFault(n *neighbour, err error) *Fault {
 	case errors.Is(err, ErrPlanned):
 		return &Fault{How: fmt.Sprintf("rank %d has left", n.rank), Err: err}
 	case errors.As(err, &f):
-		// The neighbour reported this fault. A culprit must be a member of the ring.
+		// The neighbour reported this fault. A culprit must be a member of the gang.
 		if f.HasCulprit && (f.Culprit < 0 || int(f.Culprit) >= g.cfg.Size) {
 			f = &Fault{How: f.How, Err: f.Err}
 		}

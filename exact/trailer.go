@@ -111,6 +111,10 @@ func (t *Trailer) paceLane(r ringleader.Rank) *int64 {
 // SetPace records the mean time that a member needs for a shard. It is only reported.
 func (t *Trailer) SetPace(r ringleader.Rank, d time.Duration) { *t.paceLane(r) = d.Microseconds() }
 
+// SetDistance records where a member has found the next one (allreduce.Distance). It uses the lane
+// of the pace, so it is for trailers outside of steps, in which earlier versions leave that lane 0.
+func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r) = distance }
+
 // AddUsers adds to the number of users of this step.
 func (t *Trailer) AddUsers(n int64) { t.lanes[laneUsers] += n }
 

@@ -49,6 +49,9 @@ func (t *Trailer) Loss() float64 { return math.Ldexp(float64(t.lanes[laneLoss]),
 // Ledger returns the sum of the users' hashes mod 2^64.
 func (t *Trailer) Ledger() uint64 { return uint64(t.lanes[laneLedger]) }
 
+// Distance returns what a member has passed to SetDistance, or 0.
+func (t *Trailer) Distance(r ringleader.Rank) int64 { return *t.paceLane(r) }
+
 // Pace returns the mean time that a member needs for a shard.
 func (t *Trailer) Pace(r ringleader.Rank) time.Duration {
 	return time.Duration(*t.paceLane(r)) * time.Microsecond

@@ -3,8 +3,6 @@ package grpclink
 import (
 	"bufio"
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -16,7 +14,7 @@ import (
 // A bulk connection carries the frames of a link in one direction, beside the stream. A frame is a
 // header of bulkHeader bytes, the payload, and a tag of sealBytes if the connection is encrypted.
 // The payload of an encrypted frame is sealed, and the tag proves payload and header.
-const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt
+const bulkHeader = 64 // frameHeader, 5 zero bytes; but see hashAt and piece.put
 
 // bulkConn is a connection after the handshake of both ends.
 type bulkConn struct {
@@ -47,10 +45,16 @@ type bulkSender struct {
 // caller may reuse the payload unless it is lent. If ctx ends meanwhile, the next call sends the
 // rest of the frame.
 func (b *bulkSender) send(ctx context.Context, f *allreduce.Frame) error {
+	return b.sendPiece(ctx, f, piece{})
+}
+
+// sendPiece is send for a frame whose payload is a piece of a larger one.
+func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece) error {
 	if f.CRC = 0; !b.proves {
 		f.SetCRC()
 	}
 	putHeader(b.header[:], f)
+	p.put(b.header[:])
 	payload := joinBuffers(f.Payload)
 	if b.hashed {
 		putHash(b.header[:], payload)
@@ -118,25 +122,26 @@ type bulkReceiver struct {
 	// Bytes of the next frame that have arrived: of its header, and of its payload in buffer.
 	headed, filled int
 	frame          allreduce.Frame
-
-	frames  uint64        // number of frames received
-	awaited atomic.Uint64 // number of the frame that receive waits for, from 1; or 0
-	moved   atomic.Bool   // bytes have arrived since the last heartbeat
+	moved          *atomic.Bool // set when bytes arrive
 }
 
 // aheadBytes is the size of the buffer behind bulkReceiver.in.
 const aheadBytes = 4 << 10
 
 func newBulkReceiver(c *bulkConn) *bulkReceiver {
-	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(newRawReader(c.raw), aheadBytes)}
+	return &bulkReceiver{bulkConn: c, in: bufio.NewReaderSize(newRawReader(c.raw), aheadBytes), moved: new(atomic.Bool)}
+}
+
+// awaitHeader returns when the header of the next frame has arrived.
+func (b *bulkReceiver) awaitHeader(ctx context.Context) error {
+	defer interruptAfter(ctx, b.raw.SetReadDeadline)()
+	return b.fill(ctx, b.header[:], &b.headed)
 }
 
 // receive returns the next frame, which is valid until the next call. A payload with the length of
 // into is received there. If ctx ends meanwhile, the next call goes on.
 func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Frame, error) {
 	defer interruptAfter(ctx, b.raw.SetReadDeadline)()
-	b.awaited.Store(b.frames + 1)
-	defer b.awaited.Store(0)
 	if err := b.fill(ctx, b.header[:], &b.headed); err != nil {
 		return nil, err
 	}
@@ -165,7 +170,6 @@ func (b *bulkReceiver) receive(ctx context.Context, into []byte) (*allreduce.Fra
 		return nil, err
 	}
 	b.headed, b.filled = 0, 0
-	b.frames++
 	b.frame.Payload = append(b.frame.Payload[:0], payload)
 	if b.hashed {
 		if err := checkHash(b.header[:], payload); err != nil {
@@ -209,107 +213,5 @@ func interruptAfter(ctx context.Context, setDeadline func(time.Time) error) (rel
 			<-done
 			_ = setDeadline(time.Time{})
 		}
-	}
-}
-
-// sendBulk sends a frame through the bulk connection.
-func (l *link) sendBulk(ctx context.Context, f *allreduce.Frame) error {
-	if err := l.bulkOut.send(ctx, f); err != nil {
-		return l.explainBulkError(ctx, err)
-	}
-	return nil
-}
-
-// receiveBulk returns the next frame from the bulk connection, as bulkReceiver.receive does.
-func (l *link) receiveBulk(ctx context.Context, into []byte) (*allreduce.Frame, error) {
-	if !l.canDeliver() {
-		return nil, l.Err()
-	}
-	f, err := l.bulkIn.receive(ctx, into)
-	if err != nil {
-		return nil, l.explainBulkError(ctx, err)
-	}
-	return f, nil
-}
-
-// bulkStalled reports whether this end waits for one of the frames that the peer has sent, and has
-// received no byte since the last call. The peer's heartbeat does not count then. So a bulk
-// connection that loses all packets looks like a hang, as it does if the stream loses them too.
-func (l *link) bulkStalled(sent uint64) bool {
-	if !l.receivesBulk() {
-		return false
-	}
-	moved, awaited := l.bulkIn.moved.Swap(false), l.bulkIn.awaited.Load()
-	return !moved && awaited != 0 && awaited <= sent
-}
-
-// receivesBulk reports whether the bulk connection for receiving has arrived.
-func (l *link) receivesBulk() bool {
-	select {
-	case <-l.bulkArrived:
-		return true
-	default:
-		return false
-	}
-}
-
-// explainBulkError returns the reason why a call on the bulk connection failed. The stream has the
-// peer's reason for an end, which may arrive later than the end of the connection. If the stream
-// goes on, the bulk connection was cut, and the link ends.
-func (l *link) explainBulkError(ctx context.Context, err error) error {
-	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		return err
-	}
-	timer := time.NewTimer(linger)
-	defer timer.Stop()
-	select {
-	case <-l.done:
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		l.endLink(fmt.Errorf("ring connection: %w", err), false)
-	}
-	return l.Err()
-}
-
-// receiveThroughBulk gives the link its bulk connection. It returns false if the link has ended.
-func (l *link) receiveThroughBulk(b *bulkReceiver) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.err != nil {
-		return false
-	}
-	l.bulkIn = b
-	close(l.bulkArrived)
-	return true
-}
-
-// closeBulkLocked closes the bulk connections when one end closes the link, which ends blocked
-// calls. After a planned end by the peer, this end first reads the remaining frames. After a
-// planned end by this end, the connection for sending stays open until the peer knows.
-func (l *link) closeBulkLocked(mine bool) {
-	planned := errors.Is(l.err, allreduce.ErrPlanned)
-	if l.bulkIn != nil && (mine || !planned) {
-		_ = l.bulkIn.Close() // nothing is read any more
-	}
-	if l.bulkOut != nil && !(l.closedHere && planned) {
-		l.bulkOut.close(true) // the peer reads nothing any more
-	}
-}
-
-// finishBulk tells the peer that no frame follows. The system still delivers what was sent.
-func (l *link) finishBulk() {
-	if l.bulkOut == nil {
-		return
-	}
-	if half, ok := l.bulkOut.raw.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // closeBulkOut does it otherwise
-	}
-}
-
-// closeBulkOut closes the connection for sending.
-func (l *link) closeBulkOut() {
-	if l.bulkOut != nil {
-		l.bulkOut.close(false) // finishBulk has ended it, or the link is broken
 	}
 }

@@ -1,6 +1,7 @@
 package grpclink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -27,6 +28,8 @@ const (
 	keyMemory = "ringleader-memory"
 	// "yes" if payloads travel in clear between machines
 	keyClear = "ringleader-clear"
+	// number of the allreduce.Level; absent for the ring of the gang
+	keyLevel = "ringleader-level"
 
 	version = "3"
 )
@@ -39,15 +42,23 @@ type Hello struct {
 	// Clear lets payloads between machines travel without encryption. Frames keep a checksum.
 	// Handshakes and all other messages stay as they are.
 	Clear bool
+	// Level is the ring of the link. Earlier versions know only allreduce.GangRing.
+	Level allreduce.Level
 }
 
 func (h Hello) String() string {
+	if h.Level != allreduce.GangRing {
+		return fmt.Sprintf("link of rank %d in level %d, generation %d, job %s", h.From, h.Level, h.Generation, h.Job)
+	}
 	return fmt.Sprintf("link of rank %d, generation %d, job %s", h.From, h.Generation, h.Job)
 }
 
 func (h Hello) addMetadata(ctx context.Context) context.Context {
 	if h.Clear {
 		ctx = metadata.AppendToOutgoingContext(ctx, keyClear, "yes")
+	}
+	if h.Level != allreduce.GangRing {
+		ctx = metadata.AppendToOutgoingContext(ctx, keyLevel, strconv.Itoa(int(h.Level)))
 	}
 	return metadata.AppendToOutgoingContext(ctx,
 		keyVersion, version,
@@ -78,6 +89,11 @@ func parseHello(ctx context.Context) (h Hello, err error) {
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", keyRank, err)
 	}
+	level, err := strconv.ParseUint(cmp.Or(get(keyLevel), "0"), 10, 8)
+	if err != nil {
+		return h, fmt.Errorf("%s: %w", keyLevel, err)
+	}
+	h.Level = allreduce.Level(level)
 	h.Generation, h.From, h.Clear = ringleader.Generation(g), ringleader.Rank(r), get(keyClear) == "yes"
 	return h, nil
 }
@@ -89,7 +105,7 @@ func parseHello(ctx context.Context) (h Hello, err error) {
 func Dial(ctx context.Context, conn *grpc.ClientConn, h Hello, bulk DialBulk) (allreduce.Link, error) {
 	call := h.addMetadata(ctx)
 	if bulk != nil {
-		call = metadata.AppendToOutgoingContext(call, keyBulk, "yes", keyCipher, offeredCipher(h.Clear))
+		call = metadata.AppendToOutgoingContext(call, keyBulk, "yes", keyFlows, "yes", keyCipher, offeredCipher(h.Clear))
 	}
 	sendThrough := func(l *link, header metadata.MD, m *sharedMemory) {
 		if l.sharedOut = newFrameQueue(m); m == nil {
@@ -189,4 +205,13 @@ func Path(l allreduce.Link) string {
 		return "stream"
 	}
 	return own.path
+}
+
+// DistanceOf tells whether the other end of a link runs on this machine. Only processes of one
+// network namespace and one user reach each other's unix socket.
+func DistanceOf(l allreduce.Link) allreduce.Distance {
+	if own, ok := l.(*link); ok && own.path == pathUnix {
+		return allreduce.SameMachine
+	}
+	return allreduce.OtherMachine
 }

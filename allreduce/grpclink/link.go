@@ -36,10 +36,10 @@ type link struct {
 	sharedIn *frameQueue
 	wakeups  chan struct{} // signals that the peer has changed a counter in shared memory
 
-	clear       bool          // payloads on bulk connections are not encrypted
-	cipher      string        // of bulk connections
-	bulkOut     *bulkSender   // frames are sent through this connection; nil: not
-	bulkIn      *bulkReceiver // frames are received through this connection once it has arrived
+	clear       bool         // payloads on bulk connections are not encrypted
+	cipher      string       // of bulk connections
+	bulkOut     *flowSender  // frames are sent through these connections; nil: not
+	bulkIn      flowReceiver // frames are received through these connections once one has arrived
 	bulkArrived chan struct{}
 
 	credit chan struct{}       // one element for each frame that may be sent
@@ -129,7 +129,7 @@ func (l *link) Room() bool {
 }
 
 // ProvesFrames implements allreduce.DirectLink.
-func (l *link) ProvesFrames() bool { return l.bulkOut != nil && l.bulkOut.proves }
+func (l *link) ProvesFrames() bool { return l.bulkOut != nil && l.bulkOut.openFlows()[0].proves }
 
 // Recv implements allreduce.Link.
 func (l *link) Recv(ctx context.Context) (*allreduce.Frame, error) { return l.RecvInto(ctx, nil) }
@@ -256,7 +256,12 @@ func (l *link) endLink(err error, mine bool) {
 // caller must then end the stream, which also unblocks a pending read or write.
 func (l *link) serveStream() {
 	defer close(l.gone)
-	defer l.closeBulkOut()
+	if l.bulkOut != nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		var flows sync.WaitGroup
+		flows.Go(func() { l.serveFlows(ctx) })
+		defer func() { cancel(); l.closeBulkOut(); flows.Wait() }()
+	}
 	go l.readMessages()
 	go l.writeMessages()
 	<-l.done

@@ -131,7 +131,9 @@ func (l *link) writeEnd() {
 	if !mine {
 		return
 	}
-	l.finishBulk()
+	if l.bulkOut != nil {
+		l.bulkOut.finish()
+	}
 	for errors.Is(err, allreduce.ErrPlanned) && len(l.outbox) > 0 {
 		if l.writeMessage(<-l.outbox) != nil {
 			return

@@ -6,8 +6,11 @@ import (
 	"crypto/tls"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +28,9 @@ const (
 	// in a request: the cipher that the dialling end prefers; in a response: the cipher of the
 	// link. An acceptor that names one needs no checksums of sealed frames.
 	keyCipher = "ringleader-cipher"
+	// in a request: the dialling end can cut frames into pieces; in a response: the names of the
+	// further flows, in order
+	keyFlows = "ringleader-flows"
 
 	bulkNameBytes = 16
 	// pairingLimit bounds the time from a handshake to the confirmation.
@@ -32,44 +38,58 @@ const (
 )
 
 // DialBulk opens a bulk connection to the acceptor of a link, after a handshake in which both ends
-// proved that they belong to the cluster.
+// proved that they belong to the cluster. A link may call it again while it lives, for further
+// flows, but not concurrently.
 type DialBulk func(ctx context.Context) (net.Conn, error)
 
-// invitations are the links whose bulk connection has not arrived yet, by name.
+// invitations are the bulk connections that have not arrived yet, by name.
 type invitations struct {
 	mu    sync.Mutex
-	links map[string]*link
+	flows map[string]invitation
 }
 
-// invite returns a name for the link's bulk connection.
-func (i *invitations) invite(l *link) string {
+type invitation struct {
+	link *link
+	flow int
+}
+
+// invite returns a name for a flow of the link.
+func (i *invitations) invite(l *link, flow int) string {
 	name := make([]byte, bulkNameBytes)
 	_, _ = rand.Read(name) // never returns an error
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.links == nil {
-		i.links = map[string]*link{}
+	if i.flows == nil {
+		i.flows = map[string]invitation{}
 	}
-	i.links[string(name)] = l
+	i.flows[string(name)] = invitation{l, flow}
 	return hex.EncodeToString(name)
 }
 
-// take returns the link that was invited with a name, or nil. A name is good for one connection.
-func (i *invitations) take(name string) *link {
+// take returns what was invited with a name. A name is good for one connection.
+func (i *invitations) take(name string) (invited invitation, found bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	l := i.links[name]
-	delete(i.links, name)
-	return l
+	invited, found = i.flows[name]
+	delete(i.flows, name)
+	return invited, found
 }
 
 // withdraw forgets a link.
 func (i *invitations) withdraw(l *link) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for name, other := range i.links {
-		if other == l {
-			delete(i.links, name)
+	maps.DeleteFunc(i.flows, func(_ string, invited invitation) bool { return invited.link == l })
+}
+
+// inviteBulk adds the names of a link's bulk connections and their cipher to the response header.
+func (s *Server) inviteBulk(ctx context.Context, l *link, header metadata.MD) {
+	l.cipher = chooseCipher(ctx, l.clear)
+	header.Set(keyCipher, l.cipher)
+	header.Set(keyBulk, s.invited.invite(l, 0))
+	if len(metadata.ValueFromIncomingContext(ctx, keyFlows)) == 1 {
+		for flow := 1; flow < maxFlows; flow++ {
+			header.Append(keyFlows, s.invited.invite(l, flow))
 		}
 	}
 }
@@ -112,10 +132,11 @@ func (s *Server) pairBulk(c net.Conn) error {
 	if _, err := io.ReadFull(c, name[:]); err != nil {
 		return err
 	}
-	l := s.invited.take(string(name[:]))
-	if l == nil {
+	invited, found := s.invited.take(string(name[:]))
+	if !found {
 		return errors.New("no link waits for this connection")
 	}
+	l := invited.link
 	b, err := newBulkConn(c, l.clear, l.cipher)
 	if err != nil {
 		return err
@@ -124,7 +145,7 @@ func (s *Server) pairBulk(c net.Conn) error {
 		return err
 	}
 	// The link has the connection before the dialling end sends a frame.
-	if !l.receiveThroughBulk(newBulkReceiver(b)) {
+	if !l.receiveThroughBulk(invited.flow, newBulkReceiver(b)) {
 		return errors.New("the link has ended")
 	}
 	_, err = c.Write([]byte{1})
@@ -133,37 +154,56 @@ func (s *Server) pairBulk(c net.Conn) error {
 
 // openBulk opens the bulk connection that the acceptor has invited, or returns nil: frames then
 // travel through the stream.
-func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool) *bulkSender {
-	names := header.Get(keyBulk)
-	if dial == nil || len(names) != 1 {
+func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool) *flowSender {
+	if dial == nil || len(header.Get(keyBulk)) != 1 {
 		return nil
 	}
-	name, err := hex.DecodeString(names[0])
-	if err != nil || len(name) != bulkNameBytes {
+	names, chosen, cipher := slices.Concat(header.Get(keyBulk), header.Get(keyFlows)), header.Get(keyCipher), cipherGCM
+	if len(chosen) == 1 {
+		cipher = chosen[0]
+	}
+	openFlow := func(ctx context.Context, flow int) (*bulkSender, error) {
+		if flow >= len(names) {
+			return nil, errors.New("the acceptor has invited no further flow")
+		}
+		b, err := dialInvited(ctx, dial, names[flow], clear, cipher)
+		if err != nil {
+			return nil, err
+		}
+		b.proves = b.hashed || !clear && len(chosen) == 1
+		return &bulkSender{bulkConn: b}, nil
+	}
+	first, err := openFlow(ctx, 0)
+	if err != nil {
 		return nil
+	}
+	if clear { // only for whole frames: a pipe for each flow would use up the user's limit
+		first.splicer = newSplicer(first.raw)
+	}
+	sender := newFlowSender(first)
+	if len(names) > 1 && first.proves {
+		sender.openFlow = openFlow
+	}
+	return sender
+}
+
+// dialInvited opens the bulk connection that the acceptor has given a name.
+func dialInvited(ctx context.Context, dial DialBulk, hexName string, clear bool, cipher string) (*bulkConn, error) {
+	name, err := hex.DecodeString(hexName)
+	if err != nil || len(name) != bulkNameBytes {
+		return nil, fmt.Errorf("%w: name of a bulk connection", errMessage)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pairingLimit)
 	defer cancel()
 	c, err := dial(ctx)
 	if err != nil {
-		return nil
-	}
-	cipher := cipherGCM
-	chosen := header.Get(keyCipher)
-	if len(chosen) == 1 {
-		cipher = chosen[0]
+		return nil, err
 	}
 	b, err := confirmBulk(ctx, c, name, clear, cipher)
 	if err != nil {
 		_ = c.Close() // no frame was sent
-		return nil
 	}
-	b.proves = b.hashed || !clear && len(chosen) == 1
-	sender := &bulkSender{bulkConn: b}
-	if clear {
-		sender.splicer = newSplicer(b.raw)
-	}
-	return sender
+	return b, err
 }
 
 func confirmBulk(ctx context.Context, c net.Conn, name []byte, clear bool, cipher string) (*bulkConn, error) {

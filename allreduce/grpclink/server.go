@@ -146,9 +146,7 @@ func (s *Server) Ring(st grpc.BidiStreamingServer[rpcpb.RingRequest, rpcpb.RingR
 	if o.link.sharedIn = newFrameQueue(s.openOfferedMemory(st.Context(), readOnly)); o.link.sharedIn != nil {
 		accepted.Set(keyMemory, memoryShared)
 	} else if s.invitesBulk(st.Context()) {
-		accepted.Set(keyBulk, s.invited.invite(o.link))
-		o.link.cipher = chooseCipher(st.Context(), h.Clear)
-		accepted.Set(keyCipher, o.link.cipher)
+		s.inviteBulk(st.Context(), o.link, accepted)
 		defer s.invited.withdraw(o.link)
 	}
 	if err := s.addOffer(h, o); err != nil {

@@ -36,8 +36,8 @@ func TestSilentBulkConnection(t *testing.T) {
 		a, b := newLink(channelStream{back, there}, pathTCP), newLink(channelStream{there, back}, pathTCP)
 		out, fromA := net.Pipe()
 		toB, in := net.Pipe()
-		a.bulkOut = &bulkSender{bulkConn: &bulkConn{Conn: out, raw: out}}
-		b.receiveThroughBulk(newBulkReceiver(&bulkConn{Conn: in, raw: in}))
+		a.bulkOut = newFlowSender(&bulkSender{bulkConn: &bulkConn{Conn: out, raw: out}})
+		b.receiveThroughBulk(0, newBulkReceiver(&bulkConn{Conn: in, raw: in}))
 		go a.serveStream()
 		go b.serveStream()
 		defer func() { close(there); close(back) }()

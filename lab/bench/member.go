@@ -64,7 +64,7 @@ type member struct {
 	listener net.Listener
 	port     *gate.Gate
 	server   *grpc.Server
-	conn     *grpc.ClientConn // to the next member
+	conns    [allreduce.CrossRing + 1]*grpc.ClientConn // to the next member, by level
 	group    *allreduce.Group
 	path     string
 }
@@ -125,8 +125,10 @@ func (m *member) close() {
 	if m.group != nil {
 		m.group.Close(nil)
 	}
-	if m.conn != nil {
-		_ = m.conn.Close() // the group is closed and sends nothing
+	for _, conn := range m.conns {
+		if conn != nil {
+			_ = conn.Close() // the group is closed and sends nothing
+		}
 	}
 	m.links.Close()
 	m.server.Stop()
@@ -134,7 +136,7 @@ func (m *member) close() {
 	m.links.AwaitBulk()
 }
 
-// joinRing connects the member with both neighbours.
+// joinRing connects the member with its neighbours, in two levels where a worker would.
 func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 	cfg := allreduce.DefaultConfig()
 	cfg.Job, cfg.Generation, cfg.Rank, cfg.Size = 1, 1, ringleader.Rank(m.plan.Rank), m.plan.Size
@@ -145,18 +147,46 @@ func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 		m.group, err = allreduce.NewGroup(cfg, nil, nil)
 		return err
 	}
-	to, from := (m.plan.Rank+1)%cfg.Size, (m.plan.Rank+cfg.Size-1)%cfg.Size
+	open := func(ctx context.Context, level allreduce.Level, to, from ringleader.Rank) (next, prev allreduce.Link, err error) {
+		hello := grpclink.Hello{Job: cfg.Job, Generation: cfg.Generation, From: from, Clear: m.plan.Path == pathClear, Level: level}
+		return m.openLinks(ctx, addresses[to], hello)
+	}
+	n := ringleader.Rank(cfg.Size)
+	next, prev, err := open(ctx, allreduce.GangRing, (cfg.Rank+1)%n, (cfg.Rank+n-1)%n)
+	if err != nil {
+		return err
+	}
+	m.path = grpclink.Path(next)
+	if m.group, err = allreduce.NewGroup(cfg, next, prev); err != nil {
+		return err
+	}
+	distances := make([]int64, cfg.Size)
+	distances[cfg.Rank] = int64(grpclink.DistanceOf(next))
+	if err := m.group.SumInt64(ctx, 0, 0, distances); err != nil {
+		return err
+	}
+	if machines := allreduce.FindMachines(distances); machines.HaveLevels() {
+		return m.group.ConnectLevels(ctx, machines, open)
+	}
+	return nil
+}
+
+// openLinks dials the member at an address, and accepts the link of the same ring that incoming
+// names.
+func (m *member) openLinks(ctx context.Context, address string, incoming grpclink.Hello) (next, prev allreduce.Link, err error) {
 	options := append(m.who.DialOptions(identity.Worker), grpclink.DialOptions()...)
 	dial := grpclink.DialContext
 	if m.plan.Path == pathTCP || m.plan.Path == pathClear || m.plan.Path == pathStream {
 		dial = grpclink.DialTCP
 	}
 	options = append(options, grpc.WithContextDialer(dial))
-	if m.conn, err = grpc.NewClient("passthrough:///"+addresses[to], options...); err != nil {
-		return err
+	conn, err := grpc.NewClient("passthrough:///"+address, options...)
+	if err != nil {
+		return nil, nil, err
 	}
+	m.conns[incoming.Level] = conn
 	dialBulk := func(ctx context.Context) (net.Conn, error) {
-		raw, err := grpclink.DialTCP(ctx, addresses[to])
+		raw, err := grpclink.DialTCP(ctx, address)
 		if err != nil {
 			return nil, err
 		}
@@ -165,25 +195,19 @@ func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 	if m.plan.Path == pathStream {
 		dialBulk = nil
 	}
-	hello := func(rank int) grpclink.Hello {
-		return grpclink.Hello{Job: cfg.Job, Generation: cfg.Generation, From: ringleader.Rank(rank), Clear: m.plan.Path == pathClear}
-	}
-	var next, prev allreduce.Link
+	outgoing := incoming
+	outgoing.From = ringleader.Rank(m.plan.Rank)
 	both, ctx := errgroup.WithContext(ctx)
 	both.Go(func() (err error) {
-		next, err = grpclink.Dial(ctx, m.conn, hello(m.plan.Rank), dialBulk)
+		next, err = grpclink.Dial(ctx, conn, outgoing, dialBulk)
 		return err
 	})
 	both.Go(func() (err error) {
-		prev, err = m.links.Accept(ctx, hello(from))
+		prev, err = m.links.Accept(ctx, incoming)
 		return err
 	})
-	if err := both.Wait(); err != nil {
-		return err
-	}
-	m.path = grpclink.Path(next)
-	m.group, err = allreduce.NewGroup(cfg, next, prev)
-	return err
+	err = both.Wait()
+	return next, prev, err
 }
 
 // measureSums sums vectors of n elements, and compares each result with the true sum.

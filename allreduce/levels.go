@@ -1,0 +1,201 @@
+package allreduce
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringleader-dev/ringleader"
+)
+
+// With several members on each of several machines, a group sums gradients in two levels. The
+// members of a machine make a reduce-scatter. Each then sums its segment in a ring with one member
+// of every other machine, and an all-gather follows on the machine. So every member encrypts and
+// sends, and each of m machines sends 2(m-1)/m gradients instead of nearly two.
+
+// Level names one of a member's rings.
+type Level int
+
+// Every group has the ring of the gang. ConnectLevels adds the other two.
+const (
+	GangRing    Level = iota // all members, by rank
+	MachineRing              // the members of one machine
+	CrossRing                // one member of each machine
+)
+
+// Distance says where a member has found the next member of the gang's ring. Members exchange it in
+// a sum.
+type Distance = int64
+
+// Members of earlier versions report UnknownDistance, and know no levels.
+const (
+	UnknownDistance Distance = iota
+	SameMachine
+	OtherMachine
+)
+
+// Machines has the ranks of each machine of a gang, in the order of the gang's ring.
+type Machines [][]ringleader.Rank
+
+// FindMachines cuts the gang's ring where it leaves a machine. next has each rank's report.
+// FindMachines returns nil if a report is missing.
+func FindMachines(next []Distance) Machines {
+	if slices.ContainsFunc(next, func(d Distance) bool { return d != SameMachine && d != OtherMachine }) {
+		return nil
+	}
+	// Rank 0 may be in the middle of a machine.
+	first := 0
+	for rank, d := range next {
+		if d == OtherMachine {
+			first = rank + 1
+		}
+	}
+	machines := Machines{nil}
+	for i := range next {
+		rank, last := (first+i)%len(next), len(machines)-1
+		machines[last] = append(machines[last], ringleader.Rank(rank))
+		if next[rank] == OtherMachine && i < len(next)-1 {
+			machines = append(machines, nil)
+		}
+	}
+	return machines
+}
+
+// HaveLevels reports whether there are several machines with equally many members, at least two.
+func (m Machines) HaveLevels() bool {
+	return len(m) > 1 && len(m[0]) > 1 &&
+		!slices.ContainsFunc(m, func(ranks []ringleader.Rank) bool { return len(ranks) != len(m[0]) })
+}
+
+// listRings returns the ranks of a member's MachineRing and CrossRing, or nil if it has no machine.
+func (m Machines) listRings(member ringleader.Rank) (near, far []ringleader.Rank) {
+	for _, ranks := range m {
+		if place := slices.Index(ranks, member); place >= 0 {
+			for _, others := range m {
+				far = append(far, others[place])
+			}
+			return ranks, far
+		}
+	}
+	return nil, nil
+}
+
+// OpenRing opens a member's two links of a level: to the rank that follows it there, and from the
+// one before it. It returns when ctx ends, and leaves no link open after an error.
+type OpenRing func(ctx context.Context, level Level, to, from ringleader.Rank) (next, prev Link, err error)
+
+// ConnectLevels makes SumLent and SumInPlace use two levels from now on. All other operations stay
+// on the gang's ring. It is an operation that all members call once, with the same machines.
+func (g *Group) ConnectLevels(ctx context.Context, machines Machines, open OpenRing) error {
+	if !machines.HaveLevels() || len(machines)*len(machines[0]) != g.cfg.Size {
+		return fmt.Errorf("connect levels of %v: want %d ranks on several equal machines of several members", machines, g.cfg.Size)
+	}
+	near, far := machines.listRings(g.cfg.Rank)
+	if near == nil {
+		return fmt.Errorf("connect levels of %v: want rank %d among them", machines, g.cfg.Rank)
+	}
+	return g.runExclusive(func() bool {
+		levels := []*ring{newRing(g, near), newRing(g, far)}
+		// No member uses or watches a level before all have theirs. So a link that a failing member
+		// drops half open gets no one blamed.
+		ok := g.openLevels(ctx, levels, open) && g.gang.run(ctx, g.planBarrier(0))
+		for _, r := range levels {
+			g.addRing(r)
+		}
+		if ok {
+			g.near, g.far = levels[0], levels[1]
+		}
+		return ok
+	})
+}
+
+// verdictWait is how long a member that cannot open a level waits for the gang's ring to name the
+// cause. That ring notices each death, while the peer of the level may only have given up.
+const verdictWait = time.Second
+
+// openLevels opens the links of both levels. It returns false after it has ended the group.
+func (g *Group) openLevels(ctx context.Context, levels []*ring, open OpenRing) bool {
+	// While a member waits for its neighbours, its heartbeat advances, and theirs are watched.
+	for _, n := range []*neighbour{g.gang.next, g.gang.prev} {
+		n.waits.Add(1)
+		defer n.waits.Add(1)
+	}
+	opening, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-g.done:
+			cancel()
+		case <-opening.Done():
+		}
+	}()
+	failed := make(chan error, len(levels))
+	var both sync.WaitGroup
+	for i, r := range levels {
+		both.Go(func() {
+			next, prev, err := open(opening, MachineRing+Level(i), r.next.rank, r.prev.rank)
+			if err != nil {
+				failed <- err
+				cancel()
+				return
+			}
+			r.next.link, r.prev.link = next, prev
+		})
+	}
+	if both.Wait(); len(failed) == 0 {
+		return true
+	}
+	select {
+	case <-g.done:
+	case <-ctx.Done():
+		g.endAfterCancel(ctx)
+	case <-time.After(verdictWait):
+		g.endGroup(asFault(<-failed))
+	}
+	return false
+}
+
+// maxSlices is the number of parts in which a long sum passes the two levels, so that the network
+// is busy while a machine adds and gathers.
+const maxSlices = 4
+
+// sumInLevels is allReduce over the two levels. It returns false if the group has ended.
+func sumInLevels[T Number](ctx context.Context, g *Group, tag Tag, data []T, into combine[T], memory loan) bool {
+	near, far := g.near, g.far
+	// The members of a machine share its card, so together they send a long segment in each hop.
+	cut := layout{n: len(data), members: min(max(len(data)*sizeOf[T]()/(far.size*longSegment), 1), maxSlices)}
+	onMachine, across := make([]operation, cut.members), make([]operation, cut.members)
+	for i := range cut.members {
+		lo, hi := cut.segmentRange(i)
+		slice := data[lo:hi]
+		tag.Chunk = uint32(i) << 24
+		onMachine[i] = planSum(near, tag, slice, into, memory)
+		// A member sends its complete segment in the first hop of the all-gather.
+		lo, hi = layout{n: len(slice), members: near.size}.segmentRange(near.sentSegment(near.size - 1))
+		across[i] = planSum(far, tag, slice[lo:hi], into, memory)
+	}
+
+	// All members must use the machine's ring in one order: all reduce-scatters, then all gathers.
+	scattered, summed := make(chan operation, cut.members), make(chan bool, cut.members)
+	go func() {
+		defer close(summed)
+		for sum := range scattered {
+			summed <- far.run(ctx, sum)
+		}
+	}()
+	ok := true
+	for i, sum := range onMachine {
+		if ok = ok && near.run(ctx, sum.reduceScatter()); ok {
+			scattered <- across[i]
+		}
+	}
+	close(scattered)
+	i := 0
+	for isSummed := range summed {
+		ok = ok && isSummed && near.run(ctx, onMachine[i].allGather())
+		i++
+	}
+	return ok
+}
