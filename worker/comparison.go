@@ -16,7 +16,16 @@ import (
 // compareStates checks that all members hold the same state, word by word, and returns its digest.
 // All members call it at the same point.
 func (g *generation) compareStates(ctx context.Context, bucket uint32) (ringleader.Digest, error) {
-	tr := exact.NewTrailer(g.size, g.replica.what.Shards, 0)
+	return g.compareStatesIn(ctx, bucket, g.newComparison())
+}
+
+// newComparison returns the trailer of a comparison outside of a step.
+func (g *generation) newComparison() *exact.Trailer {
+	return exact.NewTrailer(g.size, g.replica.what.Shards, 0)
+}
+
+// compareStatesIn is compareStates with a trailer that may carry more.
+func (g *generation) compareStatesIn(ctx context.Context, bucket uint32, tr *exact.Trailer) (ringleader.Digest, error) {
 	digest := g.replica.FullDigest()
 	tr.SetDigest(g.rank, digest)
 	if err := g.replica.CheckMemory(); err != nil {

@@ -38,6 +38,8 @@ type generation struct {
 	replica *replica
 	group   *allreduce.Group
 	saver   *saver.Saver
+	// The links to the next members, by level; nil for a ring that the gang does not have.
+	outgoing [allreduce.CrossRing + 1]*countedLink
 
 	prepared    atomic.Bool    // the replica is open
 	joined      atomic.Bool    // all members are connected and can agree on flags
@@ -96,6 +98,7 @@ func (g *generation) run() outcome {
 	err, deviceErr := g.checkDevice(err)
 	if g.group != nil {
 		g.group.Close(err) // nil: the end is planned
+		g.logSentBytes()
 	}
 	g.saver.Close()
 	out := g.explainEnd(err)

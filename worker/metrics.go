@@ -134,7 +134,7 @@ func (m *Metrics) countEnd(err error) {
 }
 
 // countLink returns the link, with its payloads counted.
-func (m *Metrics) countLink(l allreduce.Link) allreduce.Link {
+func (m *Metrics) countLink(l allreduce.Link) *countedLink {
 	return &countedLink{Link: l, bytes: m.bytes, out: m.bytes.WithLabelValues(grpclink.Path(l), "out")}
 }
 
@@ -142,11 +142,13 @@ type countedLink struct {
 	allreduce.Link
 	bytes   *prometheus.CounterVec
 	out, in prometheus.Counter // in is nil until the first frame, which decides the path
+	sent    int64              // bytes of payloads
 }
 
 // Send implements allreduce.Link.
 func (l *countedLink) Send(ctx context.Context, f *allreduce.Frame) error {
 	l.out.Add(float64(f.Payload.Len()))
+	l.sent += int64(f.Payload.Len())
 	return l.Link.Send(ctx, f)
 }
 

@@ -28,7 +28,7 @@ const (
 	roundBucket     = 1 << 31 // and all higher numbers: of awaitCommit
 )
 
-// joinRing connects this worker to both neighbours, and checks that all members begin with the same
+// joinRing connects this worker to its neighbours, and checks that all members begin with the same
 // state.
 func (g *generation) joinRing(ctx context.Context) error {
 	how := g.spec.How.Deadlines
@@ -40,7 +40,11 @@ func (g *generation) joinRing(ctx context.Context) error {
 	cfg.Assemble = max(linkDeadline(time.Duration(how.Assemble), g.assign, g.replica.Size()), cfg.Hang)
 	cfg.Heartbeat = &g.agent.heartbeat
 	cfg.SplitSegments = g.assign.SplitSegments
-	next, prev, err := g.openLinks(ctx, cfg.Assemble)
+	open := func(ctx context.Context, level allreduce.Level, to, from ringleader.Rank) (next, prev allreduce.Link, err error) {
+		return g.openLinks(ctx, cfg.Assemble, level, to, from)
+	}
+	n := ringleader.Rank(g.size)
+	next, prev, err := open(ctx, allreduce.GangRing, (g.rank+1)%n, (g.rank-1+n)%n)
 	if err != nil {
 		return err
 	}
@@ -52,8 +56,12 @@ func (g *generation) joinRing(ctx context.Context) error {
 		// The digest would cost a copy of the state, and has no peer. Each step checks the memory.
 		return nil
 	}
-	_, err = g.compareStates(ctx, firstBucket)
-	return err
+	tr := g.newComparison()
+	tr.SetDistance(g.rank, g.findDistance(next, (g.rank+1)%n))
+	if _, err := g.compareStatesIn(ctx, firstBucket, tr); err != nil {
+		return err
+	}
+	return g.connectLevels(ctx, tr, g.findDistance(prev, g.rank), open)
 }
 
 // slowCopy is how many parameters a slow network copies within how.deadlines.assemble. With their
@@ -72,7 +80,9 @@ func linkDeadline(assemble time.Duration, as *rpcpb.Assign, parameters int) time
 // openLinks dials the next member and accepts the previous one. If a member is gone, openLinks ends
 // long before the deadline: a refused connection ends the dialling, and the end of one link ends
 // the wait for the other.
-func (g *generation) openLinks(ctx context.Context, deadline time.Duration) (next, prev allreduce.Link, err error) {
+func (g *generation) openLinks(
+	ctx context.Context, deadline time.Duration, level allreduce.Level, to, from ringleader.Rank,
+) (next, prev allreduce.Link, err error) {
 	if g.size == 1 {
 		return nil, nil, nil
 	}
@@ -80,18 +90,16 @@ func (g *generation) openLinks(ctx context.Context, deadline time.Duration) (nex
 	defer cancel()
 	both, ctx := errgroup.WithContext(ctx)
 	dialled, accepted := make(chan struct{}), make(chan struct{})
-	n := ringleader.Rank(g.size)
-	to, from := (g.rank+1)%n, (g.rank-1+n)%n
 	both.Go(func() (err error) {
 		defer close(dialled)
-		if next, err = g.dialMember(ctx, to); err != nil {
+		if next, err = g.dialMember(ctx, level, to); err != nil {
 			return &allreduce.Fault{Culprit: to, HasCulprit: true, How: "cannot be reached", Err: err}
 		}
 		return nil
 	})
 	both.Go(func() (err error) {
 		defer close(accepted)
-		if prev, err = g.agent.links.Accept(ctx, g.helloFrom(from)); err != nil {
+		if prev, err = g.agent.links.Accept(ctx, g.helloFrom(level, from)); err != nil {
 			return &allreduce.Fault{Culprit: from, HasCulprit: true, How: "did not link up", Err: err}
 		}
 		return nil
@@ -110,7 +118,8 @@ func (g *generation) openLinks(ctx context.Context, deadline time.Duration) (nex
 		g.agent.cfg.Log.Warn("no bulk connection opens to the next member, so gradients take the slower gRPC stream",
 			"job", g.assign.JobId, "address", g.assign.Members[to].Address)
 	}
-	return g.agent.cfg.Metrics.countLink(next), g.agent.cfg.Metrics.countLink(prev), nil
+	g.outgoing[level] = g.agent.cfg.Metrics.countLink(next)
+	return g.outgoing[level], g.agent.cfg.Metrics.countLink(prev), nil
 }
 
 // watchLink returns when the other link is open, or with the reason why this link, to the member of
@@ -134,7 +143,7 @@ func watchLink(ctx context.Context, l allreduce.Link, rank ringleader.Rank, othe
 
 // dialMember opens the link to a member. It gives up when the member refuses a connection: workers
 // listen before they attach to the leader.
-func (g *generation) dialMember(ctx context.Context, to ringleader.Rank) (allreduce.Link, error) {
+func (g *generation) dialMember(ctx context.Context, level allreduce.Level, to ringleader.Rank) (allreduce.Link, error) {
 	address := g.assign.Members[to].Address
 	conn, err := g.agent.peers.conn(address)
 	if err != nil {
@@ -149,14 +158,14 @@ func (g *generation) dialMember(ctx context.Context, to ringleader.Rank) (allred
 		}
 	}()
 	defer func() { cancel(nil); <-watched }()
-	return grpclink.Dial(ctx, conn, g.helloFrom(g.rank), g.agent.peers.dialBulk(address))
+	return grpclink.Dial(ctx, conn, g.helloFrom(level, g.rank), g.agent.peers.dialBulk(address))
 }
 
 // helloFrom identifies the link that a member dials.
-func (g *generation) helloFrom(rank ringleader.Rank) grpclink.Hello {
+func (g *generation) helloFrom(level allreduce.Level, rank ringleader.Rank) grpclink.Hello {
 	return grpclink.Hello{
 		Job: jobTag(g.assign.JobId), Generation: ringleader.Generation(g.assign.Generation), From: rank,
-		Clear: g.assign.RingClear,
+		Clear: g.assign.RingClear, Level: level,
 	}
 }
 

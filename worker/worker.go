@@ -72,6 +72,9 @@ type Config struct {
 	Log       *slog.Logger
 	// Dial connects to coordinators and workers. nil means TCP. Tests set it.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// MachineSize is the number of consecutive ranks that are said to share a machine. 0: the links
+	// show which members do. Tests set it.
+	MachineSize int
 	// Intercept wraps the stream to the leader; nil: nothing does. Tests set it.
 	Intercept grpc.StreamClientInterceptor
 	Observer  Observer // nil: Ignore

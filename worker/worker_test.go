@@ -73,7 +73,7 @@ func TestRefusedConnection(t *testing.T) {
 	address := l.Addr().String()
 	noError(t, l.Close())
 	g := testGeneration(t, 2, 0, "", address)
-	if link, err := g.dialMember(g.ctx, 1); link != nil || !errors.Is(err, errRefused) {
+	if link, err := g.dialMember(g.ctx, allreduce.GangRing, 1); link != nil || !errors.Is(err, errRefused) {
 		t.Errorf("dialled %v, %v: want %v", link, err, errRefused)
 	}
 	before, err := g.agent.peers.conn(address)

@@ -23,6 +23,7 @@ Their parent process writes orders to their standard input.`,
 func labWorker() *cobra.Command {
 	var w workerFlags
 	var hold []int64
+	var machineSize int
 	cmd := &cobra.Command{
 		Use: "worker", Short: "Run one worker that can inject faults into itself", Example: "  ringleader lab worker --dir worker-0 --hold 20,40",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,13 +34,14 @@ func labWorker() *cobra.Command {
 			injector := inject.New(hold)
 			supervised, ctx := cluster.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
 			defer supervised.Close()
-			cfg.Observer, cfg.DrainLimit = supervised, cluster.DrainLimit
+			cfg.Observer, cfg.DrainLimit, cfg.MachineSize = supervised, cluster.DrainLimit, machineSize
 			injector.WrapWorker(ctx, &cfg)
 			return w.runWorker(ctx, cfg)
 		},
 	}
 	w.registerFlags(cmd)
 	cmd.Flags().Int64SliceVar(&hold, "hold", nil, "steps after which the worker waits for the order to continue")
+	cmd.Flags().IntVar(&machineSize, "machine-size", 0, "sum as if this many consecutive ranks shared a machine")
 	return cmd
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,11 +54,26 @@ type cut struct {
 	from    int // the link goes from this rank to the next one
 	deafens bool
 	then    aftermath
+	across  int // not 0: the workers are on two machines, and the link goes this many ranks ahead
+}
+
+func (x cut) settings() []string {
+	if x.across != 0 {
+		return slices.Concat(cutJob, wideModel)
+	}
+	return cutJob
 }
 
 func (x cut) String() string {
-	return fmt.Sprintf("%d workers, flip %s, link from w%d, deafens %t, %s", x.workers, x.flip.name, x.from, x.deafens, x.then)
+	text := fmt.Sprintf("%d workers, flip %s, link from w%d, deafens %t, %s", x.workers, x.flip.name, x.from, x.deafens, x.then)
+	if x.across != 0 {
+		text += fmt.Sprintf(", on machines, to w%d", x.to())
+	}
+	return text
 }
+
+// to returns the rank at the other end of the link.
+func (x cut) to() int { return (x.from + max(x.across, 1)) % x.workers }
 
 // TestCuts is a part of TestEveryCut: links whose break can hide a verdict, or leave w1 a step
 // ahead. It cuts at each write up to the verdict.
@@ -65,10 +81,10 @@ func TestCuts(t *testing.T) {
 	slowtest.Mark(t)
 	want := undisturbedDigest(t, cutJob...)
 	for _, x := range []cut{
-		{2, flipInStep, 0, true, nothingElse},
-		{2, flipInLastUpdate, 1, false, nothingElse},
-		{2, flipInStep, 0, true, witnessDies},
-		{3, flipInLastUpdate, 0, true, memberReplaced},
+		{2, flipInStep, 0, true, nothingElse, 0},
+		{2, flipInLastUpdate, 1, false, nothingElse, 0},
+		{2, flipInStep, 0, true, witnessDies, 0},
+		{3, flipInLastUpdate, 0, true, memberReplaced, 0},
 	} {
 		t.Run(x.String(), func(t *testing.T) { x.search(t, want, 0, 1, false) })
 	}
@@ -85,7 +101,7 @@ func TestEveryCut(t *testing.T) {
 		for workers := 2; workers <= 4; workers++ {
 			for _, f := range []flip{flipBetweenSteps, flipInStep, flipInLastUpdate} {
 				for i := range 2 * workers {
-					x := cut{workers, f, i / 2, i%2 == 1, then}
+					x := cut{workers, f, i / 2, i%2 == 1, then, 0}
 					t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
 					searches++
 				}
@@ -93,6 +109,24 @@ func TestEveryCut(t *testing.T) {
 		}
 	}
 	t.Logf("%d jobs", jobs)
+}
+
+// TestEveryCutInLevels is TestEveryCut for two machines of two workers, whose links have several
+// flows. It breaks links of all three rings.
+func TestEveryCutInLevels(t *testing.T) {
+	if *cutEvery < 1 {
+		t.Skip("make test-cuts runs this search")
+	}
+	want, searches, jobs := undisturbedDigest(t, slices.Concat(cutJob, wideModel)...), 0, 0
+	sentOnMachines.reset()
+	for _, f := range []flip{flipInStep, flipInLastUpdate} {
+		for _, link := range [][2]int{{0, 1}, {1, 1}, {1, 3}, {0, 2}, {1, 2}} {
+			x := cut{4, f, link[0], searches%2 == 1, nothingElse, link[1]}
+			t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
+			searches++
+		}
+	}
+	t.Logf("%d jobs; %s", jobs, sentOnMachines.check(t))
 }
 
 // search trains the job with a cut at each stride-th write from the first on, and returns the
@@ -121,14 +155,17 @@ func (x cut) search(t *testing.T, want string, first, stride int, later bool) (j
 // before that.
 func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *atomic.Bool) {
 	names := []string{"w0", "w1", "w2", "w3"}[:x.workers]
-	k := &cable{from: names[x.from], to: names[(x.from+1)%x.workers], deafens: x.deafens}
+	k := &cable{from: names[x.from], to: names[x.to()], deafens: x.deafens}
 	left, early := make(chan struct{}), new(atomic.Bool)
 	var reported atomic.Bool
-	if c.set = cutJob; x.then == witnessDies { // only then may the job wait for a holder
-		c.set = append([]string{"how.deadlines.holder=3s"}, cutJob...)
+	if c.set = x.settings(); x.then == witnessDies { // only then may the job wait for a holder
+		c.set = append([]string{"how.deadlines.holder=3s"}, c.set...)
 	}
 	c.configure = func(cfg *worker.Config) {
 		name := string(cfg.ID)
+		if x.across != 0 {
+			putOnMachines(cfg)
+		}
 		cfg.Dial = k.wrapDial(name, cfg.Dial)
 		cfg.Intercept = watchHoldings(func(h *rpcpb.Holding) {
 			if x.then == witnessDies && name == "w0" && (h.Dispute != nil || h.Culprit == "w1" && len(h.Doubted) > 0) {
@@ -153,7 +190,7 @@ func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *a
 		c.devices[1].flipState(false)
 	}
 	// A slow receiver keeps the sender from joining two frames in one write.
-	c.devices[(x.from+1)%x.workers].pause.Store(int64(time.Millisecond))
+	c.devices[x.to()].pause.Store(int64(time.Millisecond))
 	k.breakAfter(writes)
 	c.resumeFrom(x.flip.after, ws...)
 	select {

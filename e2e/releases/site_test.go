@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,8 @@ type site struct {
 	*testing.T
 	binary, dir string
 	environment []string
-	api, bearer string // set by startCoordinator
+	prefix      []string // of each command; see moveTo
+	api, bearer string   // set by startCoordinator
 }
 
 // newSite returns a site in which python3 is the given interpreter.
@@ -42,7 +44,8 @@ func newSite(t *testing.T, binary, dir, python string) *site {
 
 // newCommand splits a command line at blanks, and lets args follow.
 func (s *site) newCommand(ctx context.Context, line string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, s.binary, append(strings.Fields(line), args...)...)
+	words := slices.Concat(s.prefix, []string{s.binary}, strings.Fields(line), args)
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Dir, cmd.Env = s.dir, s.environment
 	return cmd
 }

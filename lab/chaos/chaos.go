@@ -170,7 +170,7 @@ func (c *chaos) runFaults(
 		return cluster.NewReport(), nil, err
 	}
 	injector := newInjector(plan, faults)
-	injector.lenient = true
+	injector.lenient, injector.machineSize = true, s.MachineSize
 	if s.S3 {
 		injector.server = c.server
 	}
@@ -209,6 +209,7 @@ func (c *chaos) runRound(ctx context.Context, round int, s Schedule) error {
 	}
 	r.Generations, r.StateDigest = len(report.Generations), report.StateDigest
 	c.countFaults(r, report)
+	err = errors.Join(err, c.report.Sent.addLogs(filepath.Join(dir, "logs")))
 	if err == nil {
 		r.Wrong = c.compareRun(ctx, dir, report, damaged, c.subjectOf(s).want)
 	} else {
@@ -238,7 +239,7 @@ func (c *chaos) explainRepetition(r *RoundReport) {
 	}
 	fmt.Fprintf(c.log, "  %s\n  again: ringleader chaos --seed %d --round %d --store %s%s\n",
 		strings.Join(r.Wrong, "\n  "), c.options.Seed, r.Round, c.options.Store, python)
-	if !r.S3 && !r.Clear && !r.Program {
+	if !r.S3 && !r.Clear && !r.Program && r.MachineSize == 0 {
 		fmt.Fprintf(c.log, "  or:    ringleader local --job %s --dir again %s\n", c.recommender.file, r.Flags())
 	}
 }

@@ -26,6 +26,8 @@ type injector struct {
 	server  *s3Server // that has the run's store; nil: another store
 	lenient bool      // a fault without a target is reported, and no error
 
+	machineSize int // see Schedule
+
 	pending  []fault // in the order of their steps
 	injected []*injection
 	costs    []*cluster.FaultCost
@@ -65,10 +67,14 @@ func (i *injector) WorkerFlags() []string {
 	for _, f := range i.pending {
 		steps = append(steps, strconv.FormatInt(int64(f.step), 10))
 	}
-	if len(steps) == 0 {
-		return nil
+	var flags []string
+	if len(steps) > 0 {
+		flags = []string{"--hold", strings.Join(slices.Compact(steps), ",")}
 	}
-	return []string{"--hold", strings.Join(slices.Compact(steps), ",")}
+	if i.machineSize > 0 {
+		flags = append(flags, "--machine-size", strconv.Itoa(i.machineSize))
+	}
+	return flags
 }
 
 // HandleMessage implements cluster.Hook.

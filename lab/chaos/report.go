@@ -19,6 +19,7 @@ type Report struct {
 	Rounds      []*RoundReport `json:"rounds"`
 	Differences int            `json:"differences"` // rounds with Wrong
 	Seconds     float64        `json:"seconds"`
+	Sent        Sent           `json:"sent"`
 	Error       string         `json:"error,omitempty"`
 }
 
@@ -57,8 +58,11 @@ func (r *RoundReport) String() string {
 	if len(r.Wrong) > 0 {
 		result = "WRONG"
 	}
+	if r.MachineSize > 0 {
+		cluster = fmt.Sprintf(" on machines of %d", r.MachineSize)
+	}
 	if r.Program {
-		cluster = ", a program"
+		cluster += ", a program"
 	}
 	if r.Towers {
 		cluster += " with a table and a joint loss"
@@ -77,6 +81,7 @@ func (r *RoundReport) String() string {
 func (r *Report) Print(w io.Writer) error {
 	fmt.Fprintf(w, "seed %d: %d faults in %d clusters (%d more had no target), %.0f s\n",
 		r.Seed, r.Faults, len(r.Rounds), r.Missed, r.Seconds)
+	fmt.Fprintln(w, r.Sent)
 	var kinds []string
 	for kind, n := range r.ByKind {
 		kinds = append(kinds, fmt.Sprintf("%s %d", kind, n))

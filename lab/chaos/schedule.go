@@ -31,6 +31,8 @@ type Schedule struct {
 	VerifyEvery int64 `json:"verify_every,omitempty"`
 	Program     bool  `json:"program,omitempty"` // the job is a program with its own optimizer
 	Towers      bool  `json:"towers,omitempty"`  // that program has a table and a joint loss
+	// MachineSize is the number of workers that are said to share a machine; 0: each has its own.
+	MachineSize int `json:"machine_size,omitempty"`
 }
 
 // trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
@@ -84,6 +86,9 @@ func drawSchedule(seed uint64, round, faults int, s3 bool) Schedule {
 	d := drawer{Rand: rand.New(rand.NewPCG(seed, uint64(round)))}
 	d.schedule.S3, d.schedule.Clear = s3, round%4 >= 2 // both with each store
 	d.schedule.Workers = 2 + d.IntN(2)
+	if round%4 == 0 { // two levels
+		d.schedule.Workers, d.schedule.MachineSize = mostWorkers, mostWorkers/2
+	}
 	for i := range d.schedule.Workers {
 		d.alive = append(d.alive, i)
 	}

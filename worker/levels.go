@@ -1,0 +1,65 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/allreduce"
+	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
+	"github.com/ringleader-dev/ringleader/exact"
+)
+
+// findDistance tells whether a link of the gang's ring, which ends at a rank, stays on a machine.
+func (g *generation) findDistance(l allreduce.Link, to ringleader.Rank) allreduce.Distance {
+	switch each := g.agent.cfg.MachineSize; {
+	case g.size == 1, each > 0 && int(to)%each != 0:
+		return allreduce.SameMachine
+	case each > 0:
+		return allreduce.OtherMachine
+	}
+	return grpclink.DistanceOf(l.(*countedLink).Link)
+}
+
+// connectLevels adds the two levels to the group if the gang's machines allow them. The trailer of
+// the first comparison tells all members alike where the ring leaves a machine. incoming is the
+// distance of the previous member.
+func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, incoming allreduce.Distance, open allreduce.OpenRing) error {
+	distances := make([]allreduce.Distance, g.size)
+	for rank := range distances {
+		distances[rank] = first.Distance(ringleader.Rank(rank))
+	}
+	machines := allreduce.FindMachines(distances)
+	// Levels matter only to a gang with links of both kinds. Without all reports, a member knows
+	// that only from its own two links. The leader drops repeated notes.
+	if distances[g.rank] != incoming && len(machines) != 1 {
+		g.replica.note(describeLevels(g.size, machines))
+	}
+	if !machines.HaveLevels() {
+		return nil
+	}
+	return g.group.ConnectLevels(ctx, machines, open)
+}
+
+// describeLevels says how a gang on several machines sums its gradients, and why.
+func describeLevels(members int, machines allreduce.Machines) string {
+	if machines == nil {
+		return fmt.Sprintf("a gang of %d workers sums gradients in one ring, because a member is of version 0.6 or earlier", members)
+	}
+	gang := fmt.Sprintf("a gang of %d workers on %d machines sums gradients", members, len(machines))
+	if machines.HaveLevels() {
+		return gang + " in two levels: within each machine, and across machines"
+	}
+	return gang + " in one ring; with equally many workers on each machine, two levels would send less"
+}
+
+// logSentBytes logs what this member has sent in each of its rings. No operation may be running.
+func (g *generation) logSentBytes() {
+	for level, name := range []string{"gang", "machine", "cross"} {
+		if l := g.outgoing[level]; l != nil {
+			use := grpclink.CountFlows(l.Link)
+			g.agent.cfg.Log.Info("sent", "job", g.assign.JobId, "generation", g.assign.Generation, "ring", name,
+				"path", grpclink.Path(l.Link), "bytes", l.sent, "flows", use.Flows, "spread", use.SpreadBytes)
+		}
+	}
+}
