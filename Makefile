@@ -170,8 +170,13 @@ test-s3: deps ## run only the S3 tests, against a MinIO server, which the first 
 # Options for the benchmark scripts, such as BENCH="--data FOLDER --rounds 5".
 BENCH ?=
 .PHONY: bench-allreduce
-bench-allreduce: build ## compare sums over processes with Gloo's, and write docs/records/sums.md; 15 minutes
-	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
+bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/records/sums.md; 20 minutes
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
+	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
+
+.PHONY: bench-wire
+bench-wire: build ## the part of bench-allreduce with limited cards and flows, also for the last release; needs root
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) --before $$(scripts/released-build.sh) $(BENCH)
 
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes

@@ -4,24 +4,21 @@
   python allreduce.py [--workers 2,3,4] [--mib 1,16,64]
                       [--codec exact32,exact64,exact16,float32]
                       [--laps 3] [--rounds 7] [--json FILE]
-                      [--place "one machine,between machines,with TLS,slow links"]
+                      [--place "one machine,between machines,slow links"]
 
 Sums between machines run in network namespaces that are joined by veth links, so that no memory is
 shared. They need root, and are left out without it. Slow links are the same, limited to 1 Gbit/s.
-The place "with TLS" compares with Gloo's TLS transport, in another PyTorch (tls-requirements.txt).
-The first run installs that PyTorch and OpenSSL 1.1, the only version that the transport can load.
 
 Writes docs/records/sums.md. Times are those of the slowest process of a round, CPU seconds those of
 all processes. Needs torch, and gcc to run Gloo with cubic congestion control.
 """
-import argparse, collections, contextlib, datetime, json, os, pathlib, resource, shutil, signal, statistics, subprocess, sys, tempfile, time
+import argparse, collections, datetime, json, os, pathlib, resource, signal, statistics, subprocess, sys, tempfile, time
 
-import page
+import machines, page
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-WITH_TLS = "with TLS"
-LINKS = {"between machines": None, WITH_TLS: None, "slow links": "1gbit"}  # rates, as tc names them
+LINKS = {"between machines": 0, "slow links": 1000}  # Mbit/s
 
 
 def arguments():
@@ -43,33 +40,6 @@ def arguments():
     p.add_argument("--gloo-folder", help=argparse.SUPPRESS)
     p.add_argument("--namespaces", type=lambda text: text.split(","), default=[], help=argparse.SUPPRESS)
     return p.parse_args()
-
-
-@contextlib.contextmanager
-def namespaces(n, rate):
-    """Makes n network namespaces on one switch, and yields their names: none without root. rate limits what each one sends."""
-    if os.geteuid() != 0 or shutil.which("ip") is None:
-        yield []
-        return
-    switch, *names = (f"rl{os.getpid()}-{i}" for i in range(n + 1))
-    ip = lambda *words: subprocess.run(["ip", *map(str, words)], check=True)
-    try:
-        ip("netns", "add", switch)
-        ip("-n", switch, "link", "add", "br0", "type", "bridge")
-        ip("-n", switch, "link", "set", "br0", "up")
-        for i, name in enumerate(names, 1):
-            ip("netns", "add", name)
-            ip("link", "add", "port", "netns", name, "type", "veth", "peer", "name", f"down{i}", "netns", switch)
-            ip("-n", name, "addr", "add", f"10.7.0.{i}/24", "dev", "port")
-            ip("-n", name, "link", "set", "lo", "up")
-            ip("-n", name, "link", "set", "port", "up")
-            if rate:
-                ip("netns", "exec", name, "tc", "qdisc", "add", "dev", "port", "root", "tbf", "rate", rate, "burst", "256kb", "latency", "50ms")
-            ip("-n", switch, "link", "set", f"down{i}", "master", "br0", "up")
-        yield names
-    finally:
-        for name in (switch, *names):
-            subprocess.run(["ip", "netns", "del", name], stderr=subprocess.DEVNULL)
 
 
 def gloo(o):
@@ -126,44 +96,23 @@ def run(command, env):
     return json.loads(done.stdout[done.stdout.index("{") :])["rows"]
 
 
-def set_up_tls(folder: str) -> tuple[str, dict[str, str]]:
-    """Returns a Python whose Gloo has the TLS transport, and the variables that select it."""
-    def install(script: str, *arguments: str) -> str:
-        return subprocess.check_output([ROOT / "scripts" / script, *arguments], text=True).strip()
-
-    python = install("python-venv.sh", str(HERE / "tls-requirements.txt"))
-    openssl = pathlib.Path(install("conda-program.sh", "openssl", "openssl", "1.1.1w"))
-    key, certificate = f"{folder}/key.pem", f"{folder}/certificate.pem"
-    request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=gloo"]
-    subprocess.run([openssl, *request, "-keyout", key, "-out", certificate], check=True, capture_output=True)
-    return python, {
-        "LD_LIBRARY_PATH": str(openssl.parents[1] / "lib"),
-        "GLOO_DEVICE_TRANSPORT": "TCP_TLS",
-        "GLOO_DEVICE_TRANSPORT_TCP_TLS_PKEY": key,
-        "GLOO_DEVICE_TRANSPORT_TCP_TLS_CERT": certificate,
-        "GLOO_DEVICE_TRANSPORT_TCP_TLS_CA_FILE": certificate,
-    }
-
-
 def measure(o, where, shim, spaces, found):
     """Adds a result for each lap to found, by (where, workers, MiB) and program."""
-    python, transport = set_up_tls(os.path.dirname(shim)) if where == WITH_TLS else (sys.executable, {})
     mib = o.mib if not LINKS.get(where) else [statistics.median_low(o.mib)]  # there the size hardly matters
     sizes = ["--mib", ",".join(map(str, mib)), "--rounds", str(o.rounds)]
     for _ in range(o.laps):
         for n in o.workers:
             apart = ["--namespaces", ",".join(spaces[:n])] if spaces else []
-            peer = [python, __file__, "--gloo", "--workers", str(n)] + sizes + apart
+            peer = [sys.executable, __file__, "--gloo", "--workers", str(n)] + sizes + apart
             ours = [o.ringleader, "bench", "allreduce", "--workers", str(n), "--json", "-"] + sizes + apart
             if spaces:
                 codecs = ["--codec", "exact32,exact64,exact16"]
-                programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {})]
-                if not transport:
-                    programs += [("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
+                programs = [("Ringleader, {codec}, encrypted", ours + codecs + ["--path", "tcp"], {}),
+                            ("Ringleader, {codec}, in clear", ours + codecs + ["--path", "plain"], {})]
             else:
                 programs = [("Gloo, cubic", peer, {"LD_PRELOAD": shim}),
                             ("Ringleader, {codec}", ours + ["--codec", o.codec, "--path", "memory"], {})]
-            for label, command, env in [("Gloo", peer, transport), *programs]:
+            for label, command, env in [("Gloo", peer, {}), *programs]:
                 for row in run(command, os.environ | env):
                     found[where, n, row["mib"]][label.format(**row)].append(row)
 
@@ -205,9 +154,8 @@ def main():
             for where in o.place:
                 if where == "one machine":
                     measure(o, where, shim, [], found)
-                    continue
-                with namespaces(max(o.workers), LINKS[where]) as spaces:
-                    if spaces:
+                elif machines.are_possible():
+                    with machines.make(max(o.workers), machines.Limits(LINKS[where])) as spaces:
                         measure(o, where, shim, spaces, found)
         print(f"load of the machine before the first: {load:.2f}")
     if o.json and not o.render:

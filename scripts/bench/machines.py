@@ -1,0 +1,88 @@
+"""Network namespaces that stand for machines on one switch, with limited cards. Needs root."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from typing import NamedTuple
+
+CARD = "port"  # the interface of each machine
+FLOW_CLASSES = 256
+
+
+class Limits(NamedTuple):
+    """What a machine may send, in Mbit/s: in all, and on each TCP flow. 0 is no limit."""
+
+    card: int = 0
+    flow: int = 0
+
+    def describe(self) -> str:
+        flow = f", each flow {self.flow:,}" if self.flow else ""
+        return f"card {self.card:,}{flow}" if self.card else "no limit"
+
+    def list_rules(self) -> list[str]:
+        """Returns the commands of tc. A burst is what the rate carries in a millisecond."""
+
+        def limit(rate: int) -> str:
+            return f"{rate}mbit burst {max(rate // 8, 128)}kb"
+
+        if not self.flow:
+            return [f"qdisc add dev {CARD} root tbf rate {limit(self.card)} latency 100ms"]
+        # htb gives each flow a class, by bits 1 to 8 of its source port: connect() takes even ports.
+        htb = f"class add dev {CARD} parent"
+        u32 = f"filter add dev {CARD} parent 1: prio 1 protocol ip"
+        rules = [
+            f"qdisc add dev {CARD} root handle 1: htb",
+            f"{htb} 1: classid 1:1 htb quantum 65536 rate {limit(self.card)} cburst {max(self.card // 8, 128)}kb",
+            f"{u32} handle 2: u32 divisor {FLOW_CLASSES}",
+            f"{u32} u32 match ip protocol 6 0xff hashkey mask 0x1fe0000 at 20 link 2:",
+        ]
+        for key in range(FLOW_CLASSES):
+            name = f"1:{key + 2:x}"
+            ceiling = limit(self.flow).replace("burst", "cburst")
+            rules.append(f"{htb} 1:1 classid {name} htb quantum 65536 rate 100kbit ceil {ceiling}")
+            rules.append(f"{u32} u32 ht 2:{key:x}: match u32 0 0 flowid {name}")
+        return rules
+
+
+def are_possible() -> bool:
+    return os.geteuid() == 0 and shutil.which("ip") is not None
+
+
+def find_address(index: int) -> str:
+    return f"10.7.0.{index + 1}"
+
+
+@contextlib.contextmanager
+def make(count: int, limits: Limits) -> Iterator[list[str]]:
+    """Yields the names of new namespaces. All TCP between them uses cubic, as Ringleader does."""
+    switch, *names = (f"rl{os.getpid()}-{i}" for i in range(count + 1))
+
+    def configure(tool: str, namespace: str, commands: list[str]) -> None:
+        text = "\n".join(commands) + "\n"
+        subprocess.run([tool, "-n", namespace, "-batch", "-"], input=text, text=True, check=True)
+
+    try:
+        for name in (switch, *names):
+            subprocess.run(["ip", "netns", "add", name], check=True)
+        configure("ip", switch, ["link add br0 up type bridge"])
+        for i, name in enumerate(names):
+            cable = f"link add down{i} up master br0 type veth peer name {CARD} netns {name}"
+            configure("ip", switch, [cable])
+            address = f"addr add {find_address(i)}/24 dev {CARD} noprefixroute"
+            route = f"route add 10.7.0.0/24 dev {CARD} congctl cubic"
+            configure("ip", name, ["link set lo up", f"link set {CARD} up", address, route])
+            if limits.card:
+                configure("tc", name, limits.list_rules())
+        yield names
+    finally:
+        for name in (switch, *names):
+            subprocess.run(["ip", "netns", "del", name], stderr=subprocess.DEVNULL, check=False)
+
+
+def count_sent(namespace: str) -> int:
+    """Returns the bytes that have left a machine, with all headers."""
+    text = subprocess.check_output(["ip", "-n", namespace, "-json", "-s", "link", "show", CARD])
+    return int(json.loads(text)[0]["stats64"]["tx"]["bytes"])
