@@ -1,8 +1,11 @@
 package fates
 
 import (
+	"reflect"
+	"slices"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -41,10 +44,23 @@ func TestPrecisions(t *testing.T) {
 // TestOptionsMatter: each of allOptions changes the bits. Otherwise TestPrecisions would not test
 // it.
 func TestOptionsMatter(t *testing.T) {
-	want := finalDigest(t, allOptions, oneWorker)
+	// A state digest covers the job file, so it would differ even for an option without an effect.
+	train := func(set ...string) (params []checkpoints.Tensor) {
+		testCluster(t, func(c *cluster) {
+			c.set = slices.Concat(allOptions, set)
+			c.waitForSuccess(oneWorker(c))
+			state, _, _, err := checkpoints.LoadNewest(c.Context(), c.store, "")
+			if err != nil {
+				c.Fatal(err)
+			}
+			params = state.Params
+		})
+		return params
+	}
+	want := train()
 	for _, off := range []string{"what.model.dropout=0", "what.negatives.in_batch=0", "what.negatives.random=0", "what.loss.logq=off", "what.optimizer.clip=0"} {
-		if got := undisturbedDigest(t, append(allOptions, off)...); got == want {
-			t.Errorf("%s: the state digest is the same, %s", off, got)
+		if reflect.DeepEqual(train(off), want) {
+			t.Errorf("%s: the parameters are the same", off)
 		}
 	}
 }
