@@ -215,7 +215,7 @@ def measure_pinnerformer(binaries: Binaries, _: int) -> str:
             f"--out={folder}/data",
         ]
         subprocess.run([*importer, *columns], check=True, capture_output=True)
-        model = {"preset": "tiny", "width": 256, "ffn": 1024, "window": 32}
+        model = {"preset": "tiny", "width": 256, "dim": 256, "ffn": 1024, "window": 32}
         what = {
             "data": f"{folder}/data",
             "steps": steps,
