@@ -59,10 +59,7 @@ func (g *gradients) AddShards(
 		return nil, training.ErrOneByOne
 	}
 	for part := range slices.Chunk(requests, maxShardsInRequest) {
-		early := final
-		if len(part) < len(places) {
-			early = nil
-		}
+		early := final != nil && sum.Complete != nil && len(part) == len(places) && len(sum.Totals) > 1
 		results, err := g.addPart(ctx, part, sum, early)
 		if errors.Is(err, training.ErrOneByOne) {
 			return nil, err
@@ -79,16 +76,17 @@ func (g *gradients) AddShards(
 	return added, nil
 }
 
-// addPart is AddShards for the shards of one request, which all have examples.
-func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, sum training.Words, final training.Final) (_ []training.Added, err error) {
-	spans := g.source.listSpans()
+// addPart is AddShards for the shards of one request, which all have examples. With early, it
+// calls sum.Complete.
+func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, sum training.Words, early bool) (_ []training.Added, err error) {
+	size := g.source.listSpans()[0].Hi
 	if g.progress == nil {
-		if g.progress, err = pyproc.NewProgress(exact.Blocks(spans[0].Hi), len(sum.Totals)); err != nil {
+		if g.progress, err = pyproc.NewProgress(exact.Blocks(size), len(sum.Totals)); err != nil {
 			return nil, err
 		}
 	}
 	request := pyproc.AddShardsRequest{
-		Shards: shards, Batches: []int{}, Spans: []int{},
+		Shards: shards, Batches: []int{}, Early: early,
 		Accumulator: pyproc.Accumulator{Bytes: sum.Bytes, Fraction: sum.Fraction, Limit: sum.Limit, Bucket: sum.Bucket, Empty: sum.Empty},
 	}
 	files := []*os.File{sum.File, g.progress.File()}
@@ -105,28 +103,22 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 		shards[i].Early, shards[i].RetryNonFinite = true, g.retriesNonFinite()
 	}
 	shards[0].Load, shards[0].Settings = g.reload, g.executor.takeSettings()
-	// A new process may find that it needs floats. Before a span has left, that costs no step.
-	if final != nil && g.executor.isRunning() {
-		for _, span := range spans[:len(spans)-1] {
-			request.Spans = append(request.Spans, span.Lo)
-		}
-	}
-	hasReleasedSpan := false
-	onSpan := func(span int) {
-		if span >= 0 && span < len(request.Spans) {
-			hasReleasedSpan = true
+	hasReleased := false
+	onComplete := func(ranges [][2]int) {
+		if early {
+			hasReleased = true
 			copy(sum.Totals, g.progress.Totals)
-			final(span)
+			sum.Complete(convertRanges(ranges, size))
 		}
 	}
 	a := attempt{number: 1, began: time.Now(), timeout: g.program.stepTimeout()}
-	answer, err := g.accumulate(ctx, request, sum, pyproc.CallOptions{Timeout: a.timeout, OnSpan: onSpan, Files: files})
+	answer, err := g.accumulate(ctx, request, sum, pyproc.CallOptions{Timeout: a.timeout, OnComplete: onComplete, Files: files})
 	if err != nil {
 		present := g.progress.PresentShard(len(shards))
 		if retries, err := g.judgeAttempt(ctx, err, shards[present], a); !retries {
 			return make([]training.Added, present), err
 		}
-		if hasReleasedSpan { // the gang repeats the step
+		if hasReleased { // the gang repeats the step
 			return make([]training.Added, present), &Error{err.Error(), true}
 		}
 		g.diedIn = &shards[present].Shard

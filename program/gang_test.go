@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,11 +32,13 @@ func newGang(t *testing.T, p *Program, members int) (g gang) {
 // countedLink counts the bytes that a member sends.
 type countedLink struct {
 	allreduce.Link
-	sent *atomic.Int64
+	of *trainer
 }
 
 func (l countedLink) Send(ctx context.Context, f *allreduce.Frame) error {
-	l.sent.Add(int64(f.Payload.Len()))
+	if l.of.sent.Add(int64(f.Payload.Len())); l.of.onSend != nil {
+		l.of.onSend(f)
+	}
 	return l.Link.Send(ctx, f)
 }
 
@@ -55,9 +56,9 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 	for r, tr := range g {
 		cfg := allreduce.DefaultConfig()
 		cfg.Rank, cfg.Size, cfg.Hang, cfg.Assemble = ringleader.Rank(r), len(g), time.Minute, time.Minute
-		group, err := allreduce.NewGroup(cfg, countedLink{links[r][0], &tr.sent}, links[(r+len(g)-1)%len(g)][1])
+		group, err := allreduce.NewGroup(cfg, countedLink{links[r][0], tr}, links[(r+len(g)-1)%len(g)][1])
 		noError(t, err)
-		var work engine.Work
+		work := engine.Work{Reorder: true}
 		for s := r; s < tr.source.program.options.What.Shards; s += len(g) {
 			work.Shards = append(work.Shards, ringleader.Shard(s))
 		}

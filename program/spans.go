@@ -2,7 +2,9 @@ package program
 
 import "github.com/ringleader-dev/ringleader/training"
 
-// A worker sums the first spans over the cluster while the program computes the others.
+// A worker sums the first spans over the cluster while the program computes the others. Spans are
+// those of a gradient of floats. They also give the order of buckets with which a gang begins, and
+// which it keeps with a member of version 0.6, so they must stay as they are.
 const (
 	maxSpans = 16
 	minSpan  = 1 << 20 // elements: below, a message for each span costs more than it saves
@@ -21,4 +23,15 @@ func cutSpans(tensors []training.Tensor) (spans []training.Span, sizes []int) {
 		}
 	}
 	return spans, sizes
+}
+
+// convertRanges returns the ranges of a process's notice, as far as they lie in a gradient of this
+// size. The program's code can send any.
+func convertRanges(ranges [][2]int, size int) []training.Span {
+	spans := make([]training.Span, len(ranges))
+	for i, r := range ranges {
+		lo := min(max(r[0], 0), size)
+		spans[i] = training.Span{Lo: lo, Hi: lo + min(max(r[1], 0), size-lo)}
+	}
+	return spans
 }

@@ -64,7 +64,8 @@ type trainer struct {
 	*engine.Engine
 	source *Source
 	group  *allreduce.Group
-	sent   atomic.Int64 // bytes, in a gang
+	sent   atomic.Int64           // bytes, in a gang
+	onSend func(*allreduce.Frame) // may be nil
 }
 
 // newTrainer returns a trainer without a state.

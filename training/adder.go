@@ -42,6 +42,13 @@ type Words struct {
 	// Totals is 0 for each bucket. AddShards adds the words that it adds: mod 2^64 for exact64, and
 	// else at least mod 2^32.
 	Totals []int64
+
+	// Complete, which may be nil, takes the place of a final that is not nil, for an Adder whose
+	// order is not that of the model's spans. It says that nothing more is added to some ranges,
+	// and that words and totals are complete for each bucket that all calls so far have covered.
+	// Ranges come in any order, and each element at most once. The workers of a job learn from the
+	// calls in which order to sum the buckets.
+	Complete func(ranges []Span)
 }
 
 // Added is what comes with the gradient of a shard that an Adder has added.

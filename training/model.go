@@ -13,7 +13,8 @@ type Model struct {
 	// Tensors follow one another without gaps, in canonical order.
 	Tensors []Tensor
 	// Spans divide the vector into the ranges that a backward pass completes one after the other.
-	// Finished spans are summed over workers while the others are computed.
+	// Finished spans are summed over workers while the others are computed. An Adder may find
+	// another order: see Words.Complete.
 	Spans []Span
 	Steps ringleader.Step // of the whole job
 	Notes []string        // what the user should know about the model

@@ -53,6 +53,7 @@ type generation struct {
 	evaluations sync.WaitGroup
 	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
 
+	reorders       bool                   // no member is of version 0.6 or earlier
 	owesCheckpoint bool                   // one is due after the validation of this step
 	stopped        atomic.Pointer[string] // why a validation ends the job; nil: none does
 }
@@ -227,7 +228,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	began, metrics := time.Now(), g.agent.cfg.Metrics
 	defer metrics.beginStep()()
 	result, err := g.replica.Step(ctx, g.group, engine.Work{
-		Shards: g.shards, KeepHashes: g.verifiesStep(), Flags: g.raiseFlags, Agree: g.agree,
+		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.reorders, Flags: g.raiseFlags, Agree: g.agree,
 	})
 	if err != nil {
 		return StepReport{}, g.blameSelf(err)

@@ -31,9 +31,16 @@ func (l *lane) addShards(ctx context.Context, e *Engine, shards []ringleader.Sha
 	}
 	var final training.Final
 	if !s.alone {
-		final = func(span int) {
-			count(s.completeAfter[span+1])
+		c := newCompletion(e.size, e.bucketSize)
+		release := func(ranges ...training.Span) {
+			c.add(ranges...)
+			count(c.countReady(s.buckets, released))
 			s.releaseBuckets(l, released)
+		}
+		final = func(span int) { release(e.model.Spans[span]) }
+		words.Complete = func(ranges []training.Span) {
+			s.order.observed[l.index] = c
+			release(ranges...)
 		}
 	}
 	added, err := l.adder.AddShards(ctx, e.step, shards, words, final)

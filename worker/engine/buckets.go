@@ -29,6 +29,9 @@ const (
 // validationBucket and the next number are those of a validation.
 const validationBucket = positionsBucket - 7
 
+// orderBucket is the number of an agreement on the order of buckets.
+const orderBucket = positionsBucket - 8
+
 // BucketElements returns how many of a gradient's n elements are summed over members at a time, if
 // an element travels as wordBytes bytes. Buckets are small enough that the first travel while the
 // last are computed, and large enough (2 MiB) to use the whole bandwidth. Buckets are whole blocks
@@ -41,24 +44,12 @@ func BucketElements(n, wordBytes int) int {
 type bucket struct{ number, lo, hi int }
 
 // cutBuckets cuts n elements into buckets of the given size, in the order in which the model's
-// spans complete them. completeAfter[i] is the number of buckets that are complete after i spans.
-// All members get the same result.
-func cutBuckets(n, size int, spans []training.Span) (buckets []bucket, completeAfter []int) {
-	missing := make([]int, (n+size-1)/size) // elements of each bucket that no span has covered
-	for b := range missing {
-		missing[b] = min(size, n-b*size)
+// spans complete them. All members get the same result.
+func cutBuckets(n, size int, spans []training.Span) (buckets []bucket) {
+	for _, b := range newCompletion(n, size).add(spans...) {
+		buckets = append(buckets, bucket{b, b * size, min((b+1)*size, n)})
 	}
-	completeAfter = []int{0}
-	for _, s := range spans {
-		for b := s.Lo / size; b*size < s.Hi; b++ {
-			missing[b] -= min(s.Hi, (b+1)*size) - max(s.Lo, b*size)
-			if missing[b] == 0 {
-				buckets = append(buckets, bucket{b, b * size, min((b+1)*size, n)})
-			}
-		}
-		completeAfter = append(completeAfter, len(buckets))
-	}
-	return buckets, completeAfter
+	return buckets
 }
 
 // joinBuckets joins the bucket at index first with those after it, as long as they are its

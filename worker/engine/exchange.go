@@ -13,13 +13,23 @@ import (
 // bucket included.
 const maxGathered = 3
 
-// sumEarly sums buckets over lanes and members as they become complete. It returns when all lanes
-// have finished.
-func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group) error {
-	for {
+// sumEarly sums buckets over lanes and members as they become complete, while the lanes are busy.
+// computed is closed when all shards have been computed, and hashed when the lanes are free:
+// sumRest is faster from then on, since it uses all of them.
+func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group, computed, hashed <-chan struct{}) error {
+	for s.next < len(s.buckets) {
 		complete := s.completeBuckets()
 		if complete == len(s.buckets) {
-			return nil // sumRest is faster now: it uses all lanes
+			select { // a lane that has failed has released its buckets too
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-computed:
+			}
+			select {
+			case <-hashed:
+				return nil
+			default:
+			}
 		}
 		b, end := joinBuckets(s.buckets, s.next, s.longSum(group))
 		if end > complete {
@@ -41,6 +51,7 @@ func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group) erro
 			return err
 		}
 	}
+	return nil
 }
 
 // gatherAside sums a bucket over lanes while the lanes compute, and returns its total.
@@ -65,7 +76,7 @@ func (s *gradientSum) sumJoined(ctx context.Context, group *allreduce.Group, b b
 			return err
 		}
 	}
-	return s.sumOverMembers(ctx, group, s.engine.step, b)
+	return s.sumOverMembers(ctx, group, s.step, b)
 }
 
 // takeTotal compares the total of the next bucket with the one that lanes have counted, and goes on

@@ -84,9 +84,11 @@ func (l *lane) release(dev device.Device) {
 // addShard adds one shard's gradient for the coming update to the lane's sum. If the shard is the
 // lane's last, its finished buckets are released for summing while the rest is computed.
 func (l *lane) addShard(ctx context.Context, e *Engine, s ringleader.Shard, isLast func() bool) (shardResult, error) {
+	c := newCompletion(e.size, e.bucketSize)
 	res, err := l.computeShard(ctx, e, s, func(span int) {
+		c.add(e.model.Spans[span])
 		if span+1 < e.sum.spans() && isLast() { // the last span still has the statistics
-			e.sum.addEarly(l, span+1)
+			e.sum.addEarly(l, c)
 		}
 	})
 	if err != nil {

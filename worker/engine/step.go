@@ -16,6 +16,9 @@ type Work struct {
 	Shards []ringleader.Shard // computed by this member
 	// KeepHashes keeps the hashes of the shards' gradients for ShardHashes.
 	KeepHashes bool
+	// Reorder lets the members agree on the order in which buckets travel. All members of a group
+	// give the same value in all its steps. Members of version 0.6 and earlier give false.
+	Reorder bool
 	// Flags returns the flags that this member raises in the trailer. Step calls it once, after the
 	// gradients have been computed and before they are summed. It may be nil.
 	Flags func() []exact.Flag
@@ -37,7 +40,7 @@ type Result struct {
 // Step makes one update of the state together with the other members of the group:
 //
 //  1. compute the gradients of this member's shards, and sum finished buckets meanwhile
-//  2. hash the state that the gradients were computed from
+//  2. hash the state that the gradients were computed from, while these sums go on
 //  3. sum the gradients and the trailer over the members, and gather the rows of tables
 //  4. check the sums; repeat from 1 with larger exponents if a gradient did not fit
 //  5. apply the mean gradient
@@ -73,8 +76,7 @@ func (e *Engine) sumGradients(
 	tr := exact.NewTrailer(group.Size(), e.terms(), (e.size+e.bucketSize-1)/e.bucketSize)
 	e.keepHashes = work.KeepHashes
 	e.exponents.beginPass(e.lanes, wide)
-	e.sum.beginPass(len(e.lanesFor(work.Shards)))
-	e.sum.alone = group.Size() == 1
+	e.sum.beginPass(group, len(e.lanesFor(work.Shards)))
 	e.statistics.beginPass()
 	if err := e.seekPositions(); err != nil {
 		return nil, err
@@ -84,13 +86,13 @@ func (e *Engine) sumGradients(
 	if err != nil {
 		return nil, err
 	}
-	if err := e.computeWhileSumming(ctx, group, tr, work.Shards, joint); err != nil {
+	digest, err := e.computeWhileSumming(ctx, group, tr, work.Shards, joint, wide)
+	if err != nil {
 		return nil, err
 	}
 	for _, f := range work.Flags() {
 		tr.Raise(f)
 	}
-	digest := e.readDigest(e.state.stepDigest, wide)
 	if err := e.CheckMemory(); err != nil {
 		return nil, err
 	}
@@ -99,6 +101,11 @@ func (e *Engine) sumGradients(
 	}
 	if err := e.exponents.findNext(ctx, e.lanes, group, e.step); err != nil {
 		return nil, err
+	}
+	if work.Reorder && e.model.SteadyLanes && !e.sum.alone { // other models have no Adder
+		if err := e.sum.order.agree(ctx, e.step, e.sum.working); err != nil {
+			return nil, err
+		}
 	}
 	if err := e.statistics.sumOverMembers(ctx, group, e.step); err != nil {
 		return nil, err
@@ -151,31 +158,36 @@ func SumTrailer(
 	return err
 }
 
-// computeWhileSumming computes the shards, and sums finished buckets over members at the same time.
-// It stops early if the group ends.
+// computeWhileSumming computes the shards and then the digest of the state, and sums finished
+// buckets over members at the same time. It stops early if the group ends. The caller checks the
+// memory.
 func (e *Engine) computeWhileSumming(
-	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass,
-) error {
+	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass, wide bool,
+) (digest ringleader.Digest, err error) {
 	ctx, end := WhileGroupLives(ctx, group)
-	early := make(chan error, 1)
+	early, computed, hashed := make(chan error, 1), make(chan struct{}), make(chan struct{})
 	if group.Size() == 1 || len(e.sum.buckets) == 1 {
 		early <- nil // no bucket can travel before the last one is complete
 	} else {
-		go func() { early <- e.sum.sumEarly(ctx, group) }()
+		go func() { early <- e.sum.sumEarly(ctx, group, computed, hashed) }()
 	}
 	began := time.Now()
 	if joint != nil {
 		began = began.Add(-joint.encoding)
 	}
-	err := e.computeShards(ctx, tr, shards, joint)
+	err = e.computeShards(ctx, tr, shards, joint)
 	tr.SetPace(group.Rank(), time.Since(began)/time.Duration(max(len(shards), 1)))
 	if err != nil {
 		err = end(err)
+	} else {
+		close(computed)
+		digest = e.readDigest(e.state.stepDigest, wide)
+		close(hashed)
 	}
 	if summing := <-early; err == nil {
 		err = summing
 	}
-	return end(err)
+	return digest, end(err)
 }
 
 // WhileGroupLives returns a context that ends with the group. The caller must call end with its own

@@ -188,6 +188,9 @@ func TestSumEarly(t *testing.T) {
 	var s *gradientSum
 	var spans int // complete, of both shards
 	sent, order := make(chan uint32, 1000), []uint32(nil)
+	completeAfter := func(spans int) int {
+		return len(cutBuckets(s.engine.size, exact.BlockElements, s.engine.model.Spans[:spans]))
+	}
 	after := func(span int) {
 		if spans++; spans <= s.spans() { // the first shard
 			if n := s.completeBuckets(); n != 0 {
@@ -196,7 +199,7 @@ func TestSumEarly(t *testing.T) {
 			return
 		}
 		// The buckets of the last span may travel after the shard.
-		for span+1 < s.spans() && len(order) < s.completeAfter[span+1] {
+		for span+1 < s.spans() && len(order) < completeAfter(span+1) {
 			order = append(order, <-sent)
 		}
 	}
@@ -215,7 +218,7 @@ func TestSumEarly(t *testing.T) {
 		})
 	}
 	noError(t, gang.Wait())
-	if early := s.completeAfter[s.spans()-1]; early < len(s.buckets)/2 {
+	if early := completeAfter(s.spans() - 1); early < len(s.buckets)/2 {
 		t.Errorf("%d of %d buckets are complete before the last span", early, len(s.buckets))
 	}
 	for close(sent); len(sent) > 0; {

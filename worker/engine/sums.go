@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/device"
 )
@@ -11,7 +12,8 @@ import (
 // gradientSum sums the gradient of a step: on each lane over its shards, then over lanes, then over
 // members. It works bucket by bucket, in the order in which a backward pass completes them, so that
 // the first buckets travel while the last shards are computed. This file has the work of the lanes,
-// exchange.go the sums over lanes and members, and mean.go the checks and the mean.
+// order.go the order, exchange.go the sums over lanes and members, and mean.go the checks and the
+// mean.
 type gradientSum struct {
 	codec
 	engine    *Engine
@@ -22,10 +24,12 @@ type gradientSum struct {
 	meanCount int64   // the divisor of the mean that was written last
 	meanNorm  float64 // its norm
 
-	buckets       []bucket // in the order in which they travel
-	completeAfter []int    // see cutBuckets
-	next          int      // the first bucket that has not been summed over members
-	totals        []int64  // by number of the bucket: of the words that this member put into it
+	step ringleader.Step // of this pass; a digest may drop the engine's while buckets travel
+
+	order   bucketOrder
+	buckets []bucket // in the order in which they travel in this pass
+	next    int      // the first bucket that has not been summed over members
+	totals  []int64  // by number of the bucket: of the words that this member put into it
 	// by lane and place in buckets: the same total, as counted in conversions
 	counted [][]int64
 
@@ -44,7 +48,8 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 		codec: c, engine: e, wordBytes: device.Buf[T]{N: 1}.Bytes(),
 		changed: make(chan struct{}, 1),
 	}
-	s.buckets, s.completeAfter = cutBuckets(e.size, e.bucketSize, e.model.Spans)
+	s.buckets = cutBuckets(e.size, e.bucketSize, e.model.Spans)
+	s.order = bucketOrder{declared: s.buckets, observed: make([]*completion, e.dev.Lanes())}
 	s.totals = make([]int64, len(s.buckets))
 	for range e.dev.Lanes() {
 		s.counted = append(s.counted, make([]int64, len(s.buckets)))
@@ -53,7 +58,8 @@ func openGradientSum[T allreduce.Number](e *Engine, w *words[T], c codec) (*grad
 }
 
 // beginPass begins a pass in which the first lanes work.
-func (s *gradientSum) beginPass(working int) {
+func (s *gradientSum) beginPass(group *allreduce.Group, working int) {
+	s.step, s.buckets, s.alone = s.engine.step, s.order.beginPass(group), group.Size() == 1
 	s.next, s.working, s.finished, s.settled = 0, working, make([]int, working), false
 	for _, l := range s.engine.lanes {
 		s.emptyLane(l)
@@ -84,12 +90,12 @@ func (s *gradientSum) beginShard(l *lane) {
 	clear(l.zeroed)
 }
 
-func (s *gradientSum) spans() int { return len(s.completeAfter) - 1 }
+func (s *gradientSum) spans() int { return len(s.engine.model.Spans) }
 
-// addEarly adds the part of the lane's last gradient that the first spans of the model have
-// completed, and skips the part that was added before.
-func (s *gradientSum) addEarly(l *lane, spans int) {
-	complete := s.completeAfter[spans]
+// addEarly adds the first buckets of the lane's last gradient, as far as they are complete, and
+// skips those that were added before.
+func (s *gradientSum) addEarly(l *lane, c *completion) {
+	complete := c.countReady(s.buckets, l.added)
 	for ; l.added < complete; l.added++ {
 		s.addBucket(l, l.added, false)
 	}

@@ -19,8 +19,10 @@ type CallOptions struct {
 	// does not count towards Timeout.
 	Starting bool
 	OnSpan   func(span int) // called when a span of the gradient is complete, before the answer
-	Progress *Progress      // shows the ends of shards; Timeout then applies to each shard
-	Files    []*os.File     // the further arguments of the method in Python
+	// OnComplete is OnSpan for an AddShardsRequest. A range is its first element and its length.
+	OnComplete func(ranges [][2]int)
+	Progress   *Progress  // shows the ends of shards; Timeout then applies to each shard
+	Files      []*os.File // the further arguments of the method in Python
 }
 
 // Call sends a request, and decodes the answer unless answer is nil. An error that the program
@@ -66,7 +68,8 @@ func (p *Process) Call(ctx context.Context, request Request, answer any, o CallO
 
 // envelope has the fields that tell a notice and a failure from an answer.
 type envelope struct {
-	Span      *int // is complete
+	Span      *int     // is complete
+	Complete  [][2]int // see OnComplete
 	Compiling bool
 	Reading   bool // an example has arrived
 
@@ -80,6 +83,9 @@ func (p *Process) takeNotice(notice envelope) bool {
 	if notice.Span != nil && c.OnSpan != nil {
 		c.OnSpan(*notice.Span)
 	}
+	if notice.Complete != nil && c.OnComplete != nil {
+		c.OnComplete(notice.Complete)
+	}
 	if notice.Compiling { // it may wait for another process that compiles the same kernel
 		c.noticeShardEnd() // the shard that compiles has begun since
 		c.Starting = true
@@ -88,7 +94,7 @@ func (p *Process) takeNotice(notice envelope) bool {
 		c.computed = 0 // a reader that skips to its position is in no endless loop
 		p.beat()
 	}
-	return notice.Span != nil || notice.Compiling || notice.Reading
+	return notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading
 }
 
 // encodeRequest returns the JSON of a request, with the field "op".

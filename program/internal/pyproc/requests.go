@@ -167,7 +167,7 @@ type AddShardsRequest struct {
 	Shards      []ShardRequest `json:"shards"`
 	Accumulator Accumulator    `json:"words"`
 	Batches     []int          `json:"batches"` // the places in Shards of those with a file
-	Spans       []int          `json:"spans"`   // the first elements of the spans to announce
+	Early       bool           `json:"early"`   // the process tells which words are complete
 	Attachments                // with a joint loss, the slice of each shard
 }
 

@@ -112,10 +112,10 @@ class Worker:
         self.vector = Memory(4 * sum(self.sizes.values()))
         self.sum = WorkerSum(sum(self.sizes.values()), 4, 0)
 
-    def add_shards(self, spans: list[int] | None = None) -> Any:
+    def add_shards(self, early: bool = False) -> Any:
         self.sum.begin_pass()
         request: Any = {"shards": [ask(s) for s in range(3)], "words": self.sum.request}
-        request |= {"batches": [], "spans": spans or [], "attached": []}
+        request |= {"batches": [], "early": early, "attached": []}
         return self.lane.add_shards(request, self.vector.send(), *self.sum.send())
 
     def compare(self, answer: Any) -> None:
@@ -184,22 +184,51 @@ def test_an_id_beyond_a_large_table_has_the_usual_error() -> None:
         Worker("return model(model.table(ids + 70000 * (step > 0)))", has_recipe=True).add_shards()
 
 
-def test_a_span_is_complete_when_it_is_told() -> None:
-    worker = Worker(
-        ORDINARY["dropout and statistics"]
-        + " + model(x) + model.conv.weight.sum() + model.conv.bias.sum()",
-        False,
+def add_early(worker: Worker) -> tuple[Any, set[str]]:
+    """Returns an answer, and the tensors that were told. Their words have not changed since."""
+    told: list[tuple[int, Any]] = []
+    worker.program.tell = lambda notice: told.extend(
+        (at, worker.sum.words[at : at + n].copy()) for at, n in notice.get("complete", ())
     )
-    worker.program.network.watch_spans([6, 3], worker.lane.shards.tell_span)
-    names = list(worker.sizes)
-    first = sum(worker.sizes[name] for name in names[: names.index("large.weight")])
-    told = []
-    worker.program.tell = lambda notice: told.append((notice, worker.sum.words[first:].copy()))
-    answer = worker.add_shards([first])
-    ((notice, words),) = (entry for entry in told if "span" in entry[0])
-    assert notice == {"span": 0}
-    numpy.testing.assert_array_equal(words, worker.sum.words[first:])
+    answer = worker.add_shards(early=True)
+    for at, words in told if "shards" in answer else ():
+        numpy.testing.assert_array_equal(words, worker.sum.words[at : at + len(words)])
+    firsts, starts = [at for at, _ in told], worker.program.network.gradient.starts
+    assert len(set(firsts)) == len(firsts)
+    return answer, {name for name, at in starts.items() if at in firsts}
+
+
+@pytest.mark.parametrize(("place", "name"), list(enumerate([*ORDINARY, *USES_GRAD])))
+def test_words_are_complete_when_they_are_told(place: int, name: str) -> None:
+    worker = Worker({**ORDINARY, **USES_GRAD}[name], has_recipe=place % 2 == 1)
+    for _ in range(2 if name in USES_GRAD else 1):  # the process learns
+        assert not add_early(worker)[1]
+    answer, told = add_early(worker)
+    assert "table.weight" in told
+    assert "conv.weight" in told or "reentrant checkpoint" in name  # mostly unused
     worker.compare(answer)
+
+
+# Each gives unused parameters a gradient, or changes one that is complete.
+LATE = {
+    "in the graph": "extra = model.conv.weight.sum() + model.conv.bias.sum()",
+    "in a reentrant checkpoint": "extra = checkpoint(lambda x: x.sum() * model.conv.weight.sum(), x, use_reentrant=True)",
+    "by a write to a small one": "x.register_hook(lambda g: (model.conv.bias.grad.data.add_(0.5), g)[1])",
+    "by a write to a large one": "x.register_hook(lambda g: (model.conv.weight.grad.data.add_(0.5), g)[1])",
+    "by scaling": "x.register_hook(lambda g: (model.large.bias.grad.data.mul_(0.5), g)[1])",
+}
+
+
+@pytest.mark.parametrize("name", LATE)
+def test_a_gradient_that_first_comes_late_is_summed(name: str) -> None:
+    rest = f"extra = 0\n    if getattr(loss, 'late', 0): {LATE[name]}\n    return model(x) + extra"
+    worker = Worker(rest, has_recipe=False)
+    add_early(worker)
+    assert {"conv.weight", "conv.bias"} <= add_early(worker)[1]
+    worker.program.module.loss.late = True
+    assert ("one_by_one" in add_early(worker)[0]) == (name != "in the graph")
+    for _ in range(2):  # one repetition is enough
+        worker.compare(add_early(worker)[0])
 
 
 def test_a_lane_stops_at_the_end_of_a_shard() -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import mmap
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from typing import Any
 
 import numpy
@@ -16,11 +18,11 @@ from ringleader_lane.runtime import gpu
 from ringleader_lane.runtime.errors import Refused
 from ringleader_lane.runtime.functions import split_loss
 from ringleader_lane.runtime.memory import KEYS, ROW
-from ringleader_lane.step.words import BLOCK, OneByOne, Words
+from ringleader_lane.step.words import BLOCK, OneByOne, Range, Words
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.torch import devicehash, devicesum  # noqa: E402
+from ringleader_lane.torch import devicehash, senders  # noqa: E402
 from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tensors  # noqa: E402
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
@@ -66,12 +68,14 @@ def test_tensors_of_any_kind_travel_together() -> None:
 
 
 class Layers:
-    """A lane whose backward pass gives each of 12 parameters a gradient, the last one first."""
+    """A lane whose backward pass gives some of 12 parameters a gradient, the last one first."""
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, empty: bool = True) -> None:
-        monkeypatch.setattr(devicesum, "MIN_PIECE", 1)
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, empty: bool = True, used: Sequence[int] = range(12)
+    ) -> None:
+        monkeypatch.setattr(senders, "MIN_PIECE", 1)
         sizes = {f"p{i}": 1000 + i for i in range(12)}  # no block ends with a tensor
-        self.size, self.empty = sum(sizes.values()), empty
+        self.size, self.empty, self.used = sum(sizes.values()), empty, used
         parameters = {
             name: torch.zeros(n, device=GPU).requires_grad_() for name, n in sizes.items()
         }
@@ -79,26 +83,31 @@ class Layers:
         self.gradient.map_file(Memory(4 * self.size).send())
         self.gradient.arrange(parameters, sizes)
         self.sum = WorkerSum(self.size, 4, numpy.zeros(-(-self.size // BLOCK)))
-        self.told: list[tuple[int, Any, Any]] = []
+        self.told: list[tuple[list[Range], Any, Any]] = []
         self.after_backward: Callable[[], Any] = lambda: None
+        self.add(self.draw_shards(1))  # the process learns
+        assert not self.told
+        self.sum.begin_pass()
 
-    def tell(self, first: int) -> None:
-        self.told.append((first, self.sum.words[first:].copy(), self.sum.totals.copy()))
+    def tell(self, ranges: list[Range]) -> None:
+        self.told.append((ranges, self.sum.words.copy(), self.sum.totals.copy()))
 
     def run_backward(self, shard: Any) -> None:
         parameters = list(self.gradient.parameters.values())
         slopes = torch.from_numpy(shard).cuda().split([len(p) for p in parameters])
-        sum((p * slope).sum() for p, slope in zip(parameters, slopes, strict=True)).backward()
-        self.after_backward()
+        loss: Any = sum((parameters[i] * slopes[i]).sum() for i in self.used)
+        self.gradient.run_backward(
+            lambda: (loss.backward(), self.after_backward()), lambda _: None, [loss]
+        )
 
     def add(self, shards: Any) -> list[Any]:
         self.words.begin({**self.sum.request, "empty": self.empty}, *self.sum.send())
         found = []
         with self.gradient.add_to(self.words):
             for left, shard in zip(reversed(range(len(shards))), shards, strict=True):
-                self.gradient.tell_sent = None if left else self.tell
+                self.gradient.tell_complete = None if left else self.tell
                 self.gradient.begin_shard(clear=False)
-                self.gradient.run_backward(lambda s=shard: self.run_backward(s), lambda _: None)
+                self.run_backward(shard)
                 self.gradient.hand_over()
                 found.append(self.words.finish_shard())
         return found
@@ -107,25 +116,41 @@ class Layers:
         draw = numpy.random.default_rng(count)
         shards = draw.uniform(-0.5, 0.5, (count, self.size))
         shards[:, -1] = 300  # in the partial block
-        return numpy.where(draw.random(shards.shape) < 5e-4, 900, shards).astype(numpy.float32)
+        shards[draw.random(shards.shape) < 5e-4] = 900
+        is_used = numpy.repeat([i in self.used for i in range(12)], range(1000, 1012))
+        return (shards * is_used).astype(numpy.float32)
+
+
+ORDERS = {
+    "as declared": range(12),
+    "the first layer last": [11, *range(11)],
+    "an unused head": range(10),
+    "shuffled, with gaps": [5, 6, 7, 8, 10, 1, 0, 11, 4, 2],
+}
 
 
 @pytest.mark.parametrize("empty", [True, False])
 @pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("order", ORDERS)
 def test_words_that_leave_early_are_complete(
-    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool
+    monkeypatch: pytest.MonkeyPatch, count: int, empty: bool, order: str
 ) -> None:
-    lane = Layers(monkeypatch, empty)
+    lane = Layers(monkeypatch, empty, ORDERS[order])
     if not empty:
         lane.sum.words[:] = 0
     shards = lane.draw_shards(count)
     lane.add(shards)
     lane.sum.check(shards, lane.words.list_carries())
     assert len(lane.told) >= 3
-    for first, words, totals in lane.told:
-        buckets = slice(-(-first // lane.sum.request["bucket"]), None)
-        numpy.testing.assert_array_equal(words, lane.sum.words[first:])
+    told = numpy.zeros(lane.size, int)
+    for ranges, words, totals in lane.told:
+        for at, n in ranges:
+            told[at : at + n] += 1
+        buckets = numpy.minimum.reduceat(told, range(0, lane.size, lane.sum.request["bucket"])) > 0
+        numpy.testing.assert_array_equal(words[told > 0], lane.sum.words[told > 0])
         numpy.testing.assert_array_equal(totals[buckets], lane.sum.totals[buckets])
+    assert told.max() == 1
+    assert told.mean() > 0.5
 
 
 @pytest.mark.parametrize("element", [5, 3000, 7000, 12000])
@@ -145,6 +170,33 @@ def test_a_late_change_of_a_sent_gradient_is_found(monkeypatch: pytest.MonkeyPat
     lane.sum.begin_pass()
     lane.add(shards)
     lane.sum.check(shards, lane.words.list_carries())
+
+
+def test_a_hidden_write_to_an_unused_gradient_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    lane = Layers(monkeypatch, used=range(10))
+    lane.after_backward = lambda: lane.gradient.parameters["p11"].grad.data.add_(0.5)
+    with pytest.raises(OneByOne):
+        lane.add(lane.draw_shards(1))
+
+
+def test_a_piece_waits_for_the_streams_of_its_gradients(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The strict device has only one queue, so this test follows the calls."""
+    kernel, awaited, entered = Layers(monkeypatch).gradient.kernel, [], []
+    kernel.home = type("Home", (), {"wait_stream": staticmethod(awaited.append)})()
+    streams = iter(["left", kernel.home, "right"])
+    monkeypatch.setattr(torch.cuda, "current_stream", lambda: next(streams))
+    monkeypatch.setattr(torch.cuda, "stream", lambda s: nullcontext(entered.append(s)))
+    kernel.producers.clear()
+    for _ in range(3):
+        kernel.notice_stream()
+    with kernel.join_streams():
+        assert (sorted(awaited), entered) == (["left", "right"], [kernel.home])
+
+
+def test_only_whole_pages_are_pinned(monkeypatch: pytest.MonkeyPatch) -> None:
+    for pin in Layers(monkeypatch).gradient.pins:
+        assert len(pin.held)
+        assert pin.held.data_ptr() % mmap.PAGESIZE == 0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -28,7 +28,8 @@ class Failure(TypedDict):
 class Notice(TypedDict, total=False):
     """Comes before an answer, and has one of these fields."""
 
-    span: int  # of the gradient, which is complete
+    span: int  # of a gradient of floats, which is complete
+    complete: list[tuple[int, int]]  # ranges of words: see training.Words.Complete
     compiling: bool
     reading: bool  # an example has arrived
 
@@ -222,7 +223,7 @@ class ShardsRequest(TypedDict):
     shards: list[ShardRequest]
     words: WordsRequest
     batches: list[int]  # the places in shards of those whose batches come as files
-    spans: list[int]  # the first elements of the spans of which the worker wants to be told
+    early: bool  # the worker wants to be told which words are complete
     attached: list[bytearray]  # with a joint loss, the slice of each shard
 
 

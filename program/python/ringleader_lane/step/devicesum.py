@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 import numpy
 
-from .words import BLOCK, Words
+from .words import BLOCK, Range, Words, list_gaps
 
 
 class Kernel(Protocol):
@@ -26,11 +26,11 @@ class Kernel(Protocol):
     def read_left(self, blocks: slice) -> tuple[Any, Any]:
         """Returns the numbers of the blocks that add has left, and BLOCK elements for each."""
 
-    def send(self, blocks: slice, to: Any) -> None:
+    def send(self, runs: list[slice], to: Any) -> None:
         """Begins to copy words to their places in a vector of the worker's memory."""
 
-    def receive(self) -> tuple[Any, Any]:
-        """Waits for send. Returns the largest magnitude and the total mod 2^32 of each block."""
+    def receive(self) -> list[tuple[Any, Any]]:
+        """Waits for send. Returns each run's largest magnitudes and totals mod 2^32, by block."""
 
 
 class DeviceSum:
@@ -43,16 +43,20 @@ class DeviceSum:
         self.limit = 2.0**self.fraction - 0.5
         self.target = words.array if words.request["empty"] else room
         self.outgrown: list[tuple[Any, Any]] = []  # numbers and elements of blocks
-        self.end = len(self.scales)  # the blocks from here on have been sent
-        self.flying: slice | None = None  # blocks that were sent early, and not yet received
+        self.is_sent = numpy.zeros(len(self.scales), bool)  # by block
+        self.unsent = [slice(0, len(self.scales))]  # the other blocks, in runs
+        self.flying: list[slice] = []  # runs that were sent early, and not yet received
+        self.complete: list[Range] = []  # all that send_early has got
         self.is_finite = True  # no block so far has NaN or infinity
         kernel.begin(self.scales.astype(numpy.float32), self.limit)
 
     def add_gradient(self) -> None:
         """Adds what has not been sent of a shard's gradient."""
-        self.kernel.add(slice(0, self.end))
+        for blocks in self.unsent:
+            self.kernel.add(blocks)
         self.receive_early()
-        self.keep_left(slice(0, self.end))
+        for blocks in self.unsent:
+            self.keep_left(blocks)
 
     def keep_left(self, blocks: slice) -> None:
         numbers, elements = self.kernel.read_left(blocks)
@@ -67,30 +71,44 @@ class DeviceSum:
         if not unfit:
             self.outgrown.append((numbers, elements))
 
-    def send_early(self, first: int, tell: Callable[[int], None]) -> None:
-        """Adds and sends the last gradient from the element first on, which is complete.
+    def send_early(self, ranges: list[Range], tell: Callable[[list[Range]], None]) -> None:
+        """Adds and sends the blocks of the last gradient that these ranges complete.
 
-        Nothing waits for these words until the next call, which tells their first element.
+        Nothing waits for their words until the next call, which tells their ranges.
         """
-        if self.flying:
+        if arrived := self.flying:
             self.receive_early()
-            tell(self.end * BLOCK)
-        self.flying = slice(-(-first // BLOCK), self.end)
-        self.end = self.flying.start
-        self.kernel.add(self.flying)
-        self.kernel.send(self.flying, self.target)
+            borders = ((b.start * BLOCK, min(b.stop * BLOCK, self.words.size)) for b in arrived)
+            tell([(lo, hi - lo) for lo, hi in borders])
+        self.complete = sorted(self.complete + ranges)
+        is_open, size = numpy.zeros_like(self.is_sent), self.words.sum.bucket // BLOCK
+        for at, n in list_gaps(self.complete, 0, self.words.size):
+            is_open[at // BLOCK : -(-(at + n) // BLOCK)] = True
+        waits = numpy.logical_or.reduceat(is_open, range(0, len(is_open), size))  # by bucket
+        for blocks in list_runs(~(is_open | self.is_sent)):
+            # Each run costs launches, so one that completes no bucket waits for its neighbours.
+            if not waits[blocks.start // size : -(-blocks.stop // size)].all():
+                self.flying.append(blocks)
+                self.is_sent[blocks] = True
+        self.unsent = list_runs(~self.is_sent)
+        for blocks in self.flying:
+            self.kernel.add(blocks)
+        if self.flying:
+            self.kernel.send(self.flying, self.target)
 
     def receive_early(self) -> None:
-        blocks, self.flying = self.flying, None
-        if blocks:
-            largest, totals = self.kernel.receive()
+        runs, self.flying = self.flying, []
+        received = self.kernel.receive() if runs else []
+        for blocks, (largest, totals) in zip(runs, received, strict=True):
             if not (largest * self.scales[blocks] < self.limit).all():
                 self.keep_left(blocks)
             self.take_words(blocks, largest, totals)
 
     def finish(self) -> None:
-        self.kernel.send(slice(0, self.end), self.target)
-        self.take_words(slice(0, self.end), *self.kernel.receive())
+        if self.unsent:
+            self.kernel.send(self.unsent, self.target)
+            for blocks, report in zip(self.unsent, self.kernel.receive(), strict=True):
+                self.take_words(blocks, *report)
 
     def take_words(self, blocks: slice, largest: Any, totals: Any) -> None:
         """Completes the worker's words of blocks that have arrived."""
@@ -105,3 +123,9 @@ class DeviceSum:
             words.add_rows(values.ctypes.data, 0, BLOCK, rows.ctypes.data, whole)
             if whole < len(rows):  # the vector ends within its last block
                 words.add(values[whole].ctypes.data, int(rows[whole]) * BLOCK, words.size % BLOCK)
+
+
+def list_runs(flags: Any) -> list[slice]:
+    """Returns the runs of True in a vector."""
+    borders = numpy.flatnonzero(numpy.diff(flags, prepend=False, append=False))
+    return [slice(lo, hi) for lo, hi in borders.reshape(-1, 2).tolist()]

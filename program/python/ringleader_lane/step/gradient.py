@@ -27,11 +27,11 @@ class Gradient(abc.ABC):
         self.floats: Any = numpy.empty(0, numpy.float32)  # the worker's vector
         self.words: Words | None = None  # None: the worker takes floats
         self.device_sum: DeviceSum | None = None
-        # gets the element from which on a GPU's words are complete; set only in the last shard
-        self.tell_sent: Callable[[int], None] | None = None
+        # gets ranges of the words that are complete; set only in the last shard
+        self.tell_complete: Callable[[list[Range]], None] | None = None
         self.large: list[Range] = []  # the tensors that do not pass through the vector
         self.small: list[Range] = []  # the rest of the vector
-        self.end = 0  # from this element on, the worker has been told that the words are complete
+        self.added: list[Range] = []  # of the vector, to the words, before the shard has ended
 
     def map_file(self, file: int) -> None:
         """Takes the worker's vector, unless it has that already, and closes the file."""
@@ -45,7 +45,7 @@ class Gradient(abc.ABC):
     @contextmanager
     def add_to(self, words: Words) -> Iterator[None]:
         """Surrounds the shards whose gradients are added to words."""
-        self.words, self.end = words, words.size
+        self.words, self.added = words, []
         try:
             if not self.on_host and words.sum.bytes == 4:
                 self.device_sum = DeviceSum(self.open_kernel(), words, self.floats.view("int32"))
@@ -59,9 +59,9 @@ class Gradient(abc.ABC):
             yield
             if self.device_sum:
                 self.device_sum.finish()
-            words.complete(0)
+            words.complete(list(words.unwritten))
         finally:
-            self.words = self.device_sum = self.tell_sent = None
+            self.words = self.device_sum = self.tell_complete = None
 
     def hand_over(self) -> bool:
         """Ends a shard. Returns False if a GPU has computed NaN or infinity."""
@@ -72,23 +72,28 @@ class Gradient(abc.ABC):
             self.store()
         is_finite = self.on_host or bool(numpy.isfinite(numpy.einsum("i->", self.floats)))
         if self.words:
-            self.drain(0)
+            self.drain()
         return is_finite
 
-    def complete(self, first: int) -> None:
-        """Completes the words from the element first on, during the last backward pass."""
-        assert self.words is not None
-        self.drain(first)
-        self.words.complete(first)
-        self.end = first
+    def complete(self, tensors: list[Range]) -> None:
+        """Completes the words of some tensors, during the last backward pass on the host.
 
-    def drain(self, first: int) -> None:
+        Their floats stay until the shard ends, since the program may read them.
+        """
         assert self.words is not None
-        ranges = self.small
-        if first or self.end < self.words.size:
-            borders = ((max(at, first), min(at + n, self.end)) for at, n in ranges)
-            ranges = [(lo, hi - lo) for lo, hi in borders if lo < hi]
-        self.words.drain(self.address, ranges)
+        large = dict(self.large)
+        for at, n in tensors:
+            if at not in large:
+                self.words.add(self.address + 4 * at, at, n)
+                self.added.append((at, n))
+        self.words.complete(at for at, _ in tensors)
+
+    def drain(self) -> None:
+        """Adds the rest of the vector. Zeros write no word, so those that travel stay intact."""
+        assert self.words is not None
+        for at, n in self.added:
+            self.floats[at : at + n] = 0
+        self.words.drain(self.address, self.small)
 
     @abc.abstractmethod
     def list_large(self) -> list[Range]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 from ..checks.nonfinite import blame_examples
 from ..runtime.messages import ShardAnswer, ShardRequest, ShardsAnswer, ShardsRequest
 from ..runtime.program import Program
-from .words import OneByOne, Words
+from .words import OneByOne, Range, Words
 
 if TYPE_CHECKING:
     from ..torch.program import TorchProgram
@@ -18,8 +18,6 @@ class Shards:
     def __init__(self, program: Program) -> None:
         self.program = program
         self.words: Words | None = None  # None: no request has needed them yet
-        self.spans: list[int] = []  # see ShardsRequest; empty before the last shard
-        self.told = 0  # of the spans, by tell_sent
 
     def compute(self, request: ShardRequest, batch: int | None) -> ShardAnswer:
         """Hands over the gradient of a shard. batch is the file from a reader, if there is one."""
@@ -46,7 +44,6 @@ class Shards:
         except OneByOne as reason:
             return {"one_by_one": str(reason)}
         finally:
-            self.spans = []
             for file in batches.values():
                 os.close(file)
         return {"shards": results, "attached": attached + self.words.list_carries()}
@@ -54,13 +51,13 @@ class Shards:
     def add_each(
         self, words: Words, request: ShardsRequest, batches: dict[int, int]
     ) -> tuple[list[ShardAnswer], list[bytes]]:
-        results, attached = [], []
+        results, attached, gradient = [], [], self.program.network.gradient
         for place, shard in enumerate(request["shards"]):
             if words.is_stopped():
                 raise OneByOne("the worker has given up the step")
-            if place == len(request["shards"]) - 1:
-                self.spans, self.told = request["spans"], 0
-                self.program.network.gradient.tell_sent = self.tell_sent
+            # A GPU copies early for a worker that is alone too.
+            if place == len(request["shards"]) - 1 and (request["early"] or gradient.device_sum):
+                gradient.tell_complete = self.tell_complete
             shard["attached"] = request["attached"][place : place + 1]
             result = self.compute(shard, batches.pop(place, None))
             attached += [result.pop("attached", [b""])[0], self.read_statistics()]
@@ -74,17 +71,11 @@ class Shards:
         values = cast("TorchProgram", self.program.network).read_statistics()
         return values.numpy().tobytes()
 
-    def tell_sent(self, first: int) -> None:
-        """Is called during a backward pass, when a GPU's words from an element on are complete."""
-        while self.told < len(self.spans) and self.spans[self.told] >= first:
-            self.program.tell({"span": self.told})
-            self.told += 1
+    def tell_complete(self, ranges: list[Range]) -> None:
+        """Is called during the last backward pass, when ranges of the words are complete."""
+        self.program.tell({"complete": ranges})
 
     def tell_span(self, span: int) -> None:
         """Is called during a backward pass, when a span of its gradient is complete."""
-        gradient = self.program.network.gradient
-        if gradient.words:
-            if not self.spans:
-                return
-            gradient.complete(self.spans[span])
-        self.program.tell({"span": span})
+        if not self.program.network.gradient.words:
+            self.program.tell({"span": span})

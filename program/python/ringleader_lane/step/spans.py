@@ -1,4 +1,7 @@
-"""Tells the worker during a backward pass which parts of the gradient are complete."""
+"""Tells the worker during a backward pass which parts of a gradient of floats are complete.
+
+Shards that are added to words have completion.py instead.
+"""
 
 from __future__ import annotations
 

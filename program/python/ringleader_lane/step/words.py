@@ -152,10 +152,11 @@ class Words:
         for at, n in ranges:
             self.library.add_range(self.pointer, address + 4 * at, at, n, DRAIN)
 
-    def complete(self, first: int) -> None:
-        """Says that nothing more is added from the element first on."""
-        for at in [at for at in self.unwritten if at >= first]:
-            self.array[at : at + self.unwritten.pop(at)] = 0
+    def complete(self, firsts: Iterable[int]) -> None:
+        """Says that nothing more is added to the tensors that begin with these elements."""
+        for at in firsts:
+            if n := self.unwritten.pop(at, 0):
+                self.array[at : at + n] = 0
 
     def finish_shard(self) -> Unfit:
         """Tells the worker that a shard has ended. Returns its elements that were not added."""

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import functools
-from collections.abc import Callable, Iterator, Mapping
+import mmap
+from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
 import torch
 
-from ..step.words import BLOCK, OneByOne
+from ..step.words import BLOCK
 from .bulk import CPU, transfer_tensors
-from .tensors import Tensors
+from .tensors import wrap_memory
 
 CHUNK = 1 << 16  # blocks that are converted at a time, so that temporary tensors stay small
-PIECES, MIN_PIECE = 6, 1 << 20  # that leave during a backward pass; elements. Each costs launches.
 READ_ONLY = 8  # cudaHostRegisterReadOnly
 
 
@@ -26,7 +25,11 @@ class Pin:
         self.held = torch.empty(0, device=CPU)
 
     def hold(self, memory: torch.Tensor) -> None:
-        """Pins memory in the place of that before."""
+        """Pins memory in the place of that before.
+
+        It must be a mapping of its own: CUDA pins whole pages, and refuses a copy that lies only
+        partly in pinned ones, as that of a neighbour on the heap would.
+        """
         if self.device.type == "cuda" and memory.data_ptr() != self.held.data_ptr():
             self.release()
             self.held, runtime = memory, torch.cuda.cudart()
@@ -58,15 +61,34 @@ class TorchKernel:
         # The bits of each block's largest magnitude so far. They have its order, and NaN is larger.
         self.peak = self.sums.new_empty(len(self.blocks))
         self.left = torch.empty_like(self.peak, dtype=torch.bool)
-        self.report = torch.empty(2 * len(self.blocks), dtype=torch.int32, device=CPU)
+        self.report = wrap_memory(mmap.mmap(-1, 2 * self.peak.nbytes), torch.int32)
         pins[2].hold(self.report)
         self.stream = open_stream(self.device)
         self.sent: torch.Tensor | None = None  # the report on the device, until it has arrived
+        self.lengths: list[int] = []  # of the runs in the report
+        self.home: Any = None  # the stream of the sum's kernels
+        self.producers: set[Any] = set()  # the streams that have written gradients
 
     def begin(self, scales: Any, limit: float) -> None:
         self.scales, self.limit = torch.from_numpy(scales).to(self.device), limit
         self.sums.zero_()
         self.peak.zero_()
+        self.home = torch.cuda.current_stream() if self.stream else None
+        self.producers.clear()
+
+    def notice_stream(self) -> None:
+        """Is called where autograd has completed a gradient: in the stream of its forward pass."""
+        if self.stream:
+            self.producers.add(torch.cuda.current_stream())
+
+    @contextmanager
+    def join_streams(self) -> Iterator[None]:
+        """Surrounds the sum's work within a backward pass, which joins streams only at its end."""
+        producers, self.producers = self.producers, set()
+        for stream in producers - {self.home}:
+            self.home.wait_stream(stream)
+        with torch.cuda.stream(self.home) if self.stream else nullcontext():
+            yield
 
     def add(self, blocks: slice) -> None:
         for lo in range(blocks.start, blocks.stop, CHUNK):
@@ -86,25 +108,27 @@ class TorchKernel:
         places, elements = transfer_tensors([places, elements], CPU)
         return places.numpy() + blocks.start, elements.numpy()
 
-    def send(self, blocks: slice, to: Any) -> None:
-        vector, words = torch.from_numpy(to), self.sums[blocks]
+    def send(self, runs: list[slice], to: Any) -> None:
+        vector = torch.from_numpy(to)
         if vector.data_ptr() != self.pins[0].held.data_ptr():
             self.pins[1].hold(vector)
-        target = vector[blocks.start * BLOCK : blocks.stop * BLOCK]
-        self.sent = torch.cat([self.peak[blocks], words.sum(1, dtype=torch.int32)])
+        reports = ((self.peak[b], self.sums[b].sum(1, dtype=torch.int32)) for b in runs)
+        self.sent = torch.cat([part for report in reports for part in report])
+        self.lengths = [2 * (blocks.stop - blocks.start) for blocks in runs]
         if self.stream:
             self.stream.wait_stream(torch.cuda.current_stream())
         with torch.cuda.stream(self.stream) if self.stream else nullcontext():
             is_late = self.stream is not None
-            target.copy_(words.view(-1)[: len(target)], non_blocking=is_late)
+            for blocks in runs:
+                target = vector[blocks.start * BLOCK : blocks.stop * BLOCK]
+                target.copy_(self.sums[blocks].view(-1)[: len(target)], non_blocking=is_late)
             self.report[: len(self.sent)].copy_(self.sent, non_blocking=is_late)
 
-    def receive(self) -> tuple[Any, Any]:
-        assert self.sent is not None
-        length = len(self.sent)
+    def receive(self) -> list[tuple[Any, Any]]:
         self.await_copies()
-        peak, totals = self.report[:length].numpy().reshape(2, -1)
-        return peak.view("float32"), totals
+        parts = self.report[: sum(self.lengths)].split(self.lengths)
+        reports = (part.numpy().reshape(2, -1) for part in parts)
+        return [(peak.view("float32"), totals) for peak, totals in reports]
 
     def await_copies(self) -> None:
         """After this, the GPU writes no word: the worker may use them."""
@@ -119,42 +143,3 @@ def open_stream(device: torch.device) -> Any:
         with suppress(RuntimeError):
             return torch.cuda.Stream()
     return None
-
-
-@contextmanager
-def send_pieces(
-    parameters: Tensors, starts: Mapping[str, int], size: int, send: Callable[[int], None]
-) -> Iterator[None]:
-    """Surrounds a backward pass, and calls send when all from an element on is complete.
-
-    Raises OneByOne if a gradient changes after that, as with a second pass inside of the first.
-    """
-    least, end = max(MIN_PIECE, size // PIECES), size
-    waiting = [name for name, p in parameters.items() if p.requires_grad]
-    complete: set[str] = set()
-    unsent: list[torch.Tensor] = []
-    versions: list[tuple[torch.Tensor, int]] = []
-
-    def follow(name: str, _: torch.Tensor) -> None:
-        nonlocal end
-        complete.add(name)
-        while len(waiting) > 1 and waiting[-1] in complete:
-            last = waiting.pop()
-            unsent.extend(g for g in [parameters[last].grad] if g is not None)
-            if end - starts[last] >= least:
-                versions.extend((g, g._version) for g in unsent)
-                unsent.clear()
-                send(end := starts[last])
-
-    watched = waiting if size > least else ()
-    hooks = [
-        parameters[name].register_post_accumulate_grad_hook(functools.partial(follow, name))
-        for name in watched
-    ]
-    try:
-        yield
-    finally:
-        for hook in hooks:
-            hook.remove()
-    if any(g._version != version for g, version in versions):
-        raise OneByOne("the program changes a gradient after its backward pass has completed it")

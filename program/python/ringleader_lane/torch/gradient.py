@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import functools
 import itertools
 import mmap
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 
 import torch
 
+from ..step.completion import Completion, Habits
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
 from .bypass import Bypass
-from .devicesum import Pin, TorchKernel, send_pieces
+from .devicesum import Pin, TorchKernel
 from .lookups import gather_lookups
+from .senders import DeviceSender, HostSender
 from .tensors import CPU, Tensors, dense_strides, wrap_memory
 
 
@@ -36,7 +37,8 @@ class TorchGradient(Gradient):
         self.pins = Pin(device), Pin(device), Pin(device)  # see TorchKernel
         self.blocks = self.vector  # on a GPU: the vector, and zeros up to the end of its last block
         self.kernel: TorchKernel | None = None
-        self.may_send_early = True  # False after a gradient has changed that was sent
+        self.habits = Habits()
+        self.completion: Completion | None = None  # of this shard, if it is a lane's last
         self.parameters: Tensors = {}  # that have a part of the vector
         self.starts: dict[str, int] = {}
         self.views: Tensors = {}  # each counts its writes apart, in _version
@@ -104,13 +106,13 @@ class TorchGradient(Gradient):
 
     def check_bypass(self) -> None:
         if self.bypass and self.bypass.decoy.is_touched():
-            self.may_bypass = False
+            self.may_bypass, self.habits.must_learn = False, True
             self.drop_bypass()
             raise OneByOne("the program uses .grad of a parameter, or adds to it twice in a shard")
 
     def begin_shard(self, clear: bool) -> Tensors:
         """Gives each parameter a .grad of 0, and returns these. clear: the vector is not 0."""
-        gradients = self.cut()
+        gradients, self.completion = self.cut(), None
         if self.bypass:
             self.bypass.taken.clear()
             self.bypass.gathered.clear()
@@ -123,34 +125,40 @@ class TorchGradient(Gradient):
                 p.grad = gradients[name]
         return gradients
 
-    def run_backward(self, backward: Callable[[], None], on_taken: Callable[[str], None]) -> None:
+    def run_backward(
+        self,
+        backward: Callable[[], None],
+        on_taken: Callable[[str], None],
+        roots: Sequence[torch.Tensor],
+    ) -> None:
         """on_taken gets the name of each parameter whose gradient bypasses .grad."""
-        bypass = self.bypass
+        if self.tell_complete and (self.on_host or self.device_sum):
+            sender = (HostSender if self.on_host else DeviceSender)(self, self.tell_complete)
+            self.completion = Completion(self.habits, sender)
+        bypass, completion = self.bypass, self.completion
+
+        def count_taken(name: str) -> None:
+            on_taken(name)
+            if completion:
+                completion.count_gradient(name)
+
         if bypass:
-            bypass.words, bypass.on_taken = self.words, on_taken
+            bypass.words, bypass.on_taken = self.words, count_taken
         try:
-            if self.device_sum and self.tell_sent and self.may_send_early:
-                self.send_early(
-                    backward, functools.partial(self.device_sum.send_early, tell=self.tell_sent)
-                )
-            else:
+            with completion.watch(self.parameters, roots) if completion else nullcontext():
                 backward()
         finally:
             if bypass:
                 bypass.words = None
 
-    def send_early(self, backward: Callable[[], None], send: Callable[[int], None]) -> None:
-        """Runs the last backward pass, in which a GPU sends the words that are complete."""
-        try:
-            with send_pieces(self.parameters, self.starts, len(self.vector), send):
-                backward()
-        except OneByOne:
-            self.may_send_early = False
-            raise
+    def hand_over(self) -> bool:
+        if self.completion:
+            self.completion.check()
+        return super().hand_over()
 
-    def drain(self, first: int) -> None:
+    def drain(self) -> None:
         self.check_bypass()
-        super().drain(first)
+        super().drain()
 
     def load(self) -> None:
         """Reads what the worker has written."""

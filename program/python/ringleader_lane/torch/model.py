@@ -220,6 +220,7 @@ class TorchModel:
             self.gradient.run_backward(
                 lambda: torch.autograd.backward(roots, gradients),
                 self.spans.count_bypassed if self.spans else lambda _: None,
+                roots,
             )
         if self.spans:
             self.spans.watch(False)
