@@ -265,11 +265,21 @@ func TestEndlessOpening(t *testing.T) {
 	for line, place := range map[string]string{"    return [np": "5 in dataset", "    error = params": "11 in gradient"} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			o := optionsFor(pythontest.NumPy(t), replaced(t, line, "    while True: pass\n"+line))
-			o.Assemble = 6 * time.Second / slowOpen // long enough to import NumPy on a busy machine
+			// Python starts and imports NumPy without a limit, since that takes long on a busy
+			// machine.
+			o := optionsFor(pythontest.NumPy(t), regression)
+			opener, err := startPython(&o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, _, err := (loader{opener, &o}).loadData(t.Context()); err != nil {
+				t.Fatal(endProcessAfter(t.Context(), opener, err))
+			}
+			o.What.Program.Source, o.Assemble = replaced(t, line, "    while True: pass\n"+line), 6*time.Second/slowOpen
+			_, _, err = loadProgram(t.Context(), opener, &o)
 			want := "train.py line " + place + ": the program still computes after 6s; " +
 				"end its loop, or raise how.deadlines.assemble"
-			if _, err := Open(t.Context(), o); !errors.As(err, new(*Error)) || !strings.Contains(err.Error(), want) {
+			if err = endProcessAfter(t.Context(), opener, err); !errors.As(err, new(*Error)) || !strings.Contains(err.Error(), want) {
 				t.Errorf("\n got  %v\n want %s", err, want)
 			}
 		})
