@@ -34,7 +34,7 @@ class Shards:
         except OSError as error:
             for file in (words, tally, *files):
                 os.close(file)
-            return {"one_by_one": f"load the library for words: {error}", "always": True}
+            return {"one_by_one": f"load the C library for sums: {error}", "always": True}
         batches = dict(zip(request["batches"], files, strict=True))
         try:
             self.words.begin(request["words"], words, tally)

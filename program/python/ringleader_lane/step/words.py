@@ -71,7 +71,15 @@ class Sum(ctypes.Structure):
 def load_library() -> ctypes.CDLL:
     """Returns the compiled words.c. Raises OSError if the build lacks it, or it cannot run here."""
     source = pkgutil.get_data(__name__, "words.c") or b""
-    code = pkgutil.get_data(__name__, f"words-{hashlib.sha256(source).hexdigest()[:16]}.so")
+    machine = os.uname().machine
+    name = f"words-{machine}-{hashlib.sha256(source).hexdigest()[:16]}.so"
+    try:
+        code = pkgutil.get_data(__name__, name)
+    except OSError:
+        raise OSError(
+            f"this binary has none for {machine}, as after go install; want a package of "
+            "Ringleader, or a binary that make has built"
+        ) from None
     # The file stays open: the loader would take another library with its number for this one.
     file = ctypes.CDLL(None).memfd_create(b"words.so", 1)  # MFD_CLOEXEC; not in every os module
     os.write(file, code or b"")
