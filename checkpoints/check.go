@@ -26,6 +26,10 @@ func (s *State) Digest() ringleader.Digest {
 	return s.finishDigest(sum, at)
 }
 
+// DigestOfHashed is Digest for the state of a custom optimizer that has not been copied to Own.
+// hash is the sum of the hashes of its tensors and its tree: see FORMAT.md.
+func (s *State) DigestOfHashed(hash uint64) ringleader.Digest { return s.finishDigest(hash, 0) }
+
 // finishDigest returns the digest from the number of the tensors' words and the sum of their
 // hashes.
 func (s *State) finishDigest(sum, at uint64) ringleader.Digest {

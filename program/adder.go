@@ -128,6 +128,7 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 		return nil, g.followRefusal(ctx, answer)
 	}
 	g.reload = false
+	g.source.logSmallShards(len(shards), g.progress.LongestShard())
 	copy(sum.Totals, g.progress.Totals)
 	copy(sum.Seen, g.progress.Seen)
 	return g.readAdded(shards, answer, sum)
@@ -165,6 +166,7 @@ func (g *gradients) followRefusal(ctx context.Context, answer shardsAnswer) erro
 	}
 	if answer.Always {
 		g.source.needsFloats.Store(true)
+		g.program.note("a worker sums this program's gradients the slow way, and on a GPU copies each shard's gradient to the host: " + reason)
 	}
 	return fmt.Errorf("%w: %s", training.ErrOneByOne, reason)
 }

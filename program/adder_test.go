@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/engine"
 )
 
 // rareRows has a small tensor, and a large one whose gradient grows whenever a rare example comes.
@@ -133,6 +135,29 @@ func TestRequestsOfAStep(t *testing.T) {
 		}
 		if !maps.Equal(got, c.want) {
 			t.Errorf("%s: requests %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+// TestJoinerCopiesNoState: neither its rehearsal nor its first comparison dumps the state.
+func TestJoinerCopiesNoState(t *testing.T) {
+	s, log := newStudio(t, pythontest.NumPy(t)), filepath.Join(t.TempDir(), "requests")
+	p, err := s.open(t, s.stepOptions(rareRows+fmt.Sprintf(logRequests, log), false))
+	noError(t, err)
+	tr := newTrainer(t, p, 1)
+	for _, isRehearsal := range []bool{true, false} {
+		noError(t, errors.Join(tr.InitialiseState(), os.Truncate(log, 0)))
+		ctx := t.Context()
+		if isRehearsal {
+			ctx = training.WithRehearsal(ctx)
+		}
+		_, err = tr.Step(ctx, tr.group, engine.Work{Shards: []ringleader.Shard{0}})
+		tr.FullDigestInPlace()
+		noError(t, errors.Join(err, tr.CheckMemory()))
+		text, err := os.ReadFile(log)
+		noError(t, err)
+		if requests := strings.Fields(string(text)); slices.Contains(requests, "dump") == isRehearsal {
+			t.Errorf("rehearsal: %v: requests %v; want a dump only for the replay of a real step", isRehearsal, requests)
 		}
 	}
 }

@@ -230,8 +230,8 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	var answer published
 	var err error
 	grad := device.SharedFile(u.Device, u.Grad)
-	// Step 0 is checked before members compare what they have written.
-	if u.Step == 0 || u.Last || p.isChecked(u.Step) {
+	// Step 0 is checked before members compare what they have written. No state has a rehearsal's.
+	if !u.Rehearsal && (u.Step == 0 || u.Last || p.isChecked(u.Step)) {
 		answer, err = k.updateTwice(ctx, request, grad)
 	} else {
 		began := time.Now()
@@ -249,10 +249,19 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 
 // Hash implements training.Keeper.
 func (k *keeper) Hash(ctx context.Context) (uint64, error) {
+	return k.askHash(ctx, pyproc.HashRequest{})
+}
+
+// HashState implements training.StateHasher.
+func (k *keeper) HashState(ctx context.Context) (uint64, error) {
+	return k.askHash(ctx, pyproc.HashStateRequest{})
+}
+
+func (k *keeper) askHash(ctx context.Context, request pyproc.Request) (uint64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var answer published
-	err := k.change(ctx, pyproc.HashRequest{}, &answer)
+	err := k.change(ctx, request, &answer)
 	return answer.Hash, k.explain(err)
 }
 

@@ -80,6 +80,7 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 	var left struct { // open by the program
 		Threads, Native []string
 		Sockets         int
+		Uncompiled      map[string]int
 	}
 	model := pyproc.ModelRequest{Steps: sampler.Steps(), StepsPerEpoch: sampler.stepsOfEpoch(), Validates: what.Validates()}
 	if err := l.call(ctx, model, &left); err != nil {
@@ -95,6 +96,7 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 	if first, err = l.inspect(ctx, sampler, &d); err != nil {
 		return d, nil, err
 	}
+	d.uncompiled = left.Uncompiled
 	if s := d.stream; s != nil {
 		d.DataSample, s.record.Statistics = s.record.Sample, d.Statistics
 		if o.Advise {

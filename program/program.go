@@ -67,6 +67,8 @@ type Description struct {
 
 	inspection time.Duration // how long the first gradients took
 	stream     *openedStream // nil without a stream
+
+	uncompiled map[string]int // by folder: the modules that each start compiles again
 }
 
 // Tensor is a parameter, or a running statistic.

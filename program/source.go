@@ -33,6 +33,7 @@ type Source struct {
 	drawn   sync.Map // by shard of a stream: a drawnBatch
 	// The program's processes cannot add to an accumulator, so the trainer converts each gradient.
 	needsFloats atomic.Bool
+	shardSizes  shardSizes
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -53,6 +54,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 	var s *Source
 	if err = cmp.Or(p.compareImports(&o.What), p.compare(&o.What)); err == nil {
 		p.shareRecord(ctx)
+		p.logMissingBytecode()
 		s, err = newSource(p)
 	}
 	if err != nil {

@@ -120,8 +120,13 @@ func (tr *trainer) finish(t *testing.T) *checkpoints.State {
 	t.Helper()
 	_, err := tr.trainTo(t, tr.Steps())
 	noError(t, err)
+	inPlace := tr.FullDigestInPlace()
+	noError(t, tr.CheckMemory())
 	st, err := tr.Snapshot(nil)
 	noError(t, err)
+	if want := st.Digest(); inPlace != want {
+		t.Errorf("digest %s in place, and %s of the copy", inPlace, want)
+	}
 	return st
 }
 

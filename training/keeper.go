@@ -43,6 +43,12 @@ type TableKeeper interface {
 	HashTables(ctx context.Context) (uint64, error)
 }
 
+// StateHasher is a Keeper that can hash its whole state without a copy.
+type StateHasher interface {
+	// HashState hashes what Dump would return, for checkpoints.State.DigestOfHashed.
+	HashState(ctx context.Context) (uint64, error)
+}
+
 // Update is the step that a Keeper applies.
 type Update struct {
 	Step   ringleader.Step // from which it leads to the next
@@ -51,6 +57,8 @@ type Update struct {
 	Extras []string   // Result.Extra, by shard
 	Last   bool       // the job ends with this step, by Model.HasEnded, or may by what.stop
 	Count  int64      // by which Grad was divided, and by which the keeper divides rows
+	// Rehearsal says that the result is dropped: see WithRehearsal.
+	Rehearsal bool
 	// Metrics are Evaluation.Numbers of the validation at Step; nil: it has none.
 	Metrics map[string]float64
 }

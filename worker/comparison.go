@@ -26,7 +26,11 @@ func (g *generation) newComparison() *exact.Trailer {
 
 // compareStatesIn is compareStates with a trailer that may carry more.
 func (g *generation) compareStatesIn(ctx context.Context, bucket uint32, tr *exact.Trailer) (ringleader.Digest, error) {
-	digest := g.replica.FullDigest()
+	readDigest := g.replica.FullDigest
+	if bucket == firstBucket && !g.expectsCopy() {
+		readDigest = g.replica.FullDigestInPlace
+	}
+	digest := readDigest()
 	tr.SetDigest(g.rank, digest)
 	if err := g.replica.CheckMemory(); err != nil {
 		return digest, g.blameSelf(err)
@@ -35,6 +39,18 @@ func (g *generation) compareStatesIn(ctx context.Context, bucket uint32, tr *exa
 		return digest, err
 	}
 	return digest, g.compareDigests(tr)
+}
+
+// expectsCopy tells whether the state with which the generation begins is copied anyway: for a
+// checkpoint, or for a joiner that asks this member first (see fetchState).
+func (g *generation) expectsCopy() bool {
+	holders := g.assign.Holders
+	for rank := range g.size {
+		if len(holders) > 0 && !slices.Contains(holders, int32(rank)) && holders[rank%len(holders)] == int32(g.rank) {
+			return true
+		}
+	}
+	return g.assign.StoreOnly || g.replica.StateStep() >= g.lastStep()
 }
 
 // compareDigests returns a fault if the members' states differ. The fault names the members whose

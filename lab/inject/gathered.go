@@ -88,6 +88,7 @@ type (
 	programKeeper interface {
 		training.TableKeeper
 		training.Forker
+		training.StateHasher
 	}
 	programLane interface {
 		training.Gradients

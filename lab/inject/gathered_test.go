@@ -15,6 +15,7 @@ func (ableSource) Model() training.Model {
 	return training.Model{Keeper: struct {
 		training.TableKeeper
 		training.Forker
+		training.StateHasher
 	}{}}
 }
 
@@ -50,7 +51,7 @@ func TestWrappersKeepAbilities(t *testing.T) {
 	for name, isKept := range map[string]bool{
 		"Forker": implements[training.Forker](keeper), "TableKeeper": implements[training.TableKeeper](keeper),
 		"Adder": implements[training.Adder](lane), "Encoder": implements[training.Encoder](lane),
-		"Reloader": implements[training.Reloader](lane),
+		"Reloader": implements[training.Reloader](lane), "StateHasher": implements[training.StateHasher](keeper),
 	} {
 		if !isKept {
 			t.Errorf("a wrapper hides training.%s", name)

@@ -13,11 +13,13 @@ import (
 // keeperAbilities are the optional interfaces of a training.Keeper; nil: it lacks one.
 type keeperAbilities struct {
 	forker training.Forker      // only a fork needs it
+	hasher training.StateHasher // only saves a copy
 	tables training.TableKeeper // nil unless the model has embedding tables
 }
 
 func findKeeperAbilities(m *training.Model) (a keeperAbilities, err error) {
 	a.forker, _ = m.Keeper.(training.Forker)
+	a.hasher, _ = m.Keeper.(training.StateHasher)
 	if m.Tables {
 		if a.tables, _ = m.Keeper.(training.TableKeeper); a.tables == nil {
 			return a, refuseMissing("a model with sparse embedding tables", m.Keeper, "TableKeeper")

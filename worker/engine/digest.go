@@ -14,6 +14,7 @@ type memoryCheck struct {
 	thorough bool // see WatchMemory
 	// A shard of this pass has failed. It may have changed the model, and its own error says more.
 	shardHasFailed bool
+	inPlace        bool // no snapshot follows, so the digest makes no copy for one
 }
 
 // WatchMemory makes the engine compare every state that it reads with the state that it wrote. In a
@@ -48,6 +49,15 @@ func (e *Engine) Digest() ringleader.Digest {
 // FullDigest returns the digest of every word of the state, which a checkpoint stores. Only the
 // goroutine that trains calls FullDigest.
 func (e *Engine) FullDigest() ringleader.Digest { return e.readDigest(e.state.fullDigest, false) }
+
+// FullDigestInPlace is FullDigest for a state of which no Snapshot or transfer is expected. The
+// state of a custom optimizer then stays in its process.
+func (e *Engine) FullDigestInPlace() ringleader.Digest {
+	return e.readDigest(func(m stateMeta, c memoryCheck) (ringleader.Digest, error) {
+		c.inPlace = true
+		return e.state.fullDigest(m, c)
+	}, false)
+}
 
 // CheckMemory returns a *ChangedError if the last Digest or FullDigest has read another state than
 // the engine wrote. It returns the error of a training.Keeper that could not read the state.

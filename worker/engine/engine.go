@@ -98,7 +98,7 @@ func openWithBuckets(cfg Config, bucketSize int) (_ *Engine, err error) {
 	if err := e.openLanes(cfg.Heartbeat); err != nil {
 		return nil, err
 	}
-	if e.state, err = e.openState(abilities.forker); err != nil {
+	if e.state, err = e.openState(abilities); err != nil {
 		return nil, err
 	}
 	if err := e.reserveSums(); err != nil {

@@ -18,10 +18,10 @@ import (
 // keeperState implements modelState with a training.Keeper, which holds the state for a custom
 // optimizer. No context interrupts the keeper's calls: it has deadlines of its own.
 type keeperState struct {
-	keeper    training.Keeper
-	forker    training.Forker // nil: the keeper cannot fork
-	optimizer string          // what.optimizer.name
-	trained   int             // see training.Model
+	keeper training.Keeper
+	keeperAbilities
+	optimizer string // what.optimizer.name
+	trained   int    // see training.Model
 	heartbeat *atomic.Uint64
 
 	written   training.Kept
@@ -34,8 +34,8 @@ type keeperState struct {
 	sinceDrop int                             // steps
 }
 
-func newKeeperState(what job.What, m training.Model, forker training.Forker, heartbeat *atomic.Uint64) *keeperState {
-	return &keeperState{keeper: m.Keeper, forker: forker, optimizer: what.Optimizer.Name, trained: m.Trained, heartbeat: heartbeat}
+func newKeeperState(what job.What, m training.Model, a keeperAbilities, heartbeat *atomic.Uint64) *keeperState {
+	return &keeperState{keeper: m.Keeper, keeperAbilities: a, optimizer: what.Optimizer.Name, trained: m.Trained, heartbeat: heartbeat}
 }
 
 // close does nothing: the keeper belongs to the source.
@@ -109,12 +109,20 @@ func (s *keeperState) stepDigest(m stateMeta, c memoryCheck) (digest ringleader.
 	return m.finishDigest(hash, training.SizeOf(s.written.Tensors)), err
 }
 
-func (s *keeperState) fullDigest(m stateMeta, _ memoryCheck) (ringleader.Digest, error) {
-	_, err := s.hashModel(m.step)
-	if err == nil {
-		_, err = s.snapshot(m, nil)
+func (s *keeperState) fullDigest(m stateMeta, c memoryCheck) (ringleader.Digest, error) {
+	if _, err := s.hashModel(m.step); err != nil {
+		return 0, err
 	}
-	return s.dumpDigest, err
+	if !c.inPlace || s.hasher == nil || s.dump != nil {
+		_, err := s.snapshot(m, nil)
+		return s.dumpDigest, err
+	}
+	hash, err := s.hasher.HashState(context.Background())
+	if err != nil {
+		s.hasFailed = true
+	}
+	st := checkpoints.State{Job: m.job, Step: m.step, Exponents: m.exponents, Scalars: m.scalars}
+	return st.DigestOfHashed(hash), err
 }
 
 // hashModel has the keeper hash the model, and compares the hash with that of the last write.

@@ -61,9 +61,9 @@ type evaluator = func(context.Context) (training.Evaluation, error)
 
 // openState chooses who holds the state of the engine's model. The caller closes the state after
 // an error too.
-func (e *Engine) openState(forker training.Forker) (modelState, error) {
+func (e *Engine) openState(abilities keeperAbilities) (modelState, error) {
 	if e.model.Keeper != nil {
-		return newKeeperState(e.what, e.model, forker, e.heartbeat), nil
+		return newKeeperState(e.what, e.model, abilities, e.heartbeat), nil
 	}
 	return openDeviceState(e.what, e.source, &e.lanePool)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/training"
 )
 
 // Work is one member's part of a step.
@@ -62,7 +63,7 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 		return Result{}, err
 	}
 	began := time.Now()
-	norm, err := e.applyUpdate(tr)
+	norm, err := e.applyUpdate(tr, training.IsRehearsal(ctx))
 	return Result{tr, widened, norm, time.Since(began)}, err
 }
 

@@ -46,7 +46,7 @@ type stateUpdate struct {
 
 // applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Nothing
 // interrupts it.
-func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
+func (e *Engine) applyUpdate(tr *exact.Trailer, isRehearsal bool) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.validates(e.step) && e.findValidated() == nil {
@@ -55,7 +55,7 @@ func (e *Engine) applyUpdate(tr *exact.Trailer) (norm float64, err error) {
 	u := stateUpdate{statistics: &e.statistics, examples: tr.Users(), scalars: &e.scalars}
 	u.Update = training.Update{
 		Step: e.step, Device: e.dev, Grad: e.lanes[0].grad, Count: max(tr.ValidUsers(), 1), Extras: e.extras,
-		Last: e.endsWithPass() || e.mayStopAfterPass(),
+		Last: e.endsWithPass() || e.mayStopAfterPass(), Rehearsal: isRehearsal,
 	}
 	if v := e.findValidated(); v != nil {
 		u.Metrics = v.Numbers

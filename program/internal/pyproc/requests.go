@@ -250,6 +250,9 @@ type HashRequest struct{}
 // HashTablesRequest hashes the embedding tables.
 type HashTablesRequest struct{}
 
+// HashStateRequest hashes what a whole DumpRequest would write.
+type HashStateRequest struct{}
+
 // DumpRequest writes the state to a file.
 type DumpRequest struct {
 	Whole   bool `json:"whole"`   // with the optimizer
@@ -265,6 +268,7 @@ func (RowsRequest) Op() string         { return "rows" }
 func (UpdateRequest) Op() string       { return "update" }
 func (HashRequest) Op() string         { return "hash" }
 func (HashTablesRequest) Op() string   { return "hash_tables" }
+func (HashStateRequest) Op() string    { return "hash_state" }
 func (DumpRequest) Op() string         { return "dump" }
 func (EvaluateHereRequest) Op() string { return "evaluate_here" }
 

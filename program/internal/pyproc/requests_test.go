@@ -23,7 +23,7 @@ var allRequests = []Request{
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},
-	EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},
+	HashStateRequest{}, EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},
 	EmbedUsersRequest{}, EmbedItemsRequest{},
 }
 

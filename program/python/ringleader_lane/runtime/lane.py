@@ -188,6 +188,9 @@ class Lane:
     def hash_tables(self, _: Empty) -> Published:
         return {"hash": checksum(self.keeper.hash_tables())}
 
+    def hash_state(self, _: Empty) -> Published:
+        return {"hash": self.keeper.hash_state()}
+
     def dump(self, request: DumpRequest, file: int) -> Outline:
         self.keeper.dump(file, request["whole"])
         return self.program.network.outline_export() if request["outline"] else {}

@@ -97,6 +97,7 @@ class LeftOpen(TypedDict):
     threads: list[str]
     native: list[str]  # the threads that libraries have started outside of Python
     sockets: int
+    uncompiled: dict[str, int]  # see bytecode.Compilations.count_unstored
 
 
 class ProcessId(TypedDict):

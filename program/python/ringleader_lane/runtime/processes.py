@@ -16,6 +16,7 @@ from typing import NoReturn, cast
 from ..data.streammessages import Choice, Chosen, FindRequest, Found, Listed
 from ..data.streamparts import find_parts
 from ..data.streams import Stream
+from .bytecode import Compilations
 from .channel import Channel
 from .copies import Heritage
 from .debugging import examine_error, take_terminal
@@ -70,6 +71,7 @@ class Opener:
         self.program: Program
         self.file = ""
         self.lanes: set[int] = set()
+        self.compilations = Compilations()
 
     def debug(self, request: DebugRequest) -> Empty:
         take_terminal(request["breakpoints"], request["on_error"])
@@ -88,7 +90,12 @@ class Opener:
         self.heritage = Heritage(self.control.socket.fileno())
         outlive_parent()
         left = self.heritage
-        return {"threads": left.threads, "native": left.native, "sockets": left.sockets}
+        return {
+            "threads": left.threads,
+            "native": left.native,
+            "sockets": left.sockets,
+            "uncompiled": self.compilations.count_unstored(),
+        }
 
     def list_parts(self, _: Empty) -> Listed:
         return cast(Stream, self.program.data).listing.describe()

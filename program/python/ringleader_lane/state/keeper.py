@@ -23,7 +23,7 @@ from ..runtime.messages import (
     UpdateRequest,
 )
 from ..runtime.metrics import unpack_metrics
-from .tensorfile import OPTIMIZER, Stored, read_file, write_file
+from .tensorfile import OPTIMIZER, Stored, hash_file, read_file, write_file
 from .trees import decode_tree, encode_tree, put_number
 
 Place = dict[str, Any]  # what an ArrayTable needs to make an array again: its name, strides, device
@@ -271,6 +271,11 @@ class Keeper(abc.ABC):
     def dump(self, file: int, whole: bool) -> None:
         tensors, tree = self.collect_state(whole)
         write_file(file, tensors, json.dumps(tree))
+
+    def hash_state(self) -> int:
+        """Returns the hash of what a whole dump would write."""
+        tensors, tree = self.collect_state(whole=True)
+        return hash_file(tensors, json.dumps(tree))
 
     def make_proof(self, before: dict[str, str]) -> Proof:
         tensors, tree = self.collect_state(whole=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import hashlib
 import json
 import math
 import struct
@@ -88,6 +89,16 @@ def write_file(file: int, tensors: dict[str, Stored], tree: str = "") -> None:
         out.write(make_header(tensors, tree))
         for t in tensors.values():
             out.write(t.read())
+
+
+def hash_file(tensors: dict[str, Stored], tree: str) -> int:
+    """Returns the hash that a state's file has in its digest: see checkpoints/FORMAT.md."""
+    hashes = [hashlib.sha256(tree.encode())]
+    for name, t in tensors.items():
+        shape = " ".join(map(str, t.shape))
+        hashes.append(hashlib.sha256(f"{name}\0{TYPES[t.dtype][0]}\0[{shape}]\0".encode()))
+        hashes[-1].update(t.read())
+    return sum(int.from_bytes(h.digest()[:8], "big") for h in hashes) % 2**64
 
 
 def read_file(file: int) -> tuple[dict[str, Stored], str]:

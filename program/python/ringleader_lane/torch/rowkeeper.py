@@ -61,6 +61,10 @@ class RowKeeper(TorchKeeper):
         check_values(self.list_tables(), self.function)  # update may write rows without a gradient
         super().dump(file, whole)
 
+    def hash_state(self) -> int:
+        check_values(self.list_tables(), self.function)  # as in dump
+        return super().hash_state()
+
     @contextmanager
     def check_rows(self) -> Iterator[None]:
         """Surrounds an update, and is check_update for the rows that have a gradient."""
