@@ -92,12 +92,12 @@ class ArrayGradient(Gradient):
         padded = numpy.resize(numbers, 1 << (len(numbers) - 1).bit_length())
         return numbers, numpy.asarray(self.vector.reshape(-1, BLOCK)[padded])[: len(numbers)]
 
-    def send(self, blocks: slice, to: Any) -> None:
+    def send(self, runs: list[slice], to: Any) -> None:
         to[:] = numpy.asarray(self.sums).reshape(-1)
 
-    def receive(self) -> tuple[Any, Any]:
+    def receive(self) -> list[tuple[Any, Any]]:
         totals = self.sums.sum(axis=1, dtype="int32")
-        return numpy.asarray(self.peak).view("float32"), numpy.asarray(totals)
+        return [(numpy.asarray(self.peak).view("float32"), numpy.asarray(totals))]
 
 
 def is_flat(array: Any) -> bool:
