@@ -10,6 +10,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
+from .dynamo import hide_from_dynamo
 from .errors import Code, Refused
 from .gpu import is_gpu_broken
 
@@ -81,6 +82,7 @@ class Functions:
     def call(self, name: str, *arguments: Any) -> Any:
         function, process = getattr(self.owner, name), os.getpid()
         Code.called = name
+        hide_from_dynamo()
         if name not in self.wanted:
             self.wanted[name] = list_optional(name, function, len(arguments), self.validates)
         answer = function(*arguments, **{n: self.offer(n, name) for n in self.wanted[name]})

@@ -14,7 +14,7 @@ from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
 from .bypass import Bypass
 from .devicesum import Pin, TorchKernel
-from .lookups import gather_lookups
+from .lookups import Lookups
 from .senders import DeviceSender, HostSender
 from .tensors import CPU, Tensors, dense_strides, wrap_memory
 
@@ -44,6 +44,7 @@ class TorchGradient(Gradient):
         self.views: Tensors = {}  # each counts its writes apart, in _version
         self.bypass: Bypass | None = None
         self.may_bypass = True  # False after a program has used a decoy
+        self.lookups = Lookups()
 
     def take_memory(self, memory: mmap.mmap) -> None:
         super().take_memory(memory)
@@ -95,7 +96,7 @@ class TorchGradient(Gradient):
     @contextmanager
     def add_to(self, words: Words) -> Iterator[None]:
         try:
-            with super().add_to(words), gather_lookups(self.bypass):
+            with super().add_to(words), self.lookups.gather(self.bypass):
                 yield
         except Exception:
             self.check_bypass()  # the program may have failed because of a decoy

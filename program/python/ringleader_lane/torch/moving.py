@@ -13,6 +13,7 @@ import torch
 from torch.nn import functional
 from torch.utils._pytree import tree_leaves, tree_map_only
 
+from ..runtime.dynamo import without_dynamo
 from .bulk import CPU
 
 READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory
@@ -98,9 +99,14 @@ class MoveStrays(torch.overrides.TorchFunctionMode):
         try:
             return func(*args, **keywords)
         except (RuntimeError, TypeError):
-            device = self.choose_device(func, args, keywords)
+            device = without_dynamo(self.choose_device)(func, args, keywords)
             if device is None:
                 raise
+        return without_dynamo(self.repeat_on)(device, func, args, keywords)
+
+    def repeat_on(
+        self, device: torch.device, func: Callable[..., Any], args: Any, keywords: dict[str, Any]
+    ) -> Any:
         args, keywords = tree_map_only(torch.Tensor, lambda t: t.to(device), (args, keywords))
         args = move_sizes(func, args)
         if func in READERS and self.trains:
