@@ -48,6 +48,9 @@ func FindPasses(list []Position) (lowest, highest int64, isOpen bool) {
 // PartsFolder is the folder of a store with the list of a stream's parts.
 const PartsFolder = "parts"
 
+// PlainFolder is the folder of a store that marks the jobs whose gradients must take the plain way.
+const PlainFolder = "plain"
+
 // ReadPositions reads the positions of the checkpoint in dir, or nil if it has none.
 func ReadPositions(ctx context.Context, store Store, dir string, m *Manifest) ([]Position, error) {
 	if !hasFile(m.Files, PositionsName) {

@@ -114,6 +114,17 @@ func repeatFiles(spec job.Spec, old *logpb.Job) string {
 	return p.Files
 }
 
+// repeatUnrevised lets a submission repeat the old job of its key, which may be nil, if version 0.6
+// has opened that. Such a job has no gradient version, and may have another first gradient.
+func repeatUnrevised(p *job.Program, old *logpb.Job) {
+	first, err := job.FromCanonical(old.GetSpec())
+	if was := &first.What.Program; err == nil && p.GradientVersion > 0 && was.GradientVersion == 0 {
+		if p.GradientVersion = 0; p.Numerics != "" && was.Numerics != "" {
+			p.Numerics = was.Numerics
+		}
+	}
+}
+
 // repeatSample returns the data sample with which a submission is compared with the old job of its
 // key, which may be nil. Samples of the same data differ in their length: a faster machine hashes
 // more examples, and an earlier version none.

@@ -81,7 +81,8 @@ func (s *storeService) findReadableJob(ctx context.Context, name string, curvesO
 
 // jobFolders are the folders of a job's store besides its checkpoints.
 var jobFolders = []string{
-	checkpoints.SharedFolder, checkpoints.TermsFolder, checkpoints.PartsFolder, storedcurves.Dir, runlog.Dir, outputs.Dir,
+	checkpoints.SharedFolder, checkpoints.TermsFolder, checkpoints.PartsFolder, checkpoints.PlainFolder,
+	storedcurves.Dir, runlog.Dir, outputs.Dir,
 }
 
 // isJobFile reports whether Ringleader writes a file of this name into a job's store. All these

@@ -17,20 +17,21 @@ type PinRequest struct {
 
 // Pin is what a job lacks if its submitter cannot read the data. The first worker finds it out.
 type Pin struct {
-	DataDigest    string // content digest of the data set, for What
-	Examples      int    // for What.Program
-	Numerics      string // for What.Program
-	Shuffle       string // for What.Program
-	DataSample    string // for What.Program
-	Files         string // for What.Program
-	Packages      string // for What.Program
-	Joint         bool   // for What.Program
-	UsesEpochs    bool   // for What.Program
-	StreamVersion int    // for What.Program
-	Start         Start  // for What
-	ResumeURL     string // checkpoint to continue from, or empty
-	ResumeStep    ringleader.Step
-	Notes         string // what the user should know about the job, a line each
+	DataDigest      string // content digest of the data set, for What
+	Examples        int    // for What.Program
+	Numerics        string // for What.Program
+	Shuffle         string // for What.Program
+	DataSample      string // for What.Program
+	Files           string // for What.Program
+	Packages        string // for What.Program
+	Joint           bool   // for What.Program
+	UsesEpochs      bool   // for What.Program
+	StreamVersion   int    // for What.Program
+	GradientVersion int    // for What.Program
+	Start           Start  // for What
+	ResumeURL       string // checkpoint to continue from, or empty
+	ResumeStep      ringleader.Step
+	Notes           string // what the user should know about the job, a line each
 	// File must be in the job's store before any worker can open the job. It is zero for most jobs.
 	File StoreFile
 }

@@ -17,7 +17,8 @@ import (
 
 // In an ordinary step, a lane gets one request with all its shards, and adds their gradients to the
 // trainer's fixed-point accumulator. Rare cases fall back to one float gradient per shard: a step
-// that is checked, a process that has died, a program that uses the gradients of its parameters.
+// that is checked or verified, a process that has died, a program that uses the gradients of its
+// parameters.
 
 var _ training.Adder = (*gradients)(nil)
 
@@ -37,8 +38,12 @@ type shardsAnswer struct {
 func (g *gradients) AddShards(
 	ctx context.Context, step ringleader.Step, shards []ringleader.Shard, sum training.Words, final training.Final,
 ) ([]training.Added, error) {
-	if g.program.isChecked(step) || g.source.hasFailedAt(step) || g.source.needsFloats.Load() {
+	if !g.source.takesUsualWay(ctx, step) {
+		g.exponents = append(g.exponents[:0], sum.Exponents...)
 		return nil, training.ErrOneByOne
+	}
+	if g.program.isVerified(step + 1) { // in which the trainer may not call this method
+		g.exponents = append(g.exponents[:0], sum.Exponents...)
 	}
 	g.releaseInitialWeights(step)
 	added := slices.Repeat([]training.Added{{Unfit: training.Unfit{NaN: -1, Overflow: -1}}}, len(shards))

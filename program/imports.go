@@ -42,3 +42,9 @@ func (p *Program) note(text string) {
 		p.options.Note(text)
 	}
 }
+
+func (p *Program) warn(message string, attributes ...any) {
+	if p.options.Log != nil {
+		p.options.Log.Warn(message, attributes...)
+	}
+}

@@ -48,6 +48,8 @@ type Options struct {
 	UseStore func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error
 	// Recompute is how.recompute: a lane encodes a shard again instead of keeping its graph.
 	Recompute bool
+	// VerifyEvery is how.verify.every: such steps compare Python's conversion with the trainer's.
+	VerifyEvery int64
 	// Checkpoint says which number of evaluate is the score.
 	Checkpoint job.Checkpoint
 	// MeasureTowers evaluates a program that has no function evaluate, with embedders of its model.
@@ -82,6 +84,6 @@ func OptionsOf(spec job.Spec) Options {
 		What: spec.What, Python: spec.How.Python, Recompute: spec.How.Recompute, Checkpoint: spec.How.Checkpoint,
 		Hang: time.Duration(deadlines.Hang), Assemble: time.Duration(deadlines.Assemble), Evaluate: time.Duration(deadlines.Evaluate),
 	}
-	o.Checkpoint.Best = spec.Metric()
+	o.Checkpoint.Best, o.VerifyEvery = spec.Metric(), spec.How.Verify.Every
 	return o
 }

@@ -43,6 +43,14 @@ type Description struct {
 	Statistics  bool   `json:"statistics"` // its model has running statistics
 	Extras      bool   `json:"extras"`     // its shards have a Gradient.Extra
 
+	// Hashes has the parts of Fingerprint that are single tensors, by name.
+	Hashes map[string]string `json:"hashes"`
+	// Plain: Python's conversion has given other integers than plain autograd, and is not used.
+	Plain bool `json:"plain"`
+	// Revised: workers of version 0.6 may compute other bits on this kind of device.
+	Revised  bool `json:"revised"`
+	Compiles bool `json:"compiles"` // it has called torch.compile
+
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen
 	Outline   checkpoints.Outline    `json:"outline"`

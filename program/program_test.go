@@ -304,7 +304,7 @@ func TestOtherProgram(t *testing.T) {
 		submitted := o.What
 		submitted.DataDigest, submitted.Program.Examples, submitted.Program.Numerics = p.Fingerprint, p.Examples, p.Numerics()
 		c.change(&submitted)
-		err := p.compare(&submitted)
+		err := p.compare(t.Context(), &submitted)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || training.IsJobError(err)) {
 			t.Errorf("\n got  %v\n want %s", err, c.want)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,9 +32,11 @@ type Source struct {
 	joint   jointLoss
 	checks  partChecks
 	drawn   sync.Map // by shard of a stream: a drawnBatch
-	// The program's processes cannot add to an accumulator, so the trainer converts each gradient.
+	// The program's processes cannot add to an accumulator, or have added other integers than the
+	// plain way gives. So the trainer converts each gradient.
 	needsFloats atomic.Bool
 	shardSizes  shardSizes
+	mark        plainMark
 
 	mu sync.Mutex // of the fields below
 	// by shard of the step failedStep: how often this machine could not compute it
@@ -52,7 +55,8 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 		return nil, asTrainingError(err)
 	}
 	var s *Source
-	if err = cmp.Or(p.compareImports(&o.What), p.compare(&o.What)); err == nil {
+	if err = cmp.Or(p.compareImports(&o.What), p.compare(ctx, &o.What)); err == nil {
+		p.noteRevision(&o.What)
 		p.shareRecord(ctx)
 		p.logMissingBytecode()
 		s, err = newSource(p)
@@ -66,6 +70,7 @@ func OpenSource(ctx context.Context, o Options) (*Source, error) {
 func newSource(p *Program) (_ *Source, err error) {
 	o := &p.options
 	s, tensors := &Source{program: p}, p.ModelTensors()
+	s.needsFloats.Store(p.Plain)
 	if o.What.HasOwnOptimizer() {
 		tensors = layOutTensors(p.Summed)
 		if s.keeper, err = newKeeper(s); err != nil {
@@ -161,7 +166,7 @@ func (s *Source) OpenLane(l training.Lane) (training.Gradients, error) {
 	} else {
 		lane.executor = newForkedExecutor(s.program, params, grad, nil)
 	}
-	return &gradients{source: s, Lane: lane}, nil
+	return &gradients{source: s, Lane: lane, grad: grad}, nil
 }
 
 // listSpans returns the spans of the present gradient.
@@ -197,6 +202,11 @@ type gradients struct {
 	source *Source
 	*Lane
 	progress *pyproc.Progress // nil: AddShards has not needed it
+
+	// for the comparison of both ways
+	grad          *os.File
+	exponents     []int8          // of a recent step
+	comparedUntil ringleader.Step // 1 + the last step in which the lane has compared a shard
 
 	releasedInitialWeights bool
 }
@@ -257,7 +267,12 @@ func (g *gradients) askShard(
 			return nil, answer, err
 		}
 	}
-	if answer, err = g.attemptShard(ctx, op, *request, early); err != nil {
+	if op == opGradient && early != nil && g.comparesWays(request) { // a recomputation has no spans
+		answer, err = g.attemptBothWays(ctx, *request)
+	} else {
+		answer, err = g.attemptShard(ctx, op, *request, early)
+	}
+	if err != nil {
 		if err = g.source.explainFailure(err, step, s); training.IsJobError(err) {
 			g.failure, g.failedShard = err, s
 		}

@@ -95,9 +95,9 @@ func TestDataSample(t *testing.T) {
 	if sampledExamples(p.DataSample) != 300 {
 		t.Fatalf("sample %q; want all examples", p.DataSample)
 	}
-	noError(t, open(t, o).compare(&o.What))
+	noError(t, open(t, o).compare(t.Context(), &o.What))
 	o.Environment = append(o.Environment, "OLD=1")
-	if err := open(t, o).compare(&o.What); err == nil || !strings.Contains(err.Error(), "examples differ on this worker") {
+	if err := open(t, o).compare(t.Context(), &o.What); err == nil || !strings.Contains(err.Error(), "examples differ on this worker") {
 		t.Errorf("%v; want a refusal", err)
 	}
 }

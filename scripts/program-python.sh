@@ -2,13 +2,14 @@
 # Prints the path of a Python with PyTorch for CPUs, JAX and NumPy, which is created in the cache if
 # necessary: 430 MB to download, 2 GB on disk. It needs micromamba. Arguments are further packages:
 # NAME=VERSION from conda-forge, NAME==VERSION from PyPI and without its dependencies.
+# PACKAGES names another list than program-packages.txt.
 #
 #   RINGLEADER_TORCH=$(scripts/program-python.sh) go test ./program ./e2e
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=scripts/program-packages.txt
-environment="$(realpath -m .cache)/torch-$({ cat $packages; printf %s "$*"; } | sha256sum | cut -c1-8)"
+packages=${PACKAGES:-scripts/program-packages.txt}
+environment="$(realpath -m .cache)/torch-$({ cat "$packages"; printf %s "$*"; } | sha256sum | cut -c1-8)"
 
 if [ ! -e "$environment/.complete" ]; then
   command -v micromamba >/dev/null || {
@@ -18,7 +19,7 @@ if [ ! -e "$environment/.complete" ]; then
   rm -rf "$environment"
   mkdir -p .cache
   conda=() pypi=()
-  for package in $(grep -v '^#' $packages) "$@"; do
+  for package in $(grep -v '^#' "$packages") "$@"; do
     if [[ $package == *==* ]]; then pypi+=("$package"); else conda+=("$package"); fi
   done
   micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "${conda[@]}" >&2

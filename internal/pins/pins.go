@@ -31,7 +31,7 @@ func listTexts(w *job.What, p *job.Pin, m *rpcpb.Prepared) []text {
 // none.
 func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
 	p := job.Pin{Examples: w.Program.Examples, Joint: w.Program.Joint, ResumeURL: resumeURL, ResumeStep: step}
-	p.UsesEpochs, p.StreamVersion = w.Program.UsesEpochs, w.Program.StreamVersion
+	p.UsesEpochs, p.StreamVersion, p.GradientVersion = w.Program.UsesEpochs, w.Program.StreamVersion, w.Program.GradientVersion
 	for _, t := range listTexts(&w, &p, new(rpcpb.Prepared)) {
 		*t.pin = *t.what
 	}
@@ -41,7 +41,7 @@ func Of(w job.What, resumeURL string, step ringleader.Step) job.Pin {
 // Report puts the pinned fields into a worker's answer.
 func Report(p job.Pin, m *rpcpb.Prepared) {
 	m.Examples, m.Joint, m.UsesEpochs = int64(p.Examples), p.Joint, p.UsesEpochs
-	m.StreamVersion = int32(p.StreamVersion)
+	m.StreamVersion, m.GradientVersion = int32(p.StreamVersion), int32(p.GradientVersion)
 	m.ResumeUrl, m.ResumeStep = p.ResumeURL, int64(p.ResumeStep)
 	for _, t := range listTexts(new(job.What), &p, m) {
 		*t.message = *t.pin
@@ -51,7 +51,7 @@ func Report(p job.Pin, m *rpcpb.Prepared) {
 // Complete puts the fields of a worker's answer into a job.
 func Complete(w *job.What, m *rpcpb.Prepared) {
 	w.Program.Examples, w.Program.Joint, w.Program.UsesEpochs = int(m.Examples), m.Joint, m.UsesEpochs
-	w.Program.StreamVersion = int(m.StreamVersion)
+	w.Program.StreamVersion, w.Program.GradientVersion = int(m.StreamVersion), int(m.GradientVersion)
 	for _, t := range listTexts(w, new(job.Pin), m) {
 		*t.what = *t.message
 	}
@@ -62,7 +62,7 @@ func Complete(w *job.What, m *rpcpb.Prepared) {
 func Borrow(w *job.What, opened job.What) {
 	p := Of(opened, "", 0)
 	w.Program.Examples, w.Program.Joint, w.Program.UsesEpochs = p.Examples, p.Joint, p.UsesEpochs
-	w.Program.StreamVersion = p.StreamVersion
+	w.Program.StreamVersion, w.Program.GradientVersion = p.StreamVersion, p.GradientVersion
 	for _, t := range listTexts(w, &p, new(rpcpb.Prepared)) {
 		if !t.given || *t.what == "" {
 			*t.what = *t.pin

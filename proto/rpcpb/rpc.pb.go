@@ -2443,24 +2443,25 @@ type Prepared struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // empty: the worker is ready
 	// The answer to a Prepare with pin.
-	DataDigest    string `protobuf:"bytes,3,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`
-	ResumeUrl     string `protobuf:"bytes,4,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory, or empty
-	ResumeStep    int64  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	Examples      int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                                 // what.program.examples
-	Numerics      string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                                  // what.program.numerics
-	Shuffle       string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                                    // what.program.shuffle
-	DataSample    string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`            // what.program.data_sample
-	Files         string `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                                       // what.program.files
-	Packages      string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                                 // what.program.packages
-	Joint         bool   `protobuf:"varint,12,opt,name=joint,proto3" json:"joint,omitempty"`                                      // what.program.joint
-	UsesEpochs    bool   `protobuf:"varint,13,opt,name=uses_epochs,json=usesEpochs,proto3" json:"uses_epochs,omitempty"`          // what.program.uses_epochs
-	StreamVersion int32  `protobuf:"varint,14,opt,name=stream_version,json=streamVersion,proto3" json:"stream_version,omitempty"` // what.program.stream_version
-	StartFrom     string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`              // what.start.from
-	StartState    string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`           // what.start.state
-	Refused       bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                  // with error: the job may not use its places, on any worker
-	Fork          bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                        // as in Prepare; earlier versions ignore it there, and do not set it here
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DataDigest      string `protobuf:"bytes,3,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`
+	ResumeUrl       string `protobuf:"bytes,4,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory, or empty
+	ResumeStep      int64  `protobuf:"varint,5,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
+	Examples        int64  `protobuf:"varint,6,opt,name=examples,proto3" json:"examples,omitempty"`                                       // what.program.examples
+	Numerics        string `protobuf:"bytes,7,opt,name=numerics,proto3" json:"numerics,omitempty"`                                        // what.program.numerics
+	Shuffle         string `protobuf:"bytes,8,opt,name=shuffle,proto3" json:"shuffle,omitempty"`                                          // what.program.shuffle
+	DataSample      string `protobuf:"bytes,9,opt,name=data_sample,json=dataSample,proto3" json:"data_sample,omitempty"`                  // what.program.data_sample
+	Files           string `protobuf:"bytes,10,opt,name=files,proto3" json:"files,omitempty"`                                             // what.program.files
+	Packages        string `protobuf:"bytes,11,opt,name=packages,proto3" json:"packages,omitempty"`                                       // what.program.packages
+	Joint           bool   `protobuf:"varint,12,opt,name=joint,proto3" json:"joint,omitempty"`                                            // what.program.joint
+	UsesEpochs      bool   `protobuf:"varint,13,opt,name=uses_epochs,json=usesEpochs,proto3" json:"uses_epochs,omitempty"`                // what.program.uses_epochs
+	StreamVersion   int32  `protobuf:"varint,14,opt,name=stream_version,json=streamVersion,proto3" json:"stream_version,omitempty"`       // what.program.stream_version
+	GradientVersion int32  `protobuf:"varint,15,opt,name=gradient_version,json=gradientVersion,proto3" json:"gradient_version,omitempty"` // what.program.gradient_version
+	StartFrom       string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`                    // what.start.from
+	StartState      string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`                 // what.start.state
+	Refused         bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                        // with error: the job may not use its places, on any worker
+	Fork            bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Prepared) Reset() {
@@ -2587,6 +2588,13 @@ func (x *Prepared) GetUsesEpochs() bool {
 func (x *Prepared) GetStreamVersion() int32 {
 	if x != nil {
 		return x.StreamVersion
+	}
+	return 0
+}
+
+func (x *Prepared) GetGradientVersion() int32 {
+	if x != nil {
+		return x.GradientVersion
 	}
 	return 0
 }
@@ -4122,7 +4130,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\x89\x04\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xb4\x04\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -4143,7 +4151,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05joint\x18\f \x01(\bR\x05joint\x12\x1f\n" +
 	"\vuses_epochs\x18\r \x01(\bR\n" +
 	"usesEpochs\x12%\n" +
-	"\x0estream_version\x18\x0e \x01(\x05R\rstreamVersion\x12\x1d\n" +
+	"\x0estream_version\x18\x0e \x01(\x05R\rstreamVersion\x12)\n" +
+	"\x10gradient_version\x18\x0f \x01(\x05R\x0fgradientVersion\x12\x1d\n" +
 	"\n" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +

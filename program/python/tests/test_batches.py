@@ -64,5 +64,5 @@ def test_a_selected_batch_is_the_collated_one(data: Any, is_selected: bool) -> N
         want = torch.utils.data.default_collate([data[i] for i in (4, 0, 4)])
         assert type(got) is type(want)
         torch.testing.assert_close(got, want, rtol=0, atol=0, check_stride=True)
-        add_selected(digest := hashlib.sha256(), got)
+        add_selected(digest := hashlib.sha256(), got, 3)
         assert digest.hexdigest() == fingerprint([data[i] for i in (4, 0, 4)])

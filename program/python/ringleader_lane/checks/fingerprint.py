@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import hashlib
-import itertools
 import marshal
 import random
 import sys
@@ -136,16 +135,25 @@ def add_tensor(digest: Digest, tensor: Any) -> None:
             digest.update(dense.as_strided([dense.numel()], [1]).view(torch.uint8).numpy())
 
 
-def add_selected(digest: Digest, batch: Any) -> None:
-    """Is add_value for the list of examples of which select_batch has made a batch."""
-    columns = batch if isinstance(batch, list) else [batch]
-    count = columns[0].shape[0]
-    parts = [[f"{len(columns)} of ".encode()] * count] if isinstance(batch, list) else []
-    for t in (column.contiguous() for column in columns):
-        head, size = f"{t.dtype} {list(t.shape)[1:]} ".encode(), t.nbytes // count
-        content = bytes((ctypes.c_char * t.nbytes).from_address(t.data_ptr())) if size else b""
-        parts.append([head + content[i * size : (i + 1) * size] for i in range(count)])
-    digest.update(b"".join([f"{count} of ".encode(), *itertools.chain(*zip(*parts, strict=True))]))
+def add_selected(digest: Digest, selected: Any, batch: int) -> None:
+    """Is add_value for each list of batch examples among those that select_batch has selected."""
+    numpy, torch = sys.modules["numpy"], sys.modules["torch"]
+    columns = selected if isinstance(selected, list) else [selected]
+    count = len(columns[0])
+
+    def repeat(text: str) -> Any:
+        return numpy.broadcast_to(numpy.frombuffer(text.encode(), "u1"), (count, len(text)))
+
+    parts = [repeat(f"{len(columns)} of ")] if isinstance(selected, list) else []
+    for t in columns:
+        parts.append(repeat(f"{t.dtype} {list(t.shape)[1:]} "))
+        if t.numel():
+            flat = t.contiguous().as_strided([t.numel()], [1])
+            parts.append(flat.view(torch.uint8).numpy().reshape(count, -1))
+    examples = numpy.hstack(parts)
+    for first in range(0, count, batch):
+        some = examples[first : first + batch]
+        digest.update(f"{len(some)} of ".encode() + some.tobytes())
 
 
 def is_small_and_plain(t: Any) -> bool:

@@ -9,14 +9,12 @@ import sys
 from typing import TYPE_CHECKING, Any, cast
 
 from ..data.sample import sample_data
-from ..data.streams import Stream
-from ..runtime.channel import map_memory
-from ..runtime.errors import Code, Refused, advise_step, refuse_global
+from ..runtime.dynamo import uses_dynamo
+from ..runtime.errors import Code
 from ..runtime.messages import (
     Constant,
     Description,
     InspectRequest,
-    ShardAnswer,
     ShardRequest,
     Tensor,
 )
@@ -25,12 +23,11 @@ from ..runtime.program import Program
 from ..state.keeper import read_state
 from ..state.keepers import open_keeper
 from ..state.tensorfile import TYPES, Stored
-from .fingerprint import checksum, checksum_globals, fingerprint
-from .hidden import Survey, list_changes
+from .fingerprint import checksum, fingerprint
+from .gradients import Checked, check_encoder, check_gradients
 from .imports import hash_package
 from .notes import list_notes
 from .trial import Trials, probe_program
-from .variables import read_past_caches
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -51,10 +48,14 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     answer, gradient = inspect(program, request, file)
     if request["advise"] and not program.is_sparse and network.function != "gradient":
         cast("TorchProgram | TorchRecipe", network).advise_sparse()
+    checked = Checked()  # a day without new examples has no shards
     if program.is_joint and shards:
-        shards = inspect_encoder(program, shards)
-    # A day without new examples has no shards.
-    results, first_hash = check_gradients(program, shards, gradient) if shards else ([], "")
+        joint, encoder = check_encoder(program, shards)
+        shards, checked = [joint], check_gradients(program, [joint], gradient)
+        checked.needs_plain = encoder.needs_plain
+    elif shards:
+        bits = request["bits"] if request["advise"] else 0
+        checked = check_gradients(program, shards, gradient, bits)
     answer |= {
         "aliases": network.list_aliases(),
         "outline": {**answer.get("outline", {}), **network.outline_export()},
@@ -62,8 +63,11 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
             name: {"hash": hash_package(name), "direct": False} for name in request["imports"]
         },
         "versions": f"python {sys.version.split()[0]} {network.describe_versions()}",
-        "gradient": first_hash[:16],
-        "extras": any("extra" in result for result in results),
+        "gradient": checked.first_hash[:16],
+        "plain": checked.needs_plain,
+        "revised": checked.needs_plain or is_revised(program),
+        "compiles": uses_dynamo(),
+        "extras": any("extra" in result for result in checked.results),
         "evaluates": program.functions.has("evaluate"),
         "epochs": program.functions.uses_epochs(),
         "schedules": program.has_recipe and program.functions.has_schedule(),
@@ -74,7 +78,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     }
     if request["advise"]:
         answer["imports"] = program.modules.list_imports(program.source)
-        answer["notes"] = list_notes(program, request, shards, results) if shards else []
+        answer["notes"] = list_notes(program, request, shards, checked) if shards else []
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     answer["imports"].update(program.modules.loose)
     if request["advise"] or request["sample"]:
@@ -120,20 +124,21 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
         {"name": name, "shape": list(value.shape), "statistic": name in statistics}
         for name, value in first.items()
     ]
-    os.ftruncate(file, sum(value.nbytes for value in first.values()))
-    parameters = map_memory(os.dup(file), writable=True)
-    for name in list(first):
-        parameters.write(
-            first.pop(name).ravel().view("uint8")
-        )  # a large network has no room for more
+    digest, size = hashlib.sha256(), 0
+    with open(file, "wb", closefd=False) as out:  # a mapping would fault at each page
+        out.seek(0)
+        for name in list(first):  # a large network has no room for a second copy
+            content = first.pop(name).ravel().view("uint8")
+            digest.update(content)
+            size += out.write(content)
     frozen = {name: t for name, t in network.list_frozen().items() if name not in statistics}
     answer: Description = {
         "tensors": tensors,
         "statistics": bool(statistics),
         "constants": describe_constants(frozen),
-        "fingerprint": fingerprint_program(program, fingerprint(memoryview(parameters))),
+        **fingerprint_program(program, digest.hexdigest()),
     }
-    gradient = mmap.mmap(-1, len(parameters), flags=mmap.MAP_PRIVATE)
+    gradient = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
     private = mmap.mmap(file, 0, access=mmap.ACCESS_COPY)
     network.bind({"tensors": tensors, "hash_instead_of_mprotect": True, "trains": True}, private)
     network.gradient.take_memory(gradient)
@@ -148,7 +153,7 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     constants = describe_constants(network.list_frozen())
     answer: Description = {
         "constants": constants,
-        "fingerprint": fingerprint_program(program, hashes),
+        **fingerprint_program(program, hashes),
     }
     program.begin_call(0, program.seed)
     keeper = open_keeper(
@@ -170,15 +175,17 @@ def inspect_recipe(program: Program, request: InspectRequest, file: int) -> tupl
     return answer, None
 
 
-def inspect_encoder(program: Program, shards: list[ShardRequest]) -> list[ShardRequest]:
-    """Checks the gradient through encode. Returns the request for the joint loss of the step."""
-    encoded = {shard["shard"]: bytearray(program.encode(shard)) for shard in shards}
-    parts = [encoded.get(shard, bytearray()) for shard in range(program.shards)]
-    joint: ShardRequest = {**shards[0], "joint": True, "indices": [], "attached": parts}
-    slices = program.add_gradient(joint, program.load_batch(joint))["attached"][2:]
-    first: ShardRequest = {**shards[0], "attached": [bytearray(slices[shards[0]["shard"]])]}
-    check_gradients(program, [first], None)
-    return [joint]
+def is_revised(program: Program) -> bool:
+    """Tells whether version 0.6 may take a shortcut that changes the bits of this program."""
+    if program.functions.has_arrays():
+        return False
+    from ..torch.lookups import has_large_table
+
+    network = cast("TorchProgram | TorchRecipe", program.network)
+    if uses_dynamo():  # which compiled its modes on a GPU, and its lookups on a CPU
+        return program.device != "cpu" or has_large_table(network.network)
+    lookups = network.gradient.lookups
+    return lookups.has_seen_rounding or (program.is_joint and lookups.has_seen_saving)
 
 
 def describe_tensor(name: str, t: Stored) -> Constant:
@@ -192,66 +199,10 @@ def describe_constants(tensors: dict[str, Stored]) -> list[Constant]:
     ]
 
 
-def fingerprint_program(program: Program, first_values: Any) -> str:
+def fingerprint_program(program: Program, first_values: Any) -> Description:
     """Returns the hash that is part of the job's digest, so its input must never change."""
     sampled = program.data.hash_some()
     constants = {name: fingerprint(value) for name, value in program.network.constants().items()}
-    return fingerprint([program.data_digest, len(program.data), sampled, constants, first_values])
-
-
-def check_gradients(
-    program: Program, shards: list[ShardRequest], gradient: Any
-) -> tuple[list[ShardAnswer], str]:
-    """Computes first gradients, the first one twice. Also returns a hash of its gradient and loss."""
-    function = program.network.function
-    shards = [*shards, shards[0]]
-    batches = read_past_caches(program.module, function, program.load_batch, shards)
-    variables = checksum_globals(program.module)
-    results: list[ShardAnswer] = []
-    found, first_hash = [], ""
-    for shard, batch in zip(shards, batches, strict=True):
-        result = program.add_gradient({**shard, "clear": True}, batch)
-        parts = [result, program.network.checksum_gradient() if gradient is None else gradient]
-        found.append(checksum(parts))
-        first_hash = first_hash or fingerprint(parts)
-        results.append(result)
-    for name, value in checksum_globals(program.module).items():
-        if value != variables.get(name):
-            raise refuse_global(function, name)
-    if found[0] != found[-1]:
-        if not shards[0]["joint"]:
-            blame_data(program, shards[0])
-        raise Refused(
-            f"{function} gives another gradient when it is called again with the same examples; "
-            "want a result that depends only on the arguments, and on the random numbers of torch, "
-            f"numpy and random; {advise_step(function)}",
-            function,
-        )
-    return results, first_hash
-
-
-def blame_data(program: Program, shard: ShardRequest) -> None:
-    """Refuses a data set or a collate that gives another result the second time."""
-
-    def read() -> tuple[int, int, dict[str, str]]:
-        program.begin_call(shard["step"], shard["seed"] ^ 1)
-        examples = program.data.read_shard(shard)
-        survey = Survey(program.file, [])
-        survey.add("data", getattr(program.data, "data", None), 0)
-        values = getattr(examples.values, "arrays", examples.values)
-        return checksum(values), checksum(program.collate(examples.values)), survey.found
-
-    first, second = read(), read()
-    function, gives = "collate", "collate gives another batch for the same examples"
-    if first[0] != second[0] and isinstance(program.data, Stream):
-        function, gives = "read", "read yields other examples when it reads a part again"
-    elif first[0] != second[0]:
-        function, gives = "dataset", "data[i] of the data set gives another example the second time"
-    elif first[1] == second[1]:
-        return
-    changed = "".join(f", and changes {path}" for path in list_changes(first[2], second[2])[:1])
-    raise Refused(
-        f"{gives}{changed}; want no counter or generator of its own: the random numbers of torch, "
-        "numpy.random and random are seeded for it",
-        function,
-    )
+    whole = [program.data_digest, len(program.data), sampled, constants, first_values]
+    parts = constants | (first_values if isinstance(first_values, dict) else {})
+    return {"fingerprint": fingerprint(whole), "hashes": {n: h[:8] for n, h in parts.items()}}

@@ -9,23 +9,26 @@ import sys
 from typing import Any, cast
 
 from ..runtime.errors import describe_hidden, find_function
-from ..runtime.messages import InspectRequest, ShardAnswer, ShardRequest
+from ..runtime.messages import InspectRequest, ShardRequest
 from ..runtime.program import Program
 from ..runtime.withheld import VISIBLE
+from .gradients import Checked
 from .onebatch import compare_with_batch, explain_difference
 from .rounding import explain_rounding, list_rounded
 from .trial import probe_program
+from .versions import note_untested
 
 
 def list_notes(
     program: Program,
     request: InspectRequest,
     shards: list[ShardRequest],
-    results: list[ShardAnswer],
+    checked: Checked,
 ) -> list[str]:
-    """Returns sentences for the user. results are those of shards, or of a step's joint loss."""
+    """Returns sentences for the user. shards were checked; they may be a step's joint loss."""
     file, function = program.file, program.network.function
-    rounded = list_rounded(program, request["shards"], request["bits"]) if request["bits"] else []
+    bits = request["bits"]
+    rounded = list_rounded(program, request["shards"][0], checked.lost, bits) if bits else []
     notes = [
         f"{os.path.basename(file)} reads the environment variable {name} and does not get it, "
         "because the name may be that of a credential; name it in how.secrets, "
@@ -37,6 +40,7 @@ def list_notes(
             f"{os.path.basename(file)} sets {VISIBLE}, which has no effect: each worker computes on "
             "the GPU of its --device"
         )
+    notes += note_untested()
     racing: set[str] = set()
     steps = list_probed_steps(program)
     for step in steps:
@@ -66,6 +70,12 @@ def list_notes(
                 f"{find_function(file, name)}: the job does not call {name}; "
                 "for the program's own update, set what.optimizer.name to program"
             )
+    if checked.needs_plain:
+        notes.append(
+            f"{find_function(file, function)}: the usual conversion gives this program other "
+            "gradients than plain autograd, so the job converts those of plain autograd; the "
+            "result is right, and a step takes longer"
+        )
     if rounded:
         notes.append(f"{find_function(file, function)}: {explain_rounding(rounded)}")
     is_mean_of_sum = difference and difference.is_mean and not program.functions.has_trainer()
@@ -76,7 +86,7 @@ def list_notes(
     # encode is compared with one batch, and joint_loss is not.
     is_open = difference is None or bool(differing) != program.is_joint
     is_open |= program.functions.has_arrays()  # its loss need not fit its gradient
-    if not any(result["count"] for result in results):
+    if not any(result["count"] for result in checked.results):
         notes.append(
             f"{find_function(file, function)}: {function} returns the count 0 for the first "
             "shards; a step in which nothing counts has no loss"

@@ -51,10 +51,10 @@ def list_constant(first: Trial, second: Trial, batch: Trial) -> list[str]:
     """Finds a small penalty, which is all that the unused rows of a table get."""
 
     def count_equal(name: str, x: Any) -> int:
-        others = second.gradients.get(name), batch.gradients.get(name)
+        others = second.samples.get(name), batch.samples.get(name)
         return int(numpy.count_nonzero((x == others[0]) & (x == others[1]) & (x != 0)))
 
-    return [name for name, x in first.gradients.items() if count_equal(name, x) > MAX_CONSTANT]
+    return [name for name, x in first.samples.items() if count_equal(name, x) > MAX_CONSTANT]
 
 
 def add_trials(a: Trial, b: Trial) -> Trial:
@@ -91,7 +91,7 @@ def follows_order(trials: Trials, first: list[int], second: list[int]) -> bool:
 
 def compare_with_batch(program: Program, shard: ShardRequest) -> Difference | None:
     """Returns None if that cannot be told, as for a loss with random numbers of its own."""
-    indices, trials = shard["indices"], Trials(program, shard)
+    indices, trials = shard["indices"], Trials(program, shard, sketches=True)
     # JAX has compiled for the size of the whole shard, and would compile again for each other one.
     is_compiled = trials.has_arrays and "jax" in sys.modules
     n = min(len(indices) // 2, len(indices) if is_compiled else MAX_EXAMPLES)

@@ -25,6 +25,8 @@ JITTERS = (0x2B5, 0x1CE, 0x379)
 TOLERANCE = 0.03  # of an element, between its gradients with and without a jitter
 MAX_BLOCKS = 1 << 12  # of a tensor that are looked at
 
+Lost = dict[str, tuple[Any, int]]  # the results of find_lost, by tensor
+
 
 def list_starts(program: Program) -> dict[str, int]:
     """Returns where each dense parameter begins in the gradient."""
@@ -38,11 +40,19 @@ def find_lost(vector: Any, start: int, size: int, bits: int) -> tuple[Any, int]:
     """Returns the places in a tensor that round to 0, and how many have a gradient."""
     first, end = start // BLOCK, -(-(start + size) // BLOCK)
     blocks = numpy.arange(first, end, -(-(end - first) // MAX_BLOCKS))
-    places = blocks[:, None] * BLOCK + numpy.arange(BLOCK)
+    # Most blocks lose nothing, and need no list of their places. The outer ones may be partial.
+    inner = abs(vector[: len(vector) // BLOCK * BLOCK].reshape(-1, BLOCK)[blocks[1:-1]])
+    safe = numpy.flatnonzero(inner.min(1) > find_half(inner, bits)[:, 0])
+    places = numpy.delete(blocks, 1 + safe)[:, None] * BLOCK + numpy.arange(BLOCK)
     values = abs(vector.take(places, mode="clip"))
-    half = numpy.ldexp(1.0, numpy.frexp(values.max(1, keepdims=True))[1] - bits - 1)
     counted = (values > 0) & (places >= start) & (places < start + size)
-    return places[counted & (values <= half)] - start, int(counted.sum())
+    lost = counted & (values <= find_half(values, bits))
+    return places[lost] - start, int(counted.sum()) + BLOCK * len(safe)
+
+
+def find_half(magnitudes: Any, bits: int) -> Any:
+    """Returns half of the last kept bit, for each row."""
+    return numpy.ldexp(1.0, numpy.frexp(magnitudes.max(1, keepdims=True))[1] - bits - 1)
 
 
 def list_real(
@@ -68,23 +78,32 @@ def list_real(
     return list(real)
 
 
-def list_rounded(program: Program, shards: list[ShardRequest], bits: int) -> list[str]:
+def list_sizes(program: Program) -> dict[str, int]:
+    gradient = cast(Any, program.network.gradient)
+    if program.functions.has_arrays():
+        return {name: size for name, (_, size) in gradient.ranges.items()}
+    return {name: p.numel() for name, p in gradient.parameters.items()}
+
+
+def survey_vector(program: Program, bits: int) -> Lost:
+    """Is find_lost for each tensor in the program's vector, if a sum keeps so many bits."""
+    vector, starts = program.network.gradient.floats, list_starts(program)
+    return {n: find_lost(vector, starts[n], k, bits) for n, k in list_sizes(program).items() if k}
+
+
+def list_rounded(program: Program, shard: ShardRequest, found: Lost, bits: int) -> list[str]:
     """Returns the tensors that lose most of their gradient in a sum that keeps so many bits.
 
-    The program's vector must have the gradient of the first shard.
+    found is the survey of the shard's gradient. A joint loss must have its gradient in the vector.
     """
-    network, starts = cast(Any, program.network), list_starts(program)
-    vector, trials = network.gradient.floats, Trials(program, shards[0])
-    if program.functions.has_arrays():
-        sizes = {name: size for name, (_, size) in network.gradient.ranges.items()}
-    else:
-        sizes = {name: p.numel() for name, p in network.gradient.parameters.items()}
+    sizes, trials = list_sizes(program), Trials(program, shard)
     with probe_program():
         if program.is_joint:  # the vector has only what joint_loss adds
-            for name, x in trials.compute([shards[0]["indices"]]).gradients.items():
+            vector, starts = program.network.gradient.floats, list_starts(program)
+            for name, x in trials.compute([shard["indices"]]).gradients.items():
                 if len(x) == sizes.get(name):
                     vector[starts[name] :][: len(x)] = x
-        found = {n: find_lost(vector, starts[n], size, bits) for n, size in sizes.items() if size}
+            found = survey_vector(program, bits)
         needed = {name: max(MIN_LOST, counted // 2 + 1) for name, (_, counted) in found.items()}
         lost = {n: places for n, (places, _) in found.items() if len(places) >= needed[n]}
         return list_real(trials, lost, sizes, needed) if lost else []

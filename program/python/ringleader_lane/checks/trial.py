@@ -14,6 +14,7 @@ import numpy
 from ..data.columns import Columns, join_columns
 from ..runtime.functions import Loss, read_number
 from ..runtime.messages import ShardRequest
+from .sketches import Sketches
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -27,16 +28,18 @@ class Trial(NamedTuple):
     divisor: float  # the count
     is_coarse: bool  # numbers of less than 32 bits may have been used
     is_random: bool  # collate or the loss has drawn random numbers
+    samples: dict[str, Any]  # elements of the gradients, also if these are sketches
 
 
 @contextlib.contextmanager
 def probe_program() -> Iterator[None]:
     """Surrounds calls that no step makes. An error proves nothing: a batch may have to be full."""
     with contextlib.ExitStack() as block:
-        block.enter_context(contextlib.suppress(Exception))
         block.enter_context(contextlib.redirect_stdout(None))
-        if "torch._dynamo" in sys.modules:  # other shapes would be compiled again
+        # Other shapes would be compiled again. Before PyTorch 2.6 they are, which only takes time.
+        if "torch._dynamo" in sys.modules and hasattr(sys.modules["torch"].compiler, "set_stance"):
             block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
+        block.enter_context(contextlib.suppress(Exception))
         yield
 
 
@@ -51,8 +54,9 @@ def read_generators() -> bytes:
 class Trials:
     """Computes gradients of some examples of one shard."""
 
-    def __init__(self, program: Program, shard: ShardRequest) -> None:
-        self.program, self.shard = program, shard
+    def __init__(self, program: Program, shard: ShardRequest, sketches: bool = False) -> None:
+        """sketches: a large gradient is reduced as soon as it is complete."""
+        self.program, self.shard, self.sketches = program, shard, sketches
         self.has_arrays = program.functions.has_arrays()
         self.scale = 1.0  # of PyTorch's loss; see jitter
 
@@ -72,20 +76,30 @@ class Trials:
         count = sum(map(len, examples))
         program.begin_call(self.shard["step"], self.shard["seed"])
         generators = read_generators()
-        loss, gradients, is_coarse = self.differentiate(list(map(program.collate, examples)))
+        sketches = Sketches() if self.sketches else None
+        collated = list(map(program.collate, examples))
+        loss, gradients, is_coarse = self.differentiate(collated, sketches)
+        if sketches:
+            for name, gradient in gradients.items():
+                if gradient is not None:
+                    sketches.add(name, gradient)
+            gradients = {name: sketches.folded[name] for name in gradients}
         has_key = "key" in program.functions.wanted.get(program.network.function, ())
         return Trial(
             gradients,
             count if loss.divisor is None else read_number(loss.divisor, "the count", "loss"),
             is_coarse,
             has_key or read_generators() != generators,
+            sketches.samples if sketches else gradients,
         )
 
-    def differentiate(self, batches: list[Any]) -> tuple[Loss, dict[str, Any], bool]:
+    def differentiate(
+        self, batches: list[Any], sketches: Sketches | None
+    ) -> tuple[Loss, dict[str, Any], bool]:
         if not self.has_arrays:
             from ..torch.trial import differentiate
 
-            return differentiate(cast(Any, self.program.network), batches, self.scale)
+            return differentiate(cast(Any, self.program.network), batches, self.scale, sketches)
         network = cast("ArrayProgram", self.program.network)
         loss, tree = network.call(batches[0])
         named = network.name_gradients(tree).items()

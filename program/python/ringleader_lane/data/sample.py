@@ -16,6 +16,7 @@ from .streams import Stream
 
 FIRST, GROWTH = 64, 4  # hashes cover 64 examples, 256, 1024 and so on
 MAX_EXAMPLES, MAX_BYTES, MAX_SECONDS = 1 << 16, 64 << 20, 5.0
+SELECTED_BYTES = 1 << 20
 
 
 class CountingDigest:
@@ -42,15 +43,21 @@ def sample_data(program: Program, batch: int, wanted: int) -> list[tuple[int, st
     hashes: list[tuple[int, str]] = []
     done, end = 0, min(FIRST, size)
     while done < min(wanted or MAX_EXAMPLES, size):
-        for first in range(done, end, batch):
+        # Examples of tensors are selected many batches at a time, once their size is known.
+        is_selected = done and program.select_batch([0]) is not None
+        span = (
+            batch * max(1, SELECTED_BYTES * done // digest.size // batch) if is_selected else batch
+        )
+        for first in range(done, end, span):
             if not wanted and time.monotonic() - began > MAX_SECONDS:
                 return hashes
-            indices = [i * stride % size for i in range(first, min(first + batch, end))]
+            indices = [i * stride % size for i in range(first, min(first + span, end))]
             if (selected := program.select_batch(indices)) is not None:
-                add_selected(digest, selected)
-            else:
-                seed_libraries(first)
-                add_value(digest, read_batch(program, program.data, indices))
+                add_selected(digest, selected, batch)
+                continue
+            for at in range(0, len(indices), batch):
+                seed_libraries(first + at)
+                add_value(digest, read_batch(program, program.data, indices[at : at + batch]))
         hashes.append((end, digest.sha.hexdigest()[:12]))
         done, end = end, min(GROWTH * end, size)
         if not wanted and digest.size * end > MAX_BYTES * done:

@@ -301,6 +301,10 @@ class Description(TypedDict, total=False):
     imports: dict[str, Import]
     tensors: list[Tensor]
     fingerprint: str
+    hashes: dict[str, str]
+    plain: bool
+    revised: bool
+    compiles: bool
     versions: str
     gradient: str
     evaluates: bool

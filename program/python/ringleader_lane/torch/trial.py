@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Iterator
 from typing import Any
 
 import torch
 
+from ..checks.sketches import LARGE, Sketches
 from ..runtime.functions import Loss
 from ..step.encoded import ROOT, flatten, unflatten
 from .model import TorchModel
@@ -68,17 +70,32 @@ def fold_rows(gradient: torch.Tensor) -> Any:
 
 
 def differentiate(
-    model: TorchModel, batches: list[Any], scale: float = 1.0
+    model: TorchModel, batches: list[Any], scale: float, sketches: Sketches | None
 ) -> tuple[Loss, dict[str, Any], bool]:
-    """Returns the loss, the dense gradients times scale, and whether they may be coarse."""
-    with lend_model(model.network):
+    """Returns the loss, the dense gradients times scale, and whether they may be coarse.
+
+    sketches takes the large gradients as autograd completes them. They are None in the result.
+    """
+
+    def reduce_gradient(to: Sketches, name: str, p: torch.Tensor) -> None:
+        if p.grad is not None and not p.grad.is_sparse:
+            to.add(name, p.grad.detach().cpu().reshape(-1).numpy())
+            p.grad = None
+
+    with lend_model(model.network), contextlib.ExitStack() as hooks:
+        for name, p in model.parameters.items():
+            if sketches and p.requires_grad and p.numel() >= LARGE:
+                hook = functools.partial(reduce_gradient, sketches, name)
+                hooks.enter_context(p.register_post_accumulate_grad_hook(hook))
         with TypeWatch() as watch:
             loss = compute_loss(model, batches)
         with model.make_tensors():
             torch.autograd.backward(loss.total if scale == 1 else loss.total * scale)
         found = {name: p.grad for name, p in model.parameters.items() if p.grad is not None}
-    dense = {n: g.detach().cpu().reshape(-1).numpy() for n, g in found.items() if not g.is_sparse}
-    rows = {n: fold_rows(g) for n, g in found.items() if g.is_sparse}
+    flat = {n: g.detach().cpu().reshape(-1).numpy() for n, g in found.items() if not g.is_sparse}
+    reduced = sketches.folded if sketches else {}
+    dense = {n: flat.get(n) for n in model.parameters if n in flat or n in reduced}
+    rows = {n: fold_rows(g) for n, g in found.items() if g.is_sparse and n not in reduced}
     # A GPU may round the factors of a product to 10 bits.
     return loss, {**dense, **rows}, watch.is_coarse or model.device != CPU
 

@@ -1,0 +1,31 @@
+"""The range of versions is the one that make test-versions tests."""
+
+from __future__ import annotations
+
+import pathlib
+
+import numpy
+import pytest
+
+from ringleader_lane.checks.versions import TESTED, note_untested, read_minor
+
+SCRIPTS = pathlib.Path(__file__).parents[3] / "scripts"
+
+
+@pytest.mark.parametrize(("end", "place"), [("oldest", 1), ("newest", 2)])
+def test_the_ends_are_tested(end: str, place: int) -> None:
+    lines = (SCRIPTS / f"program-packages-{end}.txt").read_text().splitlines()
+    pinned = dict(line.split("=") for line in lines if not line.startswith("#"))
+    for module, package in ("sys", "python"), ("torch", "pytorch-cpu"), ("numpy", "numpy"):
+        assert read_minor(pinned[package]) == read_minor(TESTED[module][place])
+
+
+@pytest.mark.parametrize(
+    ("version", "is_noted"),
+    [("1.9.3", True), ("1.26.0", False), ("2.5.9+local", False), ("2.10.0rc1", True)],
+)
+def test_a_version_outside_gets_a_note(
+    monkeypatch: pytest.MonkeyPatch, version: str, is_noted: bool
+) -> None:
+    monkeypatch.setattr(numpy, "__version__", version)
+    assert any(f"NumPy {version}" in note for note in note_untested()) == is_noted
