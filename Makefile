@@ -116,7 +116,21 @@ test-tools: ## install what several parts of test-all need: two Pythons, MinIO a
 test-python: ## the part of test-all that tests the Python code with PyTorch and JAX
 	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q --ignore program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/python.xml) && \
 		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 \
-		"$$RINGLEADER_TORCH" -m pytest -q program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
+		"$$RINGLEADER_TORCH" -m pytest -q program/python/tests/test_strict.py $(DIFFERENTIAL) $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
+
+DIFFERENTIAL := program/python/tests/test_differential.py
+
+.PHONY: test-draws
+test-draws: deps ## compare the sums of drawn programs with plain autograd, on the CPU and the strict device (DRAWS=1000 on each, FIRST_DRAW=0)
+	@$(call provide,RINGLEADER_TORCH,program-python.sh) && export DRAWS=$${DRAWS:-1000} && "$$RINGLEADER_TORCH" -m pytest -q $(DIFFERENTIAL) && \
+		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 "$$RINGLEADER_TORCH" -m pytest -q $(DIFFERENTIAL)
+
+# checks/versions.py and docs/guides/trainer/programs.md name the same ends.
+.PHONY: test-versions
+test-versions: deps ## test programs with the oldest and the newest Python, PyTorch and NumPy; downloads two environments once
+	@for end in oldest newest; do python=$$(PACKAGES=scripts/program-packages-$$end.txt scripts/program-python.sh) && \
+		$$python -m pytest -q $(DIFFERENTIAL) program/python/tests/test_preflight.py program/python/tests/test_step.py program/python/tests/test_batches.py && \
+		RINGLEADER_TORCH=$$python go test -vet=off -count=1 ./program -run 'TestTorchRecipes/^base$$' || exit 1; done
 
 .PHONY: test-client
 test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook
