@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import sys
+import types
 from importlib.machinery import SourceFileLoader
 from typing import Any
 
@@ -121,10 +122,12 @@ class DrawnLane:
 
 def compute_plainly(lane: DrawnLane, device: str) -> list[Any]:
     """Returns the gradient of each shard, and then of the joint loss, without any code of ours."""
-    config, module = lane.config, {"__name__": "plain"}
+    sys.modules["plain_program"] = types.ModuleType("plain_program")  # Dynamo imports it
+    config, module = lane.config, vars(sys.modules["plain_program"])
     exec(compile(SOURCE, "plain.py", "exec"), module)
     module["STRAY"] = module["STRAY"].to(device)
-    model = module["model"]({**config, "compiled": None})  # the backend eager changes no operator
+    # The backend eager changes no operator, but it adds the terms of a checkpoint in another order.
+    model = module["model"]({**config, "compiled": "all" if config["compiled"] == "all" else None})
     parameters = dict(model.named_parameters())
     values = [lane.first[name] for name in parameters]
     if not config["custom_optimizer"]:  # which has them in one vector; kernels round by address
