@@ -67,7 +67,7 @@ func CheckKernels(d device.Device) error {
 
 func openProgramDevice(o DeviceOptions, ordinal int, cause error) (device.Device, error) {
 	if ordinal >= o.GPUs {
-		return nil, fmt.Errorf("this machine has %d NVIDIA GPUs", o.GPUs)
+		return nil, fmt.Errorf("this machine has %d NVIDIA GPUs for programs; check nvidia-smi, and CUDA_VISIBLE_DEVICES or else /dev/nvidia*", o.GPUs)
 	}
 	host, err := openHostCPU(o)
 	if err != nil {

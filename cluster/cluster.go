@@ -116,7 +116,7 @@ func (c *Cluster) Start(ctx context.Context, coordinators, workers int, workerFl
 		noLeader = err
 		return err == nil && countAttached(info) == workers, nil
 	})
-	if err != nil && noLeader != nil {
+	if err != nil && noLeader != nil && !errors.Is(err, errEnded) {
 		err = fmt.Errorf("%w; %w", err, noLeader)
 	}
 	return exitcode.With(exitcode.Unreachable, err)
@@ -198,7 +198,7 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
 		c.tokenFile, "--allow-programs", "--sandbox", "off", // the program is the user's own
 	}
-	if c.config.OnlyPrograms && c.config.Device == "cuda" && c.config.GPUs > 0 {
+	if c.config.OnlyPrograms && c.config.Device == "cuda" {
 		args = append(args, "--only-programs")
 	}
 	if c.config.Lanes > 0 {

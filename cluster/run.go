@@ -40,6 +40,11 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	if err := p.claimDir(); err != nil {
 		return r.report, err
 	}
+	release, err := lockDir(p.Dir)
+	if err != nil {
+		return r.report, err
+	}
+	defer release()
 	for _, note := range p.Notes {
 		p.Show.Note("note: " + note)
 	}

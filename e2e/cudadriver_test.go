@@ -30,7 +30,7 @@ func TestCUDAUnsupported(t *testing.T) {
 				{"local", job, "--dir", filepath.Join(t.TempDir(), "run"), "--set", "how.device=cuda"},
 			} {
 				_, stderr, err := runProgram(t, args...)
-				if err == nil || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, want) {
+				if err == nil || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, want) || strings.Contains(stderr, "leader") {
 					t.Errorf("%s: %v; want one line with %q:\n%s", args[0], err, want, stderr)
 				}
 			}

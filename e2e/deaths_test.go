@@ -162,3 +162,29 @@ func TestLocalLosesItsReader(t *testing.T) {
 	mustRun(t, "checkpoint", "verify", run)
 	awaitNoProcess(t, run)
 }
+
+// TestOneRunInADirectory: a second run that resumes in the directory of a running one is refused,
+// and the first one ends undisturbed.
+func TestOneRunInADirectory(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	args, run := prepareSignalling(t, nil, "--workers=1")
+	const second = `
+def evaluate(params, config):
+    import subprocess
+    if (command := HERE / "second").exists():
+        arguments = json.loads(command.read_text())
+        command.unlink()
+        (HERE / "refusal").write_bytes(subprocess.run(arguments, capture_output=True).stderr)
+    return {"w": float(params["w"][0])}
+`
+	command, err := json.Marshal(append([]string{program}, append(args, "--resume", run)...))
+	noError(t, err)
+	for name, text := range map[string]string{"p.py": signallingProgram + second, "second": string(command)} {
+		noError(t, os.WriteFile(filepath.Join(run, "..", name), []byte(text), 0o644))
+	}
+	mustRun(t, args...)
+	if refusal := readFile(t, filepath.Join(run, "..", "refusal")); !strings.Contains(refusal, "another run is still using it") {
+		t.Errorf("the second run says %q", refusal)
+	}
+}
