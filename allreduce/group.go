@@ -30,9 +30,9 @@ type Group struct {
 	done    chan struct{}
 	running sync.WaitGroup // watchNeighbours, and the closing of links
 
-	mu    sync.Mutex
-	fault *Fault // not nil after done is closed
-	links []Link // of all rings
+	mu      sync.Mutex
+	fault   *Fault               // not nil after done is closed
+	watched [CrossRing + 1]*ring // by level; nil: none
 }
 
 // NewGroup creates a group from the links of this member: next sends frames to rank+1, prev
@@ -55,19 +55,19 @@ func NewGroup(cfg Config, next, prev Link) (*Group, error) {
 	}
 	g.gang = newRing(g, ranks)
 	g.gang.next.link, g.gang.prev.link = next, prev
-	g.addRing(g.gang)
+	g.addRing(GangRing, g.gang)
 	return g, nil
 }
 
 // addRing makes the group own and watch the links of a ring, if it has any.
-func (g *Group) addRing(r *ring) {
+func (g *Group) addRing(level Level, r *ring) {
 	if r.next.link == nil {
 		return
 	}
 	g.mu.Lock()
 	fault := g.fault
 	if fault == nil {
-		g.links = append(g.links, r.next.link, r.prev.link)
+		g.watched[level] = r
 		g.running.Go(r.watchNeighbours)
 	}
 	g.mu.Unlock()
@@ -180,8 +180,11 @@ func (g *Group) endGroup(f *Fault) {
 	}
 	g.fault = f
 	close(g.done)
-	for _, l := range g.links {
-		// If a link cannot be closed properly, the peer sees a broken link and reports that.
-		g.running.Go(func() { _ = l.Close(f) })
+	for _, r := range g.watched {
+		if r != nil {
+			// If a link cannot be closed properly, the peer sees a broken link and reports that.
+			g.running.Go(func() { _ = r.next.link.Close(f) })
+			g.running.Go(func() { _ = r.prev.link.Close(f) })
+		}
 	}
 }

@@ -101,9 +101,8 @@ func (g *Group) ConnectLevels(ctx context.Context, machines Machines, open OpenR
 		// No member uses or watches a level before all have theirs. So a link that a failing member
 		// drops half open gets no one blamed.
 		ok := g.openLevels(ctx, levels, open) && g.gang.run(ctx, g.planBarrier(0))
-		for _, r := range levels {
-			g.addRing(r)
-		}
+		g.addRing(MachineRing, levels[0])
+		g.addRing(CrossRing, levels[1])
 		if ok {
 			g.near, g.far = levels[0], levels[1]
 		}
