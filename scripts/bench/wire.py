@@ -61,9 +61,7 @@ def time_sum(command: list[str], places: list[str]) -> tuple[float, float]:
     text = subprocess.check_output([*command, *sizes, "--namespaces", ",".join(places)], text=True)
     sent = machines.count_sent(places[0]) - before
     sums = ROUNDS + (1 if "--gloo" in command else 2)  # our step to warm up takes two passes
-    return json.loads(text[text.index("{") :])["rows"][0]["median_s"], sent / (
-        ROUNDS + 1
-    ) / 2**20 / MIB
+    return json.loads(text[text.index("{") :])["rows"][0]["median_s"], sent / sums / 2**20 / MIB
 
 
 def measure_sums(binaries: Binaries, laps: int) -> str:

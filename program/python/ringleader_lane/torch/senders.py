@@ -5,24 +5,43 @@ from __future__ import annotations
 import abc
 import itertools
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 import torch
 
 from ..runtime.memory import hash_memory
-from ..step.words import Range
-
-if TYPE_CHECKING:
-    from .gradient import TorchGradient
+from ..step.devicesum import DeviceSum
+from ..step.words import Range, Words
+from .bypass import Bypass
+from .devicesum import TorchKernel
+from .tensors import Tensors
 
 HOST_PIECES = 64  # at most; each costs a message
 PIECES, MIN_PIECE = 6, 1 << 20  # on a GPU, where each costs launches; elements
 
 
+class SentGradient(Protocol):
+    """What a sender uses of a TorchGradient."""
+
+    vector: torch.Tensor
+    floats: Any
+    starts: dict[str, int]
+    parameters: Tensors
+    views: Tensors
+    words: Words | None
+    bypass: Bypass | None
+    kernel: TorchKernel | None
+    device_sum: DeviceSum | None
+
+    def check_bypass(self) -> None: ...
+
+    def complete(self, tensors: list[Range]) -> None: ...
+
+
 class PieceSender(abc.ABC):
     """Implements completion.Sender. It collects complete gradients until they make a piece."""
 
-    def __init__(self, gradient: TorchGradient, tell: Callable[[list[Range]], None]) -> None:
+    def __init__(self, gradient: SentGradient, tell: Callable[[list[Range]], None]) -> None:
         self.gradient, self.tell, self.size = gradient, tell, len(gradient.vector)
         borders = itertools.pairwise([*gradient.starts.values(), self.size])
         self.ranges = {
