@@ -32,7 +32,7 @@ func TestStreamThroughFaults(t *testing.T) {
 			job := filepath.Join(t.TempDir(), "job.yaml")
 			spec := "what: {program: {file: train.py, stream: true, shuffle_block: 11}, optimizer: " + optimizer +
 				", shards: 4, examples_per_shard: 4, steps: 45}\nhow: {python: " + pythontest.NumPy(t) +
-				", checkpoint: {every: 5, keep_every: 15}, verify: {every: 4}, deadlines: {hang: 20s}}\n"
+				", checkpoint: {every: 5}, verify: {every: 4}, deadlines: {hang: 20s}}\n"
 			for path, text := range map[string]string{job: spec, filepath.Dir(job) + "/train.py": string(source) + "SIZES = [30] * 8\n"} {
 				if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 					t.Fatal(err)
@@ -46,7 +46,11 @@ func TestStreamThroughFaults(t *testing.T) {
 				t.Errorf("state digest %s after %d generations, %s after a resume", a, len(r.Generations), b)
 			}
 			fork, _ := runLocal(t, job, "--resume", half, "--fork", "--set", "what.steps=60")
-			for step, run := range map[int]string{15: faulted, 30: faulted, 45: faulted, 60: fork} {
+			// A gang may skip any checkpoint but its last. The digest covers the step of each
+			// example, so the earlier passes of the run with faults are those of these runs.
+			first, _ := runLocal(t, job, "--workers", "2", "--stop-at", "15")
+			second, _ := runLocal(t, job, "--workers", "2", "--resume", half, "--stop-at", "30")
+			for step, run := range map[int]string{15: first, 30: second, 45: faulted, 60: fork} {
 				counts, passes := loadParameter(t, run, step, "counts"), float32(step/15)
 				if lo, hi := -16*slices.Max(counts), -16*slices.Min(counts); len(counts) != 240 || lo != passes || hi != passes {
 					t.Errorf("step %d: %d examples were trained %g to %g times, want %g", step, len(counts), lo, hi, passes)
