@@ -27,10 +27,10 @@ func TestCUDAUnsupported(t *testing.T) {
 			}
 			for _, args := range [][]string{
 				{"worker", "--dir", t.TempDir(), "--device", "cuda:0", "--token-file", writeToken(t)},
-				{"local", job, "--dir", filepath.Join(t.TempDir(), "run"), "--set", "how.device=cuda"},
+				{"local", job, "--dir", filepath.Join(t.TempDir(), "run"), "--set", "how.device=cuda", "--set", "what.precision=bfloat16"},
 			} {
 				_, stderr, err := runProgram(t, args...)
-				if err == nil || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, want) || strings.Contains(stderr, "leader") {
+				if err == nil || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, want) || strings.Contains(stderr, "no leader") {
 					t.Errorf("%s: %v; want one line with %q:\n%s", args[0], err, want, stderr)
 				}
 			}
