@@ -184,7 +184,7 @@ test-s3: deps ## run only the S3 tests, against a MinIO server, which the first 
 # Options for the benchmark scripts, such as BENCH="--data FOLDER --rounds 5".
 BENCH ?=
 .PHONY: bench-allreduce
-bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/records/sums.md; 20 minutes
+bench-allreduce: build ## compare sums and steps between machines with Gloo's and DDP's, and write docs/records/sums.md
 	python=$$(scripts/program-python.sh) && $$python scripts/bench/allreduce.py --ringleader $(BIN) $(BENCH)
 	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
 
