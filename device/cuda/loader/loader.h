@@ -17,7 +17,7 @@ static void open_driver(void) {
   if (init) driver_status = init(0);
 }
 
-// find_function sets *function to the driver's function, or returns why there is none.
+// find_function sets *function to the driver's function, or returns an error code.
 static CUresult find_function(const char *name, void *_Atomic *function) {
   static pthread_once_t once = PTHREAD_ONCE_INIT;
   pthread_once(&once, open_driver);

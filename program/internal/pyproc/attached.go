@@ -16,7 +16,7 @@ type Attachments struct {
 	Parts []string `json:"-"`
 }
 
-// FirstPart returns the first part, or "" if there is none.
+// FirstPart returns the first part. Without parts, it returns "".
 func (a Attachments) FirstPart() string {
 	if len(a.Parts) == 0 {
 		return ""

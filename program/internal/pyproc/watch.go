@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// StartLimit is how long a process may wait while it starts or compiles, whatever Config.Hang is.
+// StartLimit is how long a starting or compiling process may be idle, if Config.Hang is shorter.
 const StartLimit = time.Minute
 
 // watchInterval is how often a waiting call checks that the process still computes.
