@@ -14,7 +14,8 @@ import (
 
 // A member that finds the usual way wrong marks the job in its store, before it completes the step.
 // The others look for the mark before their next step on the usual way. So do joiners, and the
-// workers of a resumed run.
+// workers of a resumed run. One that cannot look takes the plain way until it can, which costs time
+// and changes no bit.
 
 // markTimeout bounds the wait for the mark, since a gang trains on while its store is away.
 const markTimeout = time.Second
@@ -61,21 +62,21 @@ func (s *Source) takesUsualWay(ctx context.Context, step ringleader.Step) bool {
 	if s.program.isChecked(step) || s.program.isVerified(step) || s.hasFailedAt(step) {
 		return false
 	}
-	s.lookForMark(ctx, step)
-	return !s.needsFloats.Load()
+	return s.lookForMark(ctx, step) && !s.needsFloats.Load()
 }
 
-// lookForMark reads the store, unless this source has taken the usual way in the step before.
-func (s *Source) lookForMark(ctx context.Context, step ringleader.Step) {
+// lookForMark reads the store, unless this source has taken the usual way in the step before. It
+// returns false while the store does not tell whether it has a mark.
+func (s *Source) lookForMark(ctx context.Context, step ringleader.Step) bool {
 	o, m := &s.program.options, &s.mark
 	if o.UseStore == nil || s.needsFloats.Load() {
-		return
+		return true
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	isKnown := m.knownUntil > 0 && step <= m.knownUntil && !m.hasFailed
 	if m.knownUntil = step + 1; isKnown || time.Now().Before(m.nextLook) {
-		return
+		return isKnown
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
@@ -92,4 +93,5 @@ func (s *Source) lookForMark(ctx context.Context, step ringleader.Step) {
 	if m.hasFailed = err != nil || found != nil && !isAbsent; m.hasFailed {
 		m.nextLook = time.Now().Add(30 * markTimeout)
 	}
+	return !m.hasFailed
 }

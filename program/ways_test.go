@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -82,6 +83,25 @@ func TestCheckedStepFindsAWrongConversion(t *testing.T) {
 		if i := slices.IndexFunc(append(g, later), func(tr *trainer) bool { return !tr.source.needsFloats.Load() }); i >= 0 {
 			t.Errorf("%s: worker %d goes on with the usual way", reduction, i)
 		}
+	}
+}
+
+// TestWayWhileTheStoreIsAway: another member may have left a mark.
+func TestWayWhileTheStoreIsAway(t *testing.T) {
+	store, away := mem.New(), errors.New("the store is away")
+	s := &Source{program: &Program{steps: 99}}
+	s.program.options.UseStore = func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
+		if away != nil {
+			return away
+		}
+		return do(ctx, store)
+	}
+	if s.takesUsualWay(t.Context(), 1) || s.takesUsualWay(t.Context(), 2) {
+		t.Error("a step takes the usual way, though the store may have a mark")
+	}
+	away, s.mark.nextLook = nil, time.Time{}
+	if !s.takesUsualWay(t.Context(), 3) || !s.takesUsualWay(t.Context(), 4) {
+		t.Error("a step takes the plain way, though the store is back and has no mark")
 	}
 }
 
