@@ -45,7 +45,7 @@ def draw_config(seed: int, device: str) -> dict[str, Any]:
     draw = random.Random(seed)
     widths = [draw.choice([1, 3, 7, 16, 17, 32, 50, 63, 64]) for _ in range(draw.randint(1, 2))]
     is_joint = draw.random() < 0.35
-    config: dict[str, Any] = {
+    return {
         "tables": [(draw.choice([45, *3 * [LARGE // w + draw.randint(1, 99)]]), w) for w in widths],
         "towers": [draw_tower(draw, len(widths), device) for _ in range(draw.randint(1, 3))],
         "unused": draw.choice([1, 16, 64, LARGE + 3]),
@@ -58,11 +58,6 @@ def draw_config(seed: int, device: str) -> dict[str, Any]:
         "custom_optimizer": is_joint or draw.random() < 0.5,
         "word_bytes": draw.choice([4, 4, 4, 2, 8]),
     }
-    # Without us, PyTorch 2.14 gives a compiled checkpoint with dropout another gradient too.
-    for tower in config["towers"]:
-        if config["compiled"] == "all" and tower["reentrant"] is not None:
-            tower["dropout"] = 0
-    return config
 
 
 def ask(shard: int, **fields: Any) -> Any:
@@ -158,7 +153,12 @@ def compute_plainly(lane: DrawnLane, device: str) -> list[Any]:
     encoded = [call("encode", ask(s)) for s in range(SHARDS)]
     leaves = [e.detach().requires_grad_() for e in encoded]
     joint = differentiate(module["joint_loss"](model, torch.cat(leaves)))
-    return [*(differentiate(e, leaf.grad) for e, leaf in zip(encoded, leaves, strict=True)), joint]
+    gradients = []
+    for shard, leaf in enumerate(leaves):
+        # A job seeds this pass anew. In PyTorch 2.14, a compiled reentrant checkpoint draws in it.
+        torch.manual_seed(ask(shard)["seed"] ^ 2)
+        gradients.append(differentiate(encoded[shard], leaf.grad))
+    return [*gradients, joint]
 
 
 def compare_draw(seed: int, device: str) -> None:
