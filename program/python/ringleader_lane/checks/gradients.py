@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import mmap
 from typing import Any
 
 from ..data.batches import Batch
@@ -54,6 +55,8 @@ def check_gradients(
     for shard, batch in zip(shards[1:], batches[1:], strict=False):
         compute_plain(shard, batch)
     if rounded:
+        if gradient is not None:  # the accumulator takes its pages, so the peak is one vector lower
+            gradient.obj.madvise(mmap.MADV_DONTNEED)
         matches = matches_usual_way(program, first, batches[-1], rounded)
         repeats = bool(matches)
     else:

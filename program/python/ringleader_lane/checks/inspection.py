@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import mmap
 import os
@@ -139,6 +140,8 @@ def inspect_plain(program: Program, request: InspectRequest, file: int) -> tuple
         **fingerprint_program(program, digest.hexdigest()),
     }
     gradient = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
+    with contextlib.suppress(AttributeError, OSError):  # small pages only take longer
+        gradient.madvise(mmap.MADV_HUGEPAGE)
     private = mmap.mmap(file, 0, access=mmap.ACCESS_COPY)
     network.bind({"tensors": tensors, "hash_instead_of_mprotect": True, "trains": True}, private)
     network.gradient.take_memory(gradient)

@@ -27,9 +27,10 @@ def fold_with_signs(x: Any) -> Any:
     """Adds the rows of WIDTH elements, each element with a random sign (a count sketch)."""
     if len(x) < LARGE:
         return x
-    rows, rest = divmod(len(x), WIDTH)
-    drawn = numpy.random.default_rng(0).integers(0, 2, WIDTH + rows, numpy.int8)
-    signs = numpy.lib.stride_tricks.sliding_window_view((2 * drawn - 1).astype(x.dtype), WIDTH)
-    folded = numpy.einsum("ij,ij->j", x[: rows * WIDTH].reshape(rows, WIDTH), signs[:rows])
-    folded[:rest] += x[rows * WIDTH :] * signs[rows, :rest]
+    drawn = numpy.random.default_rng(0).integers(0, 2, WIDTH + len(x) // WIDTH, numpy.int8)
+    signs = (2 * drawn - 1).astype(x.dtype)
+    folded, term = numpy.zeros(WIDTH, x.dtype), numpy.empty(WIDTH, x.dtype)
+    for row, at in enumerate(range(0, len(x), WIDTH)):  # einsum would walk down the columns
+        n = min(WIDTH, len(x) - at)
+        folded[:n] += numpy.multiply(x[at : at + n], signs[row : row + n], out=term[:n])
     return folded
