@@ -3,6 +3,7 @@
 package demo
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ type Options struct {
 
 	Program string    // command line of this program, for the summary
 	Out     io.Writer // receives the headings and the summary
-	Log     io.Writer // receives the log of the import
+	Log     io.Writer // receives the log of the evaluation
 	// Display returns a display for one run.
 	Display func() *progress.Display
 }
@@ -64,8 +65,9 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (report *Report
 		return report, err
 	}
 	data := filepath.Join(o.Dir, "data")
-	o.printHeading("importing the shipped data set into %s", data)
-	if err := importData(ctx, data, o.Log); err != nil {
+	o.printHeading("importing the shipped data set into %s", o.nameFile("data"))
+	var importLog bytes.Buffer
+	if err := importData(ctx, data, &importLog); err != nil {
 		return report, err
 	}
 	spec, err := o.loadJob(ctx, opener, data)
@@ -75,12 +77,15 @@ func Run(ctx context.Context, opener backends.Opener, o Options) (report *Report
 	if report.Faulted, err = o.runWithFaults(ctx, opener, spec); err != nil {
 		return report, err
 	}
-	o.printHeading("evaluating %s", report.Faulted.Checkpoint)
+	o.printHeading("evaluating the model beside baselines")
 	c, err := opener.LoadCheckpointWithJob(ctx, report.Faulted.Checkpoint, o.Log)
 	if err != nil {
 		return report, err
 	}
 	if report.Evaluation, err = runs.Evaluate(ctx, opener, c, runs.EvaluateOptions{Data: data}, o.Log); err != nil {
+		return report, err
+	}
+	if err := o.writeReport(importLog.Bytes(), report.Evaluation); err != nil {
 		return report, err
 	}
 	o.printHeading("training the same job again, without faults, on one worker")
@@ -111,7 +116,7 @@ func (o *Options) loadJob(ctx context.Context, opener backends.Opener, data stri
 // leader after two thirds.
 func (o *Options) runWithFaults(ctx context.Context, opener backends.Opener, spec job.Spec) (*cluster.Report, error) {
 	third := int64(spec.LastStep()) / 3
-	o.printHeading("training on %d workers and %d coordinators; a worker will be killed at step %d, the leader at step %d", workers, coordinators, third, 2*third)
+	o.printHeading("training on %d workers and %d coordinators; a worker dies at step %d, the leader at step %d", workers, coordinators, third, 2*third)
 	faults := []string{
 		fmt.Sprintf("kill:worker:1@%d", third),
 		fmt.Sprintf("join:worker@%d", third+max(third/4, 1)),
@@ -133,28 +138,6 @@ func (r *Report) checkResult() error {
 
 func (o *Options) printHeading(format string, args ...any) {
 	fmt.Fprintf(o.Out, "\n== "+format+"\n", args...)
-}
-
-func (o *Options) printSummary(r *Report) error {
-	o.printHeading("summary")
-	if err := r.Evaluation.Print(o.Out); err != nil {
-		return err
-	}
-	comparison := "DIFFERENT"
-	if r.Equal {
-		comparison = "equal, bit for bit"
-	}
-	fmt.Fprintf(o.Out, "\nstate digest after %d steps\n  %d workers, with faults    %s\n  1 worker, without faults  %s   %s\n",
-		r.Faulted.Steps, workers, r.Faulted.StateDigest, r.Undisturbed.StateDigest, comparison)
-	fmt.Fprintf(o.Out, "\ntime from each fault to the next completed step\n")
-	for _, f := range r.Faulted.Faults {
-		if f.RecoverySeconds != nil {
-			fmt.Fprintf(o.Out, "  %-22s %6.2f s\n", f.Fault, *f.RecoverySeconds)
-		}
-	}
-	_, err := fmt.Fprintf(o.Out, "\n%.0f s in all. To see what the model recommends, in a browser:\n  %s serve --checkpoint %s --data %s\n",
-		r.Seconds, o.Program, filepath.Join(o.Dir, "faulted"), filepath.Join(o.Dir, "data"))
-	return err
 }
 
 // claimDir makes the directory of the demo, and empties a directory that an earlier demo made.

@@ -1,0 +1,111 @@
+package demo
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+)
+
+const (
+	// reportFile has what the summary leaves out.
+	reportFile = "report.txt"
+
+	// Rows of an evaluation that are parts of the model's own score, and no baselines.
+	termsAlone, towersAlone = "terms_alone", "towers_alone"
+)
+
+// writeReport stores the log of the import and the whole evaluation.
+func (o *Options) writeReport(importLog []byte, r *evaluation.Report) error {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "== import\n%s\n== evaluation\n", importLog)
+	if err := r.Print(&b); err != nil {
+		return err
+	}
+	return atomicfile.WriteFile(filepath.Join(o.Dir, reportFile), b.Bytes(), 0o644)
+}
+
+// printSummary prints at most 25 lines.
+func (o *Options) printSummary(r *Report) error {
+	o.printHeading("summary")
+	var b strings.Builder
+	comparison := "DIFFERENT"
+	if r.Equal {
+		comparison = "equal, bit for bit"
+	}
+	fmt.Fprintf(&b, "state digest after %d steps\n  %d workers, with faults    %s\n  1 worker, without faults  %s   %s\n",
+		r.Faulted.Steps, workers, r.Faulted.StateDigest, r.Undisturbed.StateDigest, comparison)
+	fmt.Fprintf(&b, "\ntime from each fault to the next completed step\n")
+	for _, f := range r.Faulted.Faults {
+		if f.RecoverySeconds != nil {
+			fmt.Fprintf(&b, "  %-22s %6.2f s\n", f.Fault, *f.RecoverySeconds)
+		}
+	}
+	writeRecalls(&b, r.Evaluation)
+	fmt.Fprintf(&b, "\n%.0f s in all. %s has all baselines and the method.\nTo see what the model recommends, in a browser:\n  %s serve %s --data %s\n",
+		r.Seconds, o.nameFile(reportFile), o.Program, o.nameFile("faulted"), o.nameFile("data"))
+	_, err := io.WriteString(o.Out, b.String())
+	return err
+}
+
+// writeRecalls writes the model's Recall@10 beside that of its terms and of the best baseline.
+func writeRecalls(b *strings.Builder, r *evaluation.Report) {
+	fmt.Fprintf(b, "\nRecall@10 on the purchases of %d held-out households in the next %g days\n", r.Users, r.EvalDays)
+	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(w, "  PinnerFormer with its non-neural terms\t%.3f\t95 %% interval: %.3f to %.3f\n", r.RecallAt10, r.Interval[0], r.Interval[1])
+	writeRow := func(label, name string) {
+		if other, has := r.Baselines[name]; has {
+			fmt.Fprintf(w, "  %s\t%.3f\t%s\n", label, other.RecallAt10, describeLead(other.ModelMinus))
+		}
+	}
+	writeRow("the terms alone", termsAlone)
+	best := findBestBaseline(r)
+	writeRow("the best baseline, "+best, best)
+	writeRow("the most popular items", "popular")
+	_ = w.Flush() // a strings.Builder returns no errors
+}
+
+func findBestBaseline(r *evaluation.Report) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Baselines)), func(name string) bool {
+		return name == termsAlone || name == towersAlone
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(names, func(a, b string) int {
+		return cmp.Compare(r.Baselines[a].RecallAt10, r.Baselines[b].RecallAt10)
+	})
+}
+
+// describeLead says whether the interval of the model's lead excludes 0.
+func describeLead(lead *evaluation.Lead) string {
+	switch {
+	case lead == nil:
+		return ""
+	case !lead.Clear():
+		return "level with the model"
+	case lead.RecallAt10 > 0:
+		return "behind the model"
+	}
+	return "ahead of the model"
+}
+
+// nameFile returns a path in the demo's directory, relative if it lies below the working directory.
+func (o *Options) nameFile(name string) string {
+	path := filepath.Join(o.Dir, name)
+	if here, err := os.Getwd(); err == nil {
+		if short, err := filepath.Rel(here, path); err == nil && filepath.IsLocal(short) {
+			return short
+		}
+	}
+	return path
+}
