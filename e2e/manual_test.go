@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringleader-dev/ringleader/internal/minio"
 	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
@@ -22,6 +23,7 @@ type manualPage struct {
 	python  func(*testing.T) string
 	project string   // a folder that gets a lock file for an index on the loopback
 	intro   bool     // only the commands before the first subheading
+	s3      bool     // the page starts minio
 	before  string   // commands that make what the page expects its reader to have
 	after   string   // commands that check the result
 	want    []string // patterns of the output
@@ -61,10 +63,16 @@ echo 'what: {steps: 4, shards: 2, model: {window: 8}}' > job.yaml
 var manualPages = []manualPage{
 	{path: "README.md", python: pythontest.Torch},
 	{
-		path: "docs/tutorial.md", python: pythontest.Torch,
+		path: "docs/tutorial.md", python: pythontest.Torch, s3: true,
 		before: `mktemp() { command mktemp "$@" -p "$PWD"; }` + "\n",
-		after:  `test "$(ringleader checkpoint digest jobs/job-*)" = "$(ringleader checkpoint digest alone)"` + "\n",
-		want:   []string{`worker w3 lost.*resumed at step \d+ on w1, w2`, `accuracy on the training data: (0\.9|1\.0)`},
+		// The name of a checkpoint ends with the beginning of its digest.
+		after: `test "$(ringleader checkpoint digest jobs/job-*)" = "$(ringleader checkpoint digest alone)"
+test -d "s3/models/undisturbed/$(basename s3/models/shop/step-00000200-*)"
+`,
+		want: []string{
+			`worker worker-1 lost.*resumed at step 60`, `started at step 120 from checkpoint s3://`, `"items":\[(\{"item":"tea-[^}]*\},?){3}\]`,
+			`worker w3 lost.*resumed at step \d+ on w1, w2`, `accuracy on the training data: (0\.9|1\.0)`,
+		},
 	},
 	{path: "docs/guides/cluster/cluster.md", python: pythontest.NumPy},
 	{path: "docs/guides/cluster/queues.md", python: pythontest.NumPy, before: haveCluster + "export RINGLEADER_TOKEN_FILE=cluster.key\n"},
@@ -100,6 +108,12 @@ func TestManual(t *testing.T) {
 
 func (page manualPage) run(t *testing.T) {
 	python := page.python(t)
+	if page.s3 {
+		if os.Getenv(minio.Variable) == "" {
+			t.Skip(minio.Variable + " does not name a MinIO server; scripts/minio.sh makes one")
+		}
+		page.before += `PATH=$PATH:$(dirname "$` + minio.Variable + `")` + "\n"
+	}
 	content, err := os.ReadFile("../" + page.path)
 	noError(t, err)
 	text := string(content)
