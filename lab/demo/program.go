@@ -36,7 +36,7 @@ func RunProgram(ctx context.Context, opener backends.Opener, o Options) (report 
 			return report, err
 		}
 	}
-	o.printHeading("opening %s", filepath.Join(o.Dir, "chars.py"))
+	o.printHeading("loading %s", filepath.Join(o.Dir, "chars.py"))
 	spec, m, err := opener.LoadJob(ctx, filepath.Join(o.Dir, "chars.yaml"), append([]string{fmt.Sprintf("what.seed=%d", o.Seed)}, o.Set...))
 	if err != nil {
 		return report, fmt.Errorf("%w\nthe demo needs a Python with PyTorch: --set how.python=.venv/bin/python", err)

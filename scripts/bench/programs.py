@@ -60,7 +60,7 @@ RACES = {
 }
 
 HEAD = """\
-| program | workers | shards | step, ms | beside one batch | beside the same batches | first step, s | PyTorch's | GB | PyTorch's |
+| program | workers | shards | step, ms | relative to one batch | relative to the same batches | first step, s | PyTorch's | GB | PyTorch's |
 |---|---|---|---|---|---|---|---|---|---|"""
 
 
