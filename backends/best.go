@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader"
@@ -26,61 +24,49 @@ func FindBest(ctx context.Context, store checkpoints.Store) (dir string, notes [
 	if found = slices.DeleteFunc(found, func(f checkpoints.Found) bool { return !f.Committed }); len(found) == 0 {
 		return "", nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the run has none"))
 	}
-	slices.SortFunc(found, func(a, b checkpoints.Found) int { return cmp.Compare(a.Step, b.Step) })
-	newest := found[len(found)-1]
-	scores, record, err := readScores(ctx, store, newest.Dir)
+	newest := found[0]
+	ranking, err := readRanking(ctx, store, newest)
 	if err != nil {
 		return "", nil, fmt.Errorf("find the best checkpoint: %w", err)
 	}
-	best := math.Inf(-1)
-	var unknown []ringleader.Step // a record covers all steps before the newest
-	for _, f := range found {
-		if score, known := scores[f.Step]; known && score >= best {
-			dir, best = f.Dir, score
-		} else if !known && (record.Step == 0 || f.Step == newest.Step) {
+	var scored []checkpoints.Found
+	var unknown []ringleader.Step
+	for _, f := range slices.Backward(found) {
+		if _, known := ranking.Scores[f.Step]; known {
+			scored = append(scored, f)
+		} else if f.Step >= ranking.Settled {
 			unknown = append(unknown, f.Step)
 		}
 	}
-	if dir == "" {
+	if len(scored) == 0 {
 		return "", nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the curves have the metric of none; want the directory of a step"))
 	}
+	first := slices.MinFunc(scored, func(a, b checkpoints.Found) int { return ranking.Compare(a.Step, b.Step) })
 	if len(unknown) > 0 {
-		notes = append(notes, fmt.Sprintf("the curves have no evaluation of the steps %v; %s is the best of the others", unknown, dir))
+		notes = append(notes, fmt.Sprintf("the steps %v have no score; %s is the best of the others", unknown, first.Dir))
 	}
-	if slices.Max(slices.Collect(maps.Values(scores))) > best {
-		notes = append(notes, "the best evaluation has no checkpoint; "+dir+" is the best one that is left")
+	if ranking.Scores[ranking.ListSteps()[0]] > ranking.Scores[first.Step] {
+		notes = append(notes, "the best evaluation has no checkpoint; "+first.Dir+" is the best one that is left")
 	}
-	return dir, notes, nil
+	return first.Dir, notes, nil
 }
 
-// readScores returns the scores of a run by step, and the record in its newest checkpoint. The
-// curves lack what a worker has not stored before it died.
-func readScores(ctx context.Context, store checkpoints.Store, dir string) (_ map[ringleader.Step]float64, record checkpoints.Record, _ error) {
-	m, _, err := checkpoints.ReadManifest(ctx, store, dir)
+// readRanking returns the scores of a run by the metric of its newest checkpoint. The curves lack
+// what a worker has not stored before it died.
+func readRanking(ctx context.Context, store checkpoints.Store, newest checkpoints.Found) (ranking curves.Ranking, _ error) {
+	m, _, err := checkpoints.ReadManifest(ctx, store, newest.Dir)
 	if err != nil {
-		return nil, record, WithStoreCode(err)
+		return ranking, WithStoreCode(err)
 	}
-	text, errJob := checkpoints.ReadJob(ctx, store, dir, m)
-	record, errRecord := checkpoints.ReadRecord(ctx, store, dir, m)
-	all, errCurves := curves.Read(ctx, store)
-	if err := cmp.Or(errJob, errRecord, errCurves); err != nil {
-		return nil, record, WithStoreCode(err)
+	text, errJob := checkpoints.ReadJob(ctx, store, newest.Dir, m)
+	record, errRecord := checkpoints.ReadRecord(ctx, store, newest.Dir, m)
+	if err := cmp.Or(errJob, errRecord); err != nil {
+		return ranking, WithStoreCode(err)
 	}
 	spec, err := job.FromCanonical(text)
-	metric := spec.Metric()
-	if err != nil || metric == (job.Best{}) {
-		return nil, record, exitcode.With(exitcode.Input, cmp.Or(err, job.ErrNoMetric))
+	if err != nil || spec.GuessesBest() {
+		return ranking, exitcode.With(exitcode.Input, cmp.Or(err, job.ErrNoMetric))
 	}
-	scores := map[ringleader.Step]float64{}
-	for _, s := range all {
-		for i, step := range s.Steps {
-			if s.Name == curves.NameEvaluated(metric.Min+metric.Max) {
-				scores[step] = map[bool]float64{true: -1, false: 1}[metric.Min != ""] * s.Values[i]
-			}
-		}
-	}
-	if record.Step > 0 {
-		scores[record.Step] = float64(float32(record.Score)) // as the curves have it
-	}
-	return scores, record, nil
+	ranking, err = curves.ReadRanking(ctx, spec.Metric(), record, newest.Step, store)
+	return ranking, WithStoreCode(err)
 }

@@ -12,6 +12,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -44,6 +45,8 @@ type Config struct {
 	// Lab starts the processes as `ringleader lab coordinator` and `ringleader lab worker`. They
 	// can inject faults into themselves.
 	Lab bool
+	// Run is the directory whose StateFile says failed if this process is killed; empty: none.
+	Run string
 }
 
 // Cluster is a set of coordinators and workers on loopback. One goroutine calls its methods.
@@ -170,7 +173,11 @@ func (c *Cluster) startCoordinator(i int) (*Process, error) {
 	if c.config.RingClear {
 		args = append(args, "--ring-encryption", "off")
 	}
-	return c.startProcess(name, args)
+	p, err := c.startProcess(name, args)
+	if err == nil && c.config.Run != "" {
+		p.Send(orderWatch + " " + strconv.Quote(c.config.Run))
+	}
+	return p, err
 }
 
 // StartWorker starts one more worker with additional flags.

@@ -10,16 +10,17 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // errInterrupted says that the context of a run ended before its job.
 var errInterrupted = errors.New("interrupted")
 
-// cancelFinishing cancels an interrupted job that waits only for its final checkpoint. Otherwise
+// cancelFinishing cancels an interrupted job whose final checkpoint the store refuses. Otherwise
 // its workers would try to store the checkpoint for as long as they may.
 func (r *run) cancelFinishing(ctx context.Context) {
-	if r.job.State != rpcpb.JobState_JOB_STATE_FINISHING {
+	if r.job.State != rpcpb.JobState_JOB_STATE_FINISHING || r.job.ReasonDetail.GetCause() != history.CauseFinal {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StopLimit/2)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -87,11 +88,19 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 }
 
 // StateFile is the file in the directory of a run that has one word: running, succeeded, failed or
-// cancelled. A run that was killed stays running.
+// cancelled. A run that was killed has failed, but stays running if its coordinators died with it.
 const StateFile = "state"
 
 func writeState(dir, state string) error {
 	return atomicfile.WriteFile(filepath.Join(dir, StateFile), []byte(state+"\n"), 0o666)
+}
+
+// failOrphan records the death of the process that ran a job in a directory, unless that process
+// has recorded an end.
+func failOrphan(dir string) {
+	if state, _ := os.ReadFile(filepath.Join(dir, StateFile)); string(state) == "running\n" {
+		_ = writeState(dir, "failed") // no one is left to tell
+	}
 }
 
 // run is a run in progress. All fields belong to the goroutine that called Plan.Run.
@@ -118,7 +127,7 @@ func (r *run) runCluster(ctx context.Context, submission *rpcpb.SubmitJobRequest
 	r.cluster, err = New(Config{Dir: filepath.Join(p.Dir, "cluster"), Logs: filepath.Join(p.Dir, "logs"),
 		Device: p.Job.How.Device, GPUs: p.Opener.CountGPUs(), ISA: p.Job.What.ISA, RaftHeartbeat: p.RaftHeartbeat,
 		Lanes: p.Lanes, RingClear: p.RingClear, Environment: p.Environment, Lab: r.hook != nil,
-		OnlyPrograms: p.Job.What.HasProgram()})
+		OnlyPrograms: p.Job.What.HasProgram(), Run: p.Dir})
 	if err != nil {
 		return err
 	}

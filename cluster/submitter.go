@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/backends"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/internal/place"
@@ -192,7 +194,11 @@ func (s *Submitter) hasJob(ctx context.Context, key string) bool {
 // leaveToWorker returns the request for a job that a worker has to complete.
 func (s *Submitter) leaveToWorker(spec job.Spec) (*rpcpb.SubmitJobRequest, error) {
 	if s.Resume != "" && !place.IsAbsolute(s.Resume) {
-		if _, err := os.Stat(s.Resume); err != nil {
+		run := s.Resume
+		if checkpoints.IsDir(run) { // the directory of a local run has it in its store
+			run = filepath.Dir(filepath.Clean(run))
+		}
+		if _, err := os.Stat(run); err != nil {
 			return nil, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: no job was found under this id or key, and %w", s.Resume, err))
 		}
 	}

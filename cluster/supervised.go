@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -35,8 +36,12 @@ type Event struct {
 	GradientNorm float64 `json:"gradient_norm,omitempty"`
 }
 
-// orderStop is the order to leave the cluster and to end.
-const orderStop = "stop"
+// Orders that every supervised process knows.
+const (
+	orderStop = "stop" // leave the cluster and end
+	// Its argument is the quoted directory of a run, which has failed if the parent dies.
+	orderWatch = "watch"
+)
 
 // Supervised ties this process to the parent process that started it with --supervised. The process
 // ends when the parent does, so that no child is left however the parent ended. A worker reports
@@ -67,13 +72,19 @@ func (s *Supervised) Close() { s.stop() }
 // readOrders executes orders until in ends. If there was no order to stop, the parent has died, and
 // readOrders ends the process.
 func (s *Supervised) readOrders(in io.Reader) {
+	run := ""
 	for lines := bufio.NewScanner(in); lines.Scan(); {
 		order, argument, _ := strings.Cut(lines.Text(), " ")
 		if order == orderStop {
 			s.stop()
+		} else if order == orderWatch {
+			run, _ = strconv.Unquote(argument) // empty after an error
 		} else if s.execute != nil && s.execute(order, argument) {
 			s.Report(Event{Name: order})
 		}
+	}
+	if run != "" {
+		failOrphan(run)
 	}
 	if s.ctx.Err() == nil {
 		os.Exit(exitcode.Interrupted)

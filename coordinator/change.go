@@ -144,7 +144,8 @@ const (
 	lockOutVersion  = 3 // TokenRevoked.whole_name
 	secretsVersion  = 4 // SecretChanged
 	keepVersion     = 5 // RightsRenewed, CheckpointsFound, Job.kept, Demand.keep_extremes
-	logVersion      = keepVersion
+	inheritVersion  = 6 // Demand.inherits
+	logVersion      = inheritVersion
 )
 
 // requireLogVersion returns an error if another coordinator is of a version that would ignore newer

@@ -77,12 +77,18 @@ func (g *partsOfGeneration) newestComplete(gen *logpb.Generation) (step int64, f
 
 // onParts records that a member has written its parts, unless the members contradict each other.
 func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
+	j := l.jobOfMember(m.JobId, m.Generation, sess.id)
+	if j != nil {
+		if err := l.onRepeatedEvaluation(j, m.Step, m.Evaluated); err != nil {
+			return err
+		}
+	}
 	c := l.committedCheckpoint(m.JobId, m.Step)
 	if c != nil && c.StateDigest == m.StateDigest && (c.Final || !m.Final) {
-		sess.queueMessage(newCommitted(m.JobId, c, nil)) // the answer to the first report was lost
+		// The answer to the first report was lost, or the gang has evaluated the step since.
+		sess.queueMessage(newCommitted(m.JobId, c, nil, nil))
 		return nil
 	}
-	j := l.jobOfMember(m.JobId, m.Generation, sess.id)
 	if j == nil {
 		return nil
 	}
@@ -168,21 +174,26 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 			"worker %s has written files of %s and a manifest of %s",
 			cp.Step, sess.id, mine.StateDigest, cp.StateDigest))
 	}
-	if e := m.Evaluated; e != nil && e.JobId == j.Id && e.Step == cp.Step && !g.evaluated[e.Step] {
-		if err := l.onEvaluated(j, e); err != nil {
-			return err
-		}
+	if err := l.onRepeatedEvaluation(j, cp.Step, m.Evaluated); err != nil {
+		return err
 	}
 	// A job that fails by its evaluation has no final checkpoint, so a retry evaluates again.
 	why := state.BoundText(m.Evaluated.GetError())
 	fails := mine.Final && why != "" && requiresEvaluation(j)
 	committed := &logpb.CheckpointCommitted{
-		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j), Evaluating: l.listEvaluating(j),
+		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j),
 		Stopped: state.BoundText(m.Stopped), EvaluationError: why,
 		Checkpoint: &logpb.Checkpoint{
 			Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
-			Generation: m.Generation, Final: mine.Final && !fails,
+			Generation: m.Generation, Final: mine.Final && !fails, Nan: m.Nan != "",
 		},
+	}
+	committed.Evaluating = l.listSpared(j, committed.Checkpoint)
+	addInheritance(committed, j, m.Inheritance)
+	if m.Nan != "" && !state.NewestCheckpoint(j).GetNan() {
+		if err := l.noteOnce(j.Id, history.OptimizerHasNaN(cp.Step, state.BoundText(m.Nan), findLastSound(j).GetStep())); err != nil {
+			return err
+		}
 	}
 	r, refused, err := l.proposeCommand(&logpb.Command{
 		Command: &logpb.Command_CheckpointCommitted{CheckpointCommitted: committed},
@@ -202,7 +213,7 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 		return l.failJob(j.Id, m.Generation, history.FailedEvaluation(cp.Step, why))
 	}
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
-		l.sendToMembers(j, newCommitted(j.Id, c, l.listDeletable(r.Job, r.Retire)))
+		l.sendToMembers(j, newCommitted(j.Id, c, l.listDeletable(r.Job, r.Retire), findUnevaluated(r.Job)))
 	}
 	return nil
 }
@@ -212,14 +223,14 @@ func requiresEvaluation(j *logpb.Job) bool {
 	return err == nil && spec.How.Evaluate.Required
 }
 
-func newCommitted(job string, c *logpb.Checkpoint, retire []string) *rpcpb.AttachResponse {
+func newCommitted(job string, c *logpb.Checkpoint, retire []string, unevaluated *rpcpb.CheckpointInfo) *rpcpb.AttachResponse {
 	return &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{
-		JobId: job, Step: c.Step, Final: c.Final, Retire: retire,
+		JobId: job, Step: c.Step, Final: c.Final, Retire: retire, Unevaluated: unevaluated,
 	}}}
 }
 
-// onCheckpointFailed skips a checkpoint that a member could not write. Training continues. The
-// final checkpoint is not skipped: the worker tries again.
+// onCheckpointFailed skips a checkpoint that a member could not write. Training continues. A
+// checkpoint for which the gang waits is not skipped: the worker tries again.
 func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed) error {
 	j := l.jobOfMember(m.JobId, m.Generation, sess.id)
 	if j == nil {
@@ -234,11 +245,36 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 		}
 		return l.noteOnce(j.Id, history.FinalUnstored(m.Step, sess.id, m.Error))
 	}
-	l.abandonCheckpoint(j, m.Step, m.Error)
-	if j.Wish == logpb.JobAction_JOB_ACTION_PAUSE {
+	if !m.Awaited {
+		l.abandonCheckpoint(j, m.Step, m.Error)
+	}
+	switch {
+	case j.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
 		return l.noteOnce(j.Id, history.PauseUnstored(m.Step, sess.id, m.Error))
+	case m.Awaited:
+		return l.noteOnce(j.Id, history.CheckpointAwaited(m.Step, sess.id, m.Error))
 	}
 	return l.noteOnce(j.Id, history.CheckpointSkipped(m.Step, sess.id, m.Error))
+}
+
+// onRepeatedEvaluation records the evaluation that comes with a report about the checkpoint of a
+// step, if its own message was lost. e may be nil.
+func (l *leadership) onRepeatedEvaluation(j *logpb.Job, step int64, e *rpcpb.Evaluated) error {
+	if e == nil || e.JobId != j.Id || e.Step != step || l.partsOf(j).evaluated[step] {
+		return nil
+	}
+	if e.Generation != state.Current(j).Number && hasEvaluation(j, step) {
+		return nil
+	}
+	return l.onEvaluated(j, e)
+}
+
+// logMetric returns a metric as the log has it, or nil if it has no name.
+func logMetric(m *rpcpb.Metric) *logpb.Metric {
+	if m.GetName() == "" {
+		return nil
+	}
+	return &logpb.Metric{Name: state.BoundText(m.Name), Lowest: m.Lowest, Guessed: m.Guessed}
 }
 
 // onEvaluated records the score, which retention uses to choose the checkpoints to keep.
@@ -246,8 +282,8 @@ func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
 	l.partsOf(j).evaluated[m.Step] = true
 	var metric *logpb.Metric
 	// A coordinator of an earlier version would ignore the metric, and keep other checkpoints.
-	if m.Metric.GetName() != "" && l.c.fsm.View().HasUpkeep() {
-		metric = &logpb.Metric{Name: state.BoundText(m.Metric.Name), Lowest: m.Metric.Lowest, Guessed: m.Metric.Guessed}
+	if l.c.fsm.View().HasUpkeep() {
+		metric = logMetric(m.Metric)
 	}
 	text, scored := m.Text, m.Score != nil
 	if metric != nil && j.Metric != nil && metric.Name != j.Metric.Name {

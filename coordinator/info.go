@@ -107,6 +107,9 @@ func (k *knowledge) explainState(j *logpb.Job) history.Line {
 			reason = history.Line{Detail: d, Text: last.Text}
 		}
 	}
+	if w := k.halts[j.Id]; w != nil && j.State == logpb.JobState_JOB_STATE_RUNNING && w.Generation == state.Current(j).Number {
+		reason = history.GangWaits(w.Cause, w.Step, w.Generation, reason)
+	}
 	if note := k.notes[j.Id]; note != "" && !state.Ended(j) && j.State != logpb.JobState_JOB_STATE_PAUSED {
 		w := k.waits[j.Id]
 		reason = history.Line{Text: note, Detail: history.Detail{

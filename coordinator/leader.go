@@ -49,6 +49,7 @@ type leadership struct {
 	// by worker: what the worker reported, also after its stream ended
 	workers  map[string]schedule.Worker
 	progress map[string]*rpcpb.Progress // by job: the newest of the current generation
+	halts    map[string]*rpcpb.Waiting  // by job: why its current generation makes no steps
 	curves   curves                     // shared
 	drained  drainedWorkers             // shared
 	// by job: the last progress that was written to the log
@@ -74,6 +75,7 @@ type knowledge struct {
 	notes    map[string]string
 	waits    map[string]schedule.Wait // by job with a note
 	progress map[string]*rpcpb.Progress
+	halts    map[string]*rpcpb.Waiting
 	attached map[string]attachedWorker
 }
 
@@ -125,7 +127,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		c: c, term: term, began: time.Now(), since: c.cfg.Now(), events: make(chan event, maxEvents),
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
-		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{},
+		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{}, halts: map[string]*rpcpb.Waiting{},
 		marked: map[string]mark{}, gathering: map[string]*partsOfGeneration{},
 		paces: map[slowMember]pace{}, unstored: map[string]time.Time{}, trained: map[string]*stopwatch{},
 	}
@@ -308,9 +310,17 @@ func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
 		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
+		Halted: map[string]uint64{},
 	}
 	for job, p := range l.progress {
-		v.Steps[job] = schedule.Progress{Generation: p.Generation, Step: p.Step}
+		if v.Steps[job] = (schedule.Progress{Generation: p.Generation, Step: p.Step}); p.Evaluates {
+			v.Halted[job] = p.Generation
+		}
+	}
+	for job, w := range l.halts {
+		if w.Cause == history.CauseValidation {
+			v.Halted[job] = w.Generation
+		}
 	}
 	return v
 }
@@ -334,6 +344,7 @@ func (l *leadership) forgetPast() {
 		return 0
 	}
 	maps.DeleteFunc(l.gathering, func(job string, g *partsOfGeneration) bool { return g.generation != current(job) })
+	maps.DeleteFunc(l.halts, func(job string, w *rpcpb.Waiting) bool { return w.Generation != current(job) })
 	maps.DeleteFunc(l.progress, func(job string, _ *rpcpb.Progress) bool { return v.Job(job) == nil })
 	l.curves.forget(func(job string) bool { return v.Job(job) == nil })
 	maps.DeleteFunc(l.paces, func(p slowMember, _ pace) bool { return current(p.job) == 0 })
@@ -347,13 +358,13 @@ func (l *leadership) forgetPast() {
 // publishKnowledge shows the services what has changed.
 func (l *leadership) publishKnowledge() {
 	old := l.public.Load()
-	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), attached: old.attached}
+	p := &knowledge{notes: l.notes, waits: l.waits, progress: maps.Clone(l.progress), halts: maps.Clone(l.halts), attached: old.attached}
 	if l.attachedChanged {
 		l.attachedChanged, p.attached = false, make(map[string]attachedWorker, len(l.sessions))
 		for id, s := range l.sessions {
 			p.attached[id] = attachedWorker{l.workers[id].Draining, s.version, s.programs, &s.load}
 		}
-	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) {
+	} else if maps.Equal(old.notes, p.notes) && maps.Equal(old.progress, p.progress) && maps.Equal(old.halts, p.halts) {
 		return
 	}
 	l.public.Store(p)

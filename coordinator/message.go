@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -73,7 +74,13 @@ func checkMessage(m *rpcpb.AttachRequest) error {
 	case *rpcpb.AttachRequest_PartsWritten:
 		return checkParts(m.PartsWritten)
 	case *rpcpb.AttachRequest_ManifestWritten:
-		return checkManifest(m.ManifestWritten.GetCheckpoint())
+		err := checkManifest(m.ManifestWritten.GetCheckpoint())
+		for _, c := range m.ManifestWritten.GetInheritance().GetCheckpoints() {
+			err = cmp.Or(err, checkManifest(c))
+		}
+		return err
+	case *rpcpb.AttachRequest_Waiting:
+		return checkStep(m.Waiting.GetStep(), 0)
 	case *rpcpb.AttachRequest_CheckpointFailed:
 		return checkStep(m.CheckpointFailed.GetStep(), 0)
 	case *rpcpb.AttachRequest_CheckpointUnusable:

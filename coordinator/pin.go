@@ -94,7 +94,7 @@ func completeJob(j *logpb.Job, m *rpcpb.Prepared) (*logpb.DataPinned, error) {
 	}
 	demand := demandOf(&spec)
 	demand.StorePlace, demand.Fork, demand.Admission = j.Demand.StorePlace, j.Demand.Fork, admission
-	demand.KeepExtremes = j.Demand.KeepExtremes
+	demand.KeepExtremes, demand.Inherits = j.Demand.KeepExtremes, j.Demand.Inherits
 	return &logpb.DataPinned{
 		JobId: j.Id, Spec: text, Demand: demand, ResumeUrl: m.ResumeUrl, ResumeStep: m.ResumeStep, Changes: j.Changes,
 	}, nil

@@ -79,7 +79,8 @@ func (l *leadership) recordInability(worker string, h *rpcpb.Holding) {
 func scheduledHolding(h *rpcpb.Holding, leftAt time.Time) schedule.Holding {
 	return schedule.Holding{Job: h.JobId, Generation: h.Generation, Step: h.Step, Left: h.Left, LeftAt: leftAt,
 		Requested: h.Reason == rpcpb.LeftReason_LEFT_REASON_PLANNED, Culprit: h.Culprit,
-		How: state.BoundText(h.How), Hung: h.Hung, Digest: h.Digest, OpenDigest: h.OpenDigest}
+		How: state.BoundText(h.How), Hung: h.Hung, Digest: h.Digest, OpenDigest: h.OpenDigest,
+		OwnFault: h.Reason == rpcpb.LeftReason_LEFT_REASON_OWN_FAULT}
 }
 
 // onPrepared records whether a worker is ready for a job. A worker that prepares for a job has
@@ -128,6 +129,17 @@ func (l *leadership) onNoted(sess *session, m *rpcpb.Noted) error {
 	return l.noteOnce(j.Id, history.Note(state.BoundText(m.Text)))
 }
 
+// onWaiting records why a gang makes no steps for now.
+func (l *leadership) onWaiting(sess *session, m *rpcpb.Waiting) {
+	j := l.jobOfMember(m.GetJobId(), m.GetGeneration(), sess.id)
+	if j == nil || state.RankIn(state.Current(j), sess.id) != 0 {
+		return
+	}
+	if l.halts[j.Id] = m; m.Cause == "" {
+		delete(l.halts, j.Id)
+	}
+}
+
 // blameVersion adds the remedy to the error of a worker that cannot read a job. The coordinators
 // have read the job, so the worker is too old. Other errors stay as they are.
 func (s *session) blameVersion(why string) string {
@@ -171,6 +183,7 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 	}
 	l.progress[j.Id] = p
 	delete(l.unstored, j.Id)
+	delete(l.halts, j.Id)
 	l.curves.add(p)
 	if err := l.onPace(j, p); err != nil {
 		return err
@@ -181,11 +194,11 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		last = mark{step: j.GetMark().GetStep(), at: now}
 		l.marked[j.Id] = last
 	}
-	if end := state.LastStep(j.Demand); end > 0 && p.Step >= end {
+	if end := state.LastStep(j.Demand); end > 0 && p.Step >= end && !p.Evaluates {
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-	} else if p.Step != p.Steps && now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
+	} else if p.Step != p.Steps && !p.Evaluates && now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}

@@ -3,36 +3,110 @@ package coordinator
 import (
 	"cmp"
 	"maps"
+	"math"
 	"path"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/place"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// listEvaluating returns the steps of the job's present gang whose evaluation may still run. Rank 0
-// reports every evaluation, also those that fail or are skipped. An evaluation ends with its gang.
-func (l *leadership) listEvaluating(j *logpb.Job) (steps []int64) {
+// listSpared returns the steps that retention keeps at a commit, whatever their scores are.
+func (l *leadership) listSpared(j *logpb.Job, committed *logpb.Checkpoint) []int64 {
+	steps := l.listUndecided(j)
+	if c := findLastSound(j); c != nil && committed.Nan {
+		steps = append(steps, c.Step)
+	}
+	return steps
+}
+
+// findLastSound returns the job's newest checkpoint without a NaN in its optimizer's state, or nil.
+func findLastSound(j *logpb.Job) *logpb.Checkpoint {
+	for _, c := range slices.Backward(j.Checkpoints) {
+		if !c.Nan && c.Refused == "" {
+			return c
+		}
+	}
+	return nil
+}
+
+// listUndecided returns the steps that lack a score, and may be the best: their evaluation still
+// runs or will be repeated, or no evaluation has returned the job's metric. Rank 0 reports every
+// evaluation, also those that fail or are skipped. An evaluation ends with its gang.
+func (l *leadership) listUndecided(j *logpb.Job) (steps []int64) {
 	spec, err := job.FromCanonical(j.Spec)
 	if err != nil || spec.How.Evaluate.Every == 0 || j.Demand.KeepBest == 0 {
 		return nil
 	}
-	evaluated := l.partsOf(j).evaluated
+	evaluated, hasScores := l.partsOf(j).evaluated, state.BestCheckpoint(j) != nil
 	maps.DeleteFunc(evaluated, func(step int64, _ bool) bool {
 		return len(j.Checkpoints) > 0 && step < j.Checkpoints[0].Step
 	})
 	for _, c := range j.Checkpoints {
-		if c.Generation == state.Current(j).Number && c.Score == nil && c.Step%spec.How.Evaluate.Every == 0 &&
-			!evaluated[c.Step] {
+		isRunning := c.Generation == state.Current(j).Number && !evaluated[c.Step]
+		if c.Score == nil && c.Step%spec.How.Evaluate.Every == 0 && (isRunning || !hasScores || !hasEvaluation(j, c.Step)) {
 			steps = append(steps, c.Step)
 		}
 	}
 	return steps
 }
+
+// hasEvaluation tells whether the job's history has an evaluation of a step, with any result.
+func hasEvaluation(j *logpb.Job, step int64) bool {
+	return slices.ContainsFunc(j.Events, func(e *logpb.Event) bool {
+		return e.Detail.GetKind() == history.KindEvaluation && e.Detail.Step == step
+	})
+}
+
+// findUnevaluated returns the newest checkpoint whose evaluation an earlier gang has abandoned, or
+// nil.
+func findUnevaluated(j *logpb.Job) *rpcpb.CheckpointInfo {
+	spec, err := job.FromCanonical(j.Spec)
+	if err != nil || spec.How.Evaluate.Every == 0 {
+		return nil
+	}
+	for _, c := range slices.Backward(state.ListRanked(j)) {
+		isEarlier := c.Found || c.Generation > 0 && c.Generation < state.Current(j).Number
+		if isEarlier && c.Score == nil && c.Refused == "" && c.Step%spec.How.Evaluate.Every == 0 && !hasEvaluation(j, c.Step) {
+			return describeCheckpoint(c)
+		}
+	}
+	return nil
+}
+
+// findInheritURL returns the checkpoint of the run whose best checkpoints the job has yet to
+// inherit, or an empty text. A fork begins a ranking of its own.
+func findInheritURL(j *logpb.Job) string {
+	if d := j.Demand; !d.Inherits || d.Fork || d.KeepBest == 0 || len(j.Checkpoints) > 0 {
+		return ""
+	}
+	return j.ResumeUrl
+}
+
+// addInheritance adds to a commit what rank 0 has found in the run that the job resumes.
+func addInheritance(c *logpb.CheckpointCommitted, j *logpb.Job, found *rpcpb.Inheritance) {
+	if found == nil || findInheritURL(j) == "" {
+		return
+	}
+	c.InheritedMetric = logMetric(found.Metric)
+	for _, f := range found.Checkpoints {
+		if isOwnDir(f.Directory) && f.Step <= j.ResumeStep && !math.IsNaN(f.GetScore()) {
+			c.Inherited = append(c.Inherited, &logpb.Checkpoint{
+				Step: f.Step, Directory: f.Directory, StateDigest: f.StateDigest, ManifestSha256: f.ManifestSha256,
+				Score: f.Score, Found: slices.Contains(found.Unscored, f.Step),
+			})
+		}
+	}
+	slices.SortStableFunc(c.Inherited, func(a, b *logpb.Checkpoint) int { return cmp.Compare(a.Step, b.Step) })
+}
+
+// isOwnDir tells whether a name is that of a checkpoint directly below a store.
+func isOwnDir(name string) bool { return checkpoints.IsDir(name) && path.Base(name) == name }
 
 // listStoreMates returns the other jobs with the store of a job.
 func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
@@ -49,7 +123,7 @@ func (l *leadership) listStoreMates(j *logpb.Job) (mates []*logpb.Job) {
 // listInUse returns the directories in the job's store that its retention must spare: those with
 // which jobs still have to begin, and those of other people's jobs. An equal job has equal names.
 func (l *leadership) listInUse(j *logpb.Job) (directories []string) {
-	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier)
+	spared, known := l.listAwaited(), slices.Concat(j.Checkpoints, j.Earlier, j.Inherited)
 	for _, other := range l.listStoreMates(j) {
 		for _, c := range state.ListCheckpoints(other) {
 			known = append(known, c)
@@ -76,8 +150,11 @@ func (l *leadership) listDeletable(j *logpb.Job, retired []string) []string {
 }
 
 // listInherited returns the checkpoints that earlier submissions of the same run have in the job's
-// store.
+// store, by this cluster's records. A job that has inherited from its store needs none of them.
 func (l *leadership) listInherited(j *logpb.Job) (inherited []*logpb.Checkpoint) {
+	if len(j.Inherited) > 0 {
+		return nil
+	}
 	for _, other := range l.listStoreMates(j) {
 		// Scores of another metric do not say which checkpoints are best.
 		ranked := j.Demand.KeepBest == 0 ||
@@ -104,7 +181,10 @@ func (l *leadership) findBest(j *logpb.Job) *logpb.Checkpoint {
 // in a generation. Jobs that this cluster has trained have scores. The list of the submission also
 // has the checkpoints that another cluster has stored.
 func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []string) {
-	run, known := slices.Clone(j.Checkpoints), map[string]bool{}
+	if findLastSound(j) == nil {
+		return nil // one of them is the last without a NaN
+	}
+	run, known := state.ListRanked(j), map[string]bool{}
 	for _, c := range run {
 		known[c.Directory] = true
 	}
@@ -138,7 +218,7 @@ func (l *leadership) listOutdated(j *logpb.Job, inUse []string) (directories []s
 // earlierCheckpoints returns the checkpoints that a submission lists, by increasing step.
 func earlierCheckpoints(r *rpcpb.SubmitJobRequest) (earlier []*logpb.Checkpoint) {
 	for _, c := range r.Earlier {
-		if checkpoints.IsDir(c.Directory) && path.Base(c.Directory) == c.Directory && c.Step <= r.ResumeStep {
+		if isOwnDir(c.Directory) && c.Step <= r.ResumeStep {
 			earlier = append(earlier, &logpb.Checkpoint{Step: c.Step, Directory: c.Directory})
 		}
 	}

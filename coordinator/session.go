@@ -196,6 +196,8 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		}
 	case *rpcpb.AttachRequest_Noted:
 		return l.onNoted(sess, m.Noted)
+	case *rpcpb.AttachRequest_Waiting:
+		l.onWaiting(sess, m.Waiting)
 	case *rpcpb.AttachRequest_JobFailed:
 		return l.onJobFailed(sess, m.JobFailed)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -111,6 +112,9 @@ func assignQueue(ctx context.Context, spec *job.Spec, text []byte) ([]byte, erro
 	return text, checkQueue(ctx, spec.How.Queue)
 }
 
+// versionLimit bounds how long a submission waits for a silent coordinator to tell its version.
+const versionLimit = time.Second
+
 // makeEntry returns the entry of the log for a submission, and the job that it repeats, if any.
 func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmitted, old *logpb.Job, err error) {
 	if old, err = n.findRepeated(); err != nil {
@@ -138,6 +142,11 @@ func (n *submission) makeEntry(ctx context.Context, dry bool) (_ *logpb.JobSubmi
 		}
 	}
 	c.Demand.KeepExtremes = spec.GuessesBest() && (c.Demand.KeepBest == 0 || n.l.c.requireLogVersion(ctx, keepVersion) == nil)
+	if spec.What.HasProgram() || spec.How.Evaluate.Every > 0 { // other jobs have no scores
+		asking, cancel := context.WithTimeout(ctx, versionLimit)
+		defer cancel()
+		c.Demand.Inherits = n.l.c.requireLogVersion(asking, inheritVersion) == nil
+	}
 	if err := n.admitPlaces(ctx, c, &spec); err != nil {
 		return nil, nil, err
 	}

@@ -74,6 +74,7 @@ type Entry struct {
 	Step   ringleader.Step
 	Time   time.Time
 	Values []Value
+	Score  *Score // of an evaluation; nil for a step
 }
 
 // Value is a point of the curve with this name.

@@ -2,6 +2,7 @@ package curves
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -21,6 +22,9 @@ const (
 	eventVersion protowire.Number = 3 // string, in the first event of a file
 	eventSummary protowire.Number = 5 // Summary
 	eventSession protowire.Number = 7 // SessionLog
+
+	// A Score as JSON. TensorBoard does not know the field, and passes over it.
+	eventScore protowire.Number = 1000
 
 	summaryValue protowire.Number = 1 // repeated Summary.Value
 	valueTag     protowire.Number = 1 // string
@@ -75,7 +79,12 @@ func encodeFile(first ringleader.Step, at time.Time, entries []Entry) []byte {
 	file := appendRecord(nil, encodeEvent(0, at, eventVersion, []byte(fileVersion)))
 	file = appendRecord(file, encodeEvent(first, at, eventSession, sessionStart))
 	for _, e := range entries {
-		file = appendRecord(file, encodeEvent(e.Step, e.Time, eventSummary, encodeValues(e.Values)))
+		event := encodeEvent(e.Step, e.Time, eventSummary, encodeValues(e.Values))
+		if e.Score != nil {
+			text, _ := json.Marshal(e.Score) // finite numbers have no errors
+			event = protowire.AppendBytes(protowire.AppendTag(event, eventScore, protowire.BytesType), text)
+		}
+		file = appendRecord(file, event)
 	}
 	return file
 }
@@ -86,6 +95,7 @@ type event struct {
 	time   float64 // unix seconds
 	start  bool    // a sessionStart
 	values []Value
+	score  *Score
 }
 
 var errDamaged = errors.New("damaged record")
@@ -113,7 +123,7 @@ func decodeFile(file []byte) (events []event, err error) {
 		if values, err = e.decode(data, names, values); err != nil {
 			return events, fmt.Errorf("%w at byte %d: %w", errDamaged, at, err)
 		}
-		if e.values = values[first:len(values):len(values)]; e.start || len(e.values) > 0 {
+		if e.values = values[first:len(values):len(values)]; e.start || len(e.values) > 0 || e.score != nil {
 			events = append(events, e)
 		}
 		at += 16 + int(size)
@@ -132,6 +142,10 @@ func (e *event) decode(data []byte, names map[string]string, values []Value) ([]
 			e.step = ringleader.Step(f.value)
 		case eventSession:
 			e.start = string(f.content) == string(sessionStart)
+		case eventScore:
+			if score := new(Score); json.Unmarshal(f.content, score) == nil {
+				e.score = score
+			}
 		case eventSummary:
 			summary := fields{rest: f.content}
 			for summary.next() {

@@ -23,6 +23,16 @@ const maxFile = 1 << 30
 // also reads files of events that other programs have put there. After damage to a file, Read
 // returns what it could read, and an error that wraps checkpoints.ErrCorrupt.
 func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
+	files, err := readFiles(ctx, store)
+	if files == nil {
+		return nil, err
+	}
+	return joinFiles(files), err
+}
+
+// readFiles returns the events of each file, the oldest file first. After damage it returns them
+// with an error, and after other errors nil.
+func readFiles(ctx context.Context, store checkpoints.Store) ([][]event, error) {
 	objects, err := store.List(ctx, Dir+"/")
 	if err != nil {
 		return nil, fmt.Errorf("list curves: %w", err)
@@ -48,7 +58,7 @@ func Read(ctx context.Context, store checkpoints.Store) ([]Series, error) {
 	if err := reading.Wait(); err != nil {
 		return nil, fmt.Errorf("read curves: %w", err)
 	}
-	return joinFiles(files), errors.Join(damages...)
+	return files, errors.Join(damages...)
 }
 
 // joinFiles makes curves from the events of files, the oldest file first. Later events replace

@@ -58,14 +58,23 @@ func (p *Program) evaluateFile(ctx context.Context, model *os.File, call *output
 	process := p.newModelProcess(model)
 	defer process.close()
 	var answer evaluated
-	request := pyproc.EvaluateRequest{Step: training.StepOf(ctx), Outputs: call.path()}
-	err := process.call(ctx, request, &answer, pyproc.CallOptions{Timeout: p.options.evaluationTimeout()})
+	err := process.call(ctx, newEvaluateRequest(ctx, call), &answer, p.options.evaluationLimits())
 	return answer.list(), err
+}
+
+func newEvaluateRequest(ctx context.Context, call *outputCall) pyproc.EvaluateRequest {
+	isFirst, isValidation := training.ValidationOf(ctx)
+	return pyproc.EvaluateRequest{Step: training.StepOf(ctx), Outputs: call.path(), IsMain: isFirst || !isValidation}
 }
 
 // Evaluate calls the program's evaluate, or else Options.MeasureTowers.
 func (s *Source) Evaluate(ctx context.Context, params []checkpoints.Tensor) (training.Evaluation, error) {
-	file, err := s.program.shareModel(&checkpoints.State{Params: params})
+	return s.evaluateStored(ctx, &checkpoints.State{Params: params})
+}
+
+// evaluateStored implements training.Model.EvaluateStored.
+func (s *Source) evaluateStored(ctx context.Context, st *checkpoints.State) (training.Evaluation, error) {
+	file, err := s.program.shareModel(st)
 	if err != nil {
 		return training.Evaluation{}, err
 	}
@@ -77,9 +86,9 @@ func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Eva
 	p := s.program
 	switch {
 	case p.Evaluates:
-		call := p.folders.beginCall()
+		call, attempts := p.folders.beginCall(), p.beginAttempts()
 		numbers, err := p.evaluateFile(ctx, model, call)
-		for attempt := 1; p.mayRepeatEvaluation(ctx, attempt, numbers, err); attempt++ {
+		for attempts.needAnother(ctx, numbers, err) {
 			call.close()
 			call = p.folders.beginCall()
 			numbers, err = p.evaluateFile(ctx, model, call)
@@ -96,7 +105,7 @@ func (s *Source) evaluateFile(ctx context.Context, model *os.File) (training.Eva
 func (s *Source) endEvaluation(ctx context.Context, call *outputCall, numbers []Number, err error) (training.Evaluation, error) {
 	defer call.close()
 	p := s.program
-	e, err := s.judgeNumbers(numbers, err)
+	e, err := s.judgeNumbers(ctx, numbers, err)
 	isFirst, isValidation := training.ValidationOf(ctx)
 	if isValidation && err == nil {
 		e.Numbers, err = p.checkValidation(numbers)
@@ -135,7 +144,7 @@ func (p *Program) noteDropped(isEnd bool) {
 
 // judgeNumbers makes an evaluation of what evaluate has returned. A number that is not finite is
 // only in the text.
-func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluation, _ error) {
+func (s *Source) judgeNumbers(ctx context.Context, numbers []Number, err error) (e training.Evaluation, _ error) {
 	if err != nil {
 		return e, err
 	} else if len(numbers) == 0 {
@@ -157,10 +166,30 @@ func (s *Source) judgeNumbers(numbers []Number, err error) (e training.Evaluatio
 		e.Metric.Name = shown[i].Name
 	}
 	e.Text = strings.Join(texts, ", ")
+	s.noteMissingMetric(ctx, numbers, shown)
 	if remark != "" && s.program.options.Checkpoint.KeepBest > 0 {
 		e.Text += "; " + s.program.options.redactor.Hide(remark)
 	}
 	return e, nil
+}
+
+// noteMissingMetric says so if evaluate has not returned the number that the job names. A
+// validation fails then.
+func (s *Source) noteMissingMetric(ctx context.Context, numbers, shown []Number) {
+	k := s.program.options.Checkpoint
+	name := k.Best.Min + k.Best.Max
+	if _, isValidation := training.ValidationOf(ctx); isValidation || name == "" || slices.ContainsFunc(numbers, func(n Number) bool { return n.Name == name }) {
+		return
+	}
+	var names []string
+	for _, n := range shown[:min(len(shown), 8)] {
+		names = append(names, n.Name)
+	}
+	text := fmt.Sprintf("how.checkpoint.best names %s, and evaluate returns %s", name, strings.Join(names, ", "))
+	if k.KeepBest > 0 {
+		text += "; the job keeps all evaluated checkpoints until one has a score"
+	}
+	s.program.note(text)
 }
 
 // Names of numbers of which less is better, and of their negations.

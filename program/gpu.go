@@ -3,7 +3,6 @@ package program
 import (
 	"context"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -71,18 +70,18 @@ func (k *keeper) computeShards(ctx context.Context, request pyproc.Request, answ
 
 // evaluateHere calls evaluate in the process that holds the state, since a GPU has room for one
 // model. If evaluate fails or changes the state, a new process loads a copy of the earlier state.
-func (k *keeper) evaluateHere(ctx context.Context, step ringleader.Step) (func(context.Context) (training.Evaluation, error), error) {
+func (k *keeper) evaluateHere(ctx context.Context) (func(context.Context) (training.Evaluation, error), error) {
 	s := k.source
 	if err := k.copyState(ctx); err != nil {
 		return nil, k.explain(err)
 	}
 	defer k.dropCopy()
-	for attempt := 1; ; attempt++ {
+	for attempts := s.program.beginAttempts(); ; {
 		var answer evaluated
 		call := s.program.folders.beginCall()
-		request := pyproc.EvaluateHereRequest{Step: step, Outputs: call.path()}
-		err := k.call(ctx, request, &answer, pyproc.CallOptions{Timeout: s.program.options.evaluationTimeout()})
-		again := s.program.mayRepeatEvaluation(ctx, attempt, answer.list(), err)
+		request := pyproc.EvaluateHereRequest(newEvaluateRequest(ctx, call))
+		err := k.call(ctx, request, &answer, s.program.options.evaluationLimits())
+		again := attempts.needAnother(ctx, answer.list(), err)
 		if err != nil || again || answer.Spoiled {
 			if lost := k.renewProcess(ctx); lost != nil {
 				call.close()

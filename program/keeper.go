@@ -307,7 +307,7 @@ func (k *keeper) BeginEvaluation(ctx context.Context) (func(context.Context) (tr
 	defer k.mu.Unlock()
 	s, step := k.source, training.StepOf(ctx)
 	if k.isAlone() && s.program.Evaluates {
-		return k.evaluateHere(ctx, step)
+		return k.evaluateHere(ctx)
 	}
 	file, err := k.dumpState(ctx, false, nil)
 	if err != nil {

@@ -104,6 +104,9 @@ func newSource(p *Program) (_ *Source, err error) {
 	}
 	if s.model.OneLane = !o.isOnHost(); s.keeper != nil {
 		s.model.Keeper = s.keeper
+		if !s.keeper.isAlone() {
+			s.model.EvaluateStored = s.evaluateStored
+		}
 	} else {
 		s.model.Frozen = p.frozenBeside(nil)
 	}

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
@@ -14,8 +15,15 @@ func (o *Options) openTimeout() pyproc.Timeout {
 	return pyproc.Timeout{Limit: slowOpen * o.Assemble, Deadline: "assemble"}
 }
 
-func (o *Options) evaluationTimeout() pyproc.Timeout {
-	return pyproc.Timeout{Limit: o.Evaluate, Deadline: "evaluate"}
+// defaultPatience is how long evaluate may be idle, and how long its data may be away, in a job
+// without how.deadlines.evaluate. It may compute for any time then.
+const defaultPatience = 10 * time.Minute
+
+func (o *Options) evaluationPatience() time.Duration { return cmp.Or(o.Evaluate, defaultPatience) }
+
+// evaluationLimits limit a call of evaluate, which may wait for a tracker or a download.
+func (o *Options) evaluationLimits() pyproc.CallOptions {
+	return pyproc.CallOptions{Timeout: pyproc.Timeout{Limit: o.Evaluate, Deadline: "evaluate"}, MayIdle: o.evaluationPatience()}
 }
 
 // stepTimeout limits a shard, an update, and each other call of a training step.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/job"
@@ -22,19 +23,58 @@ func (p *Program) countValidationSteps() ringleader.Step {
 	return ringleader.Step(p.sampler.stepsOfEpoch())
 }
 
-// mayRepeatEvaluation tells whether an attempt at evaluate has failed in a way that need not come
-// again: through a GPU, or because the process of a validation was killed.
-func (p *Program) mayRepeatEvaluation(ctx context.Context, attempt int, numbers []Number, err error) bool {
+// evaluationAttempts decides whether evaluate is called again for the same state.
+type evaluationAttempts struct {
+	program   *Program
+	failures  int
+	began     time.Time // of the last attempt
+	awaySince time.Time // zero: the data has not been away
+}
+
+func (p *Program) beginAttempts() *evaluationAttempts {
+	return &evaluationAttempts{program: p, began: time.Now()}
+}
+
+// needAnother tells whether an attempt has failed in a way that need not come again: through an
+// outage of a server, through a GPU, or because the process of a validation was killed. After an
+// outage it pauses first.
+func (a *evaluationAttempts) needAnother(ctx context.Context, numbers []Number, err error) bool {
+	defer func() { a.began = time.Now() }()
+	p := a.program
+	if errors.As(err, new(awayError)) {
+		return a.waitForData(ctx, err)
+	}
 	_, isValidation := training.ValidationOf(ctx)
 	failed, _ := errors.AsType[*Error](err)
-	switch {
-	case ctx.Err() != nil || attempt >= maxAttempts:
+	switch a.failures++; {
+	case ctx.Err() != nil || a.failures >= maxAttempts:
 		return false
+	case err != nil && p.options.evaluationLimits().Timeout.IsExceededBy(time.Since(a.began)):
+		return false // another process would take as long
 	case err != nil:
-		return attempt == 1 && isRetryable(err) || isValidation && (failed == nil || failed.Local)
+		return a.failures == 1 && isRetryable(err) || isValidation && (failed == nil || failed.Local)
 	}
 	_, refused := p.checkValidation(numbers)
-	return attempt == 1 && isValidation && refused != nil && !p.options.isOnHost()
+	return a.failures == 1 && isValidation && refused != nil && !p.options.isOnHost()
+}
+
+// waitForData pauses for longer, the longer an outage lasts. It returns false at the deadline.
+func (a *evaluationAttempts) waitForData(ctx context.Context, outage error) bool {
+	patience := a.program.options.evaluationPatience()
+	if a.awaySince.IsZero() {
+		a.awaySince = a.began
+		a.program.note(fmt.Sprintf("evaluate cannot reach a server, and is tried again for up to %v (how.deadlines.evaluate): %v", patience, outage))
+	}
+	away := time.Since(a.awaySince)
+	if away >= patience {
+		return false
+	}
+	select {
+	case <-time.After(min(max(away/4, 200*time.Millisecond), 30*time.Second, patience-away)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // checkValidation returns the numbers of a validation by name. Those by which the job decides must

@@ -1,6 +1,7 @@
 package training
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 
@@ -32,6 +33,9 @@ type Model struct {
 	EvaluatesLast bool
 	// ValidateEvery is what.validate.every in steps; 0: the job has no validations.
 	ValidateEvery ringleader.Step
+	// EvaluateStored, if it is not nil, scores the state of a checkpoint while training goes on. A
+	// model without a Keeper needs none: Source.Evaluate does that.
+	EvaluateStored func(context.Context, *checkpoints.State) (Evaluation, error)
 	// Finish, if it is not nil, is called on one worker after the last step and its evaluation. The
 	// job ends only when it has returned.
 	Finish func()

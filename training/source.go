@@ -122,7 +122,8 @@ func StepOf(ctx context.Context) ringleader.Step {
 type validationKey struct{}
 
 // WithValidation returns the context of an evaluation that all members make, and on which the
-// training depends. Only the first member keeps what it writes.
+// training depends. Only the first member keeps what it writes, and the
+// program learns whether it is that one.
 func WithValidation(ctx context.Context, isFirst bool) context.Context {
 	return context.WithValue(ctx, validationKey{}, isFirst)
 }

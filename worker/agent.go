@@ -102,8 +102,9 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 				deadline = time.After(time.Duration(g.storeTime.Swap(0)))
 				continue
 			}
-			a.leaveAtDeadline()
-			return a.deviceErr
+			if mayStore := a.leaveAtDeadline(); !mayStore {
+				return a.deviceErr
+			}
 		case err := <-served:
 			return fmt.Errorf("serve peers: %w", err)
 		case out := <-a.ended:
@@ -150,14 +151,18 @@ func (a *agent) beginDraining() {
 }
 
 // leaveAtDeadline ends the wait of a draining worker for its generation, or for the leader.
-func (a *agent) leaveAtDeadline() {
-	if a.running == nil {
+// mayStore is true if the worker has given up a step or an evaluation, and should wait until the
+// leader says whether its state must be stored.
+func (a *agent) leaveAtDeadline() (mayStore bool) {
+	g := a.running
+	if g == nil {
 		a.cfg.Log.Warn("leaving with a state that may not be stored: no answer from a leader",
 			"job", a.currentHolding().GetJobId())
-		return
+		return false
 	}
-	a.running.leave(errDrained) // a fault to the other members, so they do not wait for this one
+	g.leave(errDrained) // a fault to the other members, so they do not wait for this one
 	a.reportLeaving(<-a.ended)
+	return !g.assign.StoreOnly
 }
 
 func (a *agent) handleEvent(ctx context.Context, e client.Event) {
@@ -177,6 +182,7 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 		}
 		if g := a.running; g != nil {
 			g.saver.Resend()
+			g.resendWaiting()
 		}
 	case e.Message != nil:
 		a.handleMessage(ctx, e.Message)
@@ -212,6 +218,7 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 	case *rpcpb.AttachResponse_Committed:
 		// The generation may have ended, if another member has received the message earlier.
 		if g := a.recent; g != nil && g.assign.JobId == m.Committed.JobId {
+			g.offerUnevaluated(m.Committed.Unevaluated)
 			g.saver.HandleCommitted(m.Committed)
 		}
 	case *rpcpb.AttachResponse_CheckpointAbandoned:

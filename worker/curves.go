@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -56,9 +57,18 @@ func (g *generation) recordStep(s StepReport) {
 
 // recordEvaluation adds the result of an evaluation to the curves.
 func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluation) {
-	if len(e.Figures) > 0 {
-		g.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Values: sortFigures(e.Figures)})
+	if len(e.Figures) == 0 {
+		return
 	}
+	var score curves.Score
+	if metric := curves.Metric(e.Metric); !math.IsNaN(e.Score) && !math.IsInf(e.Score, 0) {
+		score = curves.Score{Metric: metric, Value: metric.Orient(e.Score)}
+	}
+	entry := curves.Entry{Step: step, Time: time.Now(), Values: sortFigures(e.Figures), Score: &score}
+	if score.Name == "" && !g.spec.What.Stops() {
+		entry.Score = nil // a resume may name another metric, which the evaluation has
+	}
+	g.agent.curves.AddEvaluation(entry)
 }
 
 func sortFigures(figures map[string]float64) (values []curves.Value) {

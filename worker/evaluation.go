@@ -1,69 +1,188 @@
 package worker
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"math"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
+// evaluations are those that rank 0 makes beside the training, one at a time. The goroutine that
+// trains calls the methods.
+type evaluations struct {
+	last    chan struct{} // closed when all have ended; nil: none was started
+	running atomic.Int32  // of the generation's own steps
+
+	unevaluated atomic.Pointer[rpcpb.CheckpointInfo] // that the leader has named; nil: none
+	repeated    sync.Map                             // the steps of those that were taken
+}
+
+// start calls do in the background, when the earlier evaluations have ended.
+func (e *evaluations) start(do func()) {
+	earlier, done := e.ended(), make(chan struct{})
+	e.last = done
+	go func() {
+		defer close(done)
+		<-earlier
+		do()
+	}()
+}
+
+// ended returns a channel that is closed when the evaluations so far have ended.
+func (e *evaluations) ended() <-chan struct{} {
+	if e.last == nil {
+		e.last = make(chan struct{})
+		close(e.last)
+	}
+	return e.last
+}
+
+func (e *evaluations) wait() { <-e.ended() }
+
 // startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. It skips
-// the evaluation if the one before is still running, so that no step waits. The last step is always
-// evaluated, if need be by a later generation: people judge a job by it.
+// the evaluation if the one before is still running, so that no step waits. finishJob evaluates the
+// last step.
 func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
-	last := step >= g.lastStep()
-	due := every > 0 && step%every == 0 && !r.IsValidationDue()
-	if last {
-		due = (every > 0 || r.source.Model().EvaluatesLast) && r.evaluated.Load() != int64(step)
-	}
-	if g.rank != 0 {
+	if g.rank != 0 || every == 0 || step >= g.lastStep() {
 		return nil
 	}
-	finish := r.source.Model().Finish
-	if finish == nil || !last {
-		finish = func() {}
-	} else if !due {
-		g.runEvaluator(finish)
+	if repeat := g.takeUnevaluated(step); repeat != nil {
+		g.evaluations.start(func() { repeat(g.ctx) })
 	}
-	if !due {
+	switch {
+	case step%every != 0 || r.IsValidationDue():
+		return nil
+	case g.evaluations.running.Load() > 0:
+		g.skipEvaluation(step, "the one before it is still running")
 		return nil
 	}
-	if g.evaluating.Load() > 0 && !last {
-		g.reportEvaluation(step, training.Evaluation{Text: "skipped: the one before it is still running", Score: math.NaN()}, nil)
-		return nil
-	}
-	evaluate, err := r.BeginEvaluation(g.ctx)
+	// A keeper may evaluate before it returns, and a stop must not wait for that.
+	return g.evaluateBeside(g.asked)
+}
+
+// evaluateBeside starts the evaluation of the present state in the background. The end of ctx
+// abandons it only until then.
+func (g *generation) evaluateBeside(ctx context.Context) error {
+	evaluate, err := g.beginEvaluation(ctx)
 	if err != nil {
-		return g.blameSelf(err)
+		return err
 	}
-	g.runEvaluator(func() {
-		defer finish()
-		switch e, err := evaluate(g.ctx); {
-		case g.ctx.Err() != nil:
-		case err != nil:
-			g.reportEvaluation(step, training.Evaluation{Text: "failed: " + err.Error(), Score: math.NaN()}, err)
-		default:
-			g.reportEvaluation(step, e, nil)
-			g.recordEvaluation(step, e)
-			r.evaluated.Store(int64(step))
-		}
+	g.evaluations.running.Add(1)
+	g.evaluations.start(func() {
+		defer g.evaluations.running.Add(-1)
+		evaluate(g.ctx)
 	})
 	return nil
 }
 
-// runEvaluator calls do in the background, when no other evaluation runs. The last checkpoint waits
-// for it.
-func (g *generation) runEvaluator(do func()) {
-	g.evaluating.Add(1)
-	g.evaluations.Go(func() {
-		defer g.evaluating.Add(-1)
-		g.evaluator.Lock()
-		defer g.evaluator.Unlock()
-		do()
-	})
+// beginEvaluation returns a function that scores the present state, and reports the result. In a
+// job with validations, the last evaluation must return what they must.
+func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context), error) {
+	r, step := g.replica, g.replica.StateStep()
+	mark := func(ctx context.Context) context.Context { return ctx }
+	if step >= g.lastStep() && r.source.Model().ValidateEvery > 0 {
+		mark = func(ctx context.Context) context.Context { return training.WithValidation(ctx, true) }
+	}
+	// By what.stop, validations decide what is best. The end of the job counts too, but not
+	// how.stop_at: a resume must find the best step that the whole job would have.
+	counts := !g.spec.What.Stops() || r.IsValidationDue() || step >= r.LastStep(0)
+	evaluate, err := r.BeginEvaluation(mark(ctx))
+	if err != nil {
+		return nil, g.blameSelf(err)
+	}
+	return func(running context.Context) {
+		e, err := evaluate(mark(running))
+		if running.Err() != nil || err != nil && ctx.Err() != nil {
+			return // a later generation repeats it
+		}
+		if !counts {
+			e.Score = math.NaN()
+		}
+		if g.endEvaluation(step, e, err); err == nil {
+			r.evaluated.Store(int64(step))
+		}
+	}, nil
+}
+
+// offerUnevaluated takes the checkpoint whose evaluation the leader misses. c may be nil.
+func (g *generation) offerUnevaluated(c *rpcpb.CheckpointInfo) {
+	if c != nil && g.rank == 0 {
+		g.evaluations.unevaluated.Store(c)
+	}
+}
+
+// takeUnevaluated returns a function that repeats the evaluation of a checkpoint before a step, or
+// nil if none is missing.
+func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Context) {
+	c := g.evaluations.unevaluated.Swap(nil)
+	if c == nil || c.Step >= int64(before) {
+		return nil
+	}
+	if every := int64(g.replica.source.Model().ValidateEvery); every > 0 && c.Step%every == 0 {
+		return nil // the gang has repeated a validation itself
+	}
+	if _, isTaken := g.evaluations.repeated.LoadOrStore(c.Step, true); isTaken {
+		return nil
+	}
+	step := ringleader.Step(c.Step)
+	return func(ctx context.Context) {
+		e, err := g.evaluateStored(training.WithStep(ctx, step), c.Directory)
+		if g.spec.What.Stops() {
+			e.Score = math.NaN()
+		}
+		if errors.Is(err, errOneModel) {
+			g.skipEvaluation(step, err.Error())
+		} else if ctx.Err() == nil {
+			g.endEvaluation(step, e, err)
+		}
+	}
+}
+
+var errOneModel = errors.New("a stop has abandoned it, and the device has no room for a second model")
+
+// evaluateStored scores a checkpoint in the job's store.
+func (g *generation) evaluateStored(ctx context.Context, dir string) (training.Evaluation, error) {
+	source := g.replica.source
+	m := source.Model()
+	if m.Keeper != nil && m.EvaluateStored == nil {
+		return training.Evaluation{}, errOneModel
+	}
+	var st *checkpoints.State
+	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
+	if err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
+		st, _, err = checkpoints.Load(ctx, store, dir)
+		return err
+	}); err != nil {
+		return training.Evaluation{}, fmt.Errorf("load checkpoint %s: %w", dir, err)
+	}
+	if m.EvaluateStored != nil {
+		return m.EvaluateStored(ctx, st)
+	}
+	return source.Evaluate(ctx, st.Params)
+}
+
+// endEvaluation reports the result of an evaluation, or its failure.
+func (g *generation) endEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
+	if failure != nil {
+		g.reportEvaluation(step, training.Evaluation{Text: "failed: " + failure.Error(), Score: math.NaN()}, failure)
+		return
+	}
+	g.reportEvaluation(step, e, nil)
+	g.recordEvaluation(step, e)
+}
+
+func (g *generation) skipEvaluation(step ringleader.Step, why string) {
+	g.reportEvaluation(step, training.Evaluation{Text: "skipped: " + why, Score: math.NaN()}, nil)
 }
 
 func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
@@ -74,16 +193,24 @@ func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluatio
 	if failure != nil {
 		m.Error = failure.Error()
 	}
-	g.replica.reported.Store(m)
+	if before := g.replica.reported.Load(); before == nil || before.Step <= m.Step || before.Generation != m.Generation {
+		g.replica.reported.Store(m) // that of a repeated evaluation is older
+	}
 	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})
+}
+
+// findReport implements saver.Config.Evaluated.
+func (g *generation) findReport(step ringleader.Step) *rpcpb.Evaluated {
+	if e := g.replica.reported.Load(); g.rank == 0 && e != nil && e.Step == int64(step) {
+		return e
+	}
+	return nil
 }
 
 // addResults implements saver.Config.AddResults. Unlike other reports, that of a checkpoint is
 // repeated until a leader has it.
 func (g *generation) addResults(m *rpcpb.ManifestWritten) {
-	if e := g.replica.reported.Load(); e != nil && e.Step == m.Checkpoint.Step {
-		m.Evaluated = e
-	}
+	m.Evaluated, m.Inheritance = g.findReport(ringleader.Step(m.Checkpoint.Step)), g.inheritance.found
 	if why := g.stopped.Load(); why != nil && m.Checkpoint.Final {
 		m.Stopped = *why
 	}

@@ -15,15 +15,24 @@ import (
 // errNotJoined is the reason to leave a generation before its members can agree on flags.
 var errNotJoined = errors.New("asked to leave before all members were connected")
 
-// raiseFlag sets a flag in the trailers of this member.
-func (g *generation) raiseFlag(f exact.Flag) { g.flags.Or(1 << f) }
+// errLeftValidation is the reason to leave a gang with a member of version 0.6 in a validation.
+var errLeftValidation = errors.New("asked to leave during a validation")
+
+// raiseFlag sets a flag in the trailers of this member. Each of these flags ends the generation.
+func (g *generation) raiseFlag(f exact.Flag) {
+	g.flags.Or(1 << f)
+	g.setAsked()
+}
 
 // raiseToLeave raises a flag that ends the generation after the next step. Before all members are
-// connected they cannot agree, and this member leaves at once.
+// connected they cannot agree, and this member leaves at once. So it does during a validation
+// without rounds.
 func (g *generation) raiseToLeave(f exact.Flag) {
 	g.raiseFlag(f)
 	if !g.joined.Load() {
 		g.leave(errNotJoined)
+	} else if g.validatesAlone.Load() {
+		g.leave(errLeftValidation)
 	}
 }
 
@@ -85,7 +94,7 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 		// No member knew that before, and the last checkpoint follows.
 	case tr.Raised(exact.FlagCheckpoint) && tr.Raised(exact.FlagRegroup):
 		g.saver.ReportSkipped(g.replica.StateStep(), saver.ErrRegroup)
-	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue():
+	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue() && !g.isCurrent:
 		g.owesCheckpoint = true
 	case tr.Raised(exact.FlagCheckpoint):
 		if err := g.saveCheckpoint(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
@@ -48,32 +49,40 @@ type generation struct {
 	trailer     *exact.Trailer // of the newest step
 	uncounted   int            // steps in which nothing counted
 	speed       speed
-	evaluating  atomic.Int32 // evaluations that have not ended
-	evaluator   sync.Mutex   // makes one evaluation at a time
-	evaluations sync.WaitGroup
+	evaluations evaluations
 	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
+	waiting     waiting
+	inheritance inheritance
 
-	reorders       bool                   // no member is of version 0.6 or earlier
-	owesCheckpoint bool                   // one is due after the validation of this step
-	stopped        atomic.Pointer[string] // why a validation ends the job; nil: none does
+	isCurrent bool                   // no member is of version 0.6 or earlier
+	stopped   atomic.Pointer[string] // why a validation ends the job; nil: none does
+	// asked ends when this member raises a flag that ends the generation.
+	asked    context.Context
+	setAsked context.CancelFunc
+
+	// Members of version 0.6 make no rounds during a validation, and store its step after it.
+	validatesAlone atomic.Bool
+	owesCheckpoint bool
 }
 
 func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringleader.Rank) *generation {
 	g := &generation{agent: a, assign: as, rank: rank, size: len(as.Members)}
 	g.ctx, g.leave = context.WithCancelCause(ctx)
+	g.asked, g.setAsked = context.WithCancel(g.ctx)
+	g.offerUnevaluated(as.Unevaluated)
 	g.spec, g.specErr = job.FromCanonical(as.Spec)
 	g.shards = g.shardsOf(0)
 	how := g.spec.How
 	g.saver = saver.New(g.ctx, saver.Config{
 		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
-		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.copyProject,
+		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.completeStore,
 		Manifest: checkpoints.Manifest{
 			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
 			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
-		AddResults: g.addResults, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
+		AddResults: g.addResults, Evaluated: g.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
 	})
 	return g
 }
@@ -89,7 +98,7 @@ func (g *generation) Abort(cause error) { g.leave(cause) }
 // run takes part in the generation until it ends.
 func (g *generation) run() outcome {
 	err := g.train(g.ctx)
-	if errors.Is(err, errCancelled) {
+	if errors.Is(err, errCancelled) || errors.Is(err, errAbandoned) {
 		err = nil // all members have agreed to end
 	}
 	if fault, ok := errors.AsType[*allreduce.Fault](err); ok && slices.Contains(fault.Diverged, g.rank) && g.replica != nil {
@@ -106,7 +115,7 @@ func (g *generation) run() outcome {
 	out.deviceErr = deviceErr
 	g.leave(nil)
 	g.background.Wait()
-	g.evaluations.Wait()
+	g.evaluations.wait()
 	g.replica.flushLog()
 	return out
 }
@@ -116,10 +125,47 @@ func (g *generation) run() outcome {
 const largeModel = 1 << 24
 
 // train joins the gang and makes steps. It returns nil after a planned end.
-func (g *generation) train(ctx context.Context) (err error) {
+func (g *generation) train(ctx context.Context) error {
+	if err := g.joinGang(ctx); err != nil {
+		return err
+	}
+	if g.assign.StoreOnly {
+		return g.storeAndLeave(ctx)
+	}
+	defer g.beginCurves()()
+	for g.replica.StateStep() < g.lastStep() {
+		var report StepReport
+		err := g.validateState(ctx)
+		if err == nil && g.stopped.Load() != nil {
+			break
+		} else if err == nil {
+			report, err = g.step(ctx)
+		}
+		if training.IsJobError(err) {
+			return g.keepState(ctx, err)
+		}
+		if err != nil {
+			return err
+		}
+		g.agent.cfg.Observer.Completed(ctx, report)
+		g.reportProgress(report)
+		g.recordStep(report)
+		if done, err := g.followFlags(ctx); done || err != nil {
+			return err
+		}
+		if err := g.startEvaluation(); err != nil {
+			return err
+		}
+	}
+	return g.finishJob(ctx)
+}
+
+// joinGang opens the job, gets the state, and connects to the other members.
+func (g *generation) joinGang(ctx context.Context) error {
 	if g.specErr != nil {
 		return g.blameSelf(g.specErr) // a worker of a later version may read the job
 	}
+	defer g.announceWait(history.CauseLoading, ringleader.Step(g.assign.ResumeStep))()
 	if err := g.prepareReplica(ctx); err != nil {
 		return err
 	}
@@ -134,40 +180,7 @@ func (g *generation) train(ctx context.Context) (err error) {
 	}
 	g.joined.Store(true)
 	g.agent.cfg.Observer.Joined(g.membership())
-	if g.assign.StoreOnly && g.replica.StateStep() < g.lastStep() {
-		return g.commitCheckpoint(ctx, saver.Pause)
-	}
-	defer g.beginCurves()()
-	if g.replica.StateStep() >= g.lastStep() { // a fault may have interrupted the last evaluation
-		if err := g.startEvaluation(); err != nil {
-			return err
-		}
-	}
-	for g.replica.StateStep() < g.lastStep() {
-		var report StepReport
-		if err = g.validateState(ctx); err == nil && g.stopped.Load() != nil {
-			break
-		} else if err == nil {
-			report, err = g.step(ctx)
-		}
-		if training.IsJobError(err) {
-			return g.keepState(ctx, err)
-		}
-		if err != nil {
-			return err
-		}
-		g.agent.cfg.Observer.Completed(ctx, report)
-		g.reportProgress(report)
-		g.recordStep(report)
-		if err := g.startEvaluation(); err != nil {
-			return err
-		}
-		if done, err := g.followFlags(ctx); done || err != nil {
-			return err
-		}
-	}
-	g.notePasses()
-	return g.commitCheckpoint(ctx, saver.Final)
+	return nil
 }
 
 // prepareReplica opens the job's source, unless this worker has done so for the job. One
@@ -228,7 +241,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	began, metrics := time.Now(), g.agent.cfg.Metrics
 	defer metrics.beginStep()()
 	result, err := g.replica.Step(ctx, g.group, engine.Work{
-		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.reorders, Flags: g.raiseFlags, Agree: g.agree,
+		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.isCurrent, Flags: g.raiseFlags, Agree: g.agree,
 	})
 	if err != nil {
 		return StepReport{}, g.blameSelf(err)

@@ -30,7 +30,7 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 	for rank := range distances {
 		distances[rank] = first.Distance(ringleader.Rank(rank))
 	}
-	g.reorders = !slices.Contains(distances, allreduce.UnknownDistance)
+	g.isCurrent = !slices.Contains(distances, allreduce.UnknownDistance)
 	machines := allreduce.FindMachines(distances)
 	// Levels matter only to a gang with links of both kinds. Without all reports, a member knows
 	// that only from its own two links. The leader drops repeated notes.

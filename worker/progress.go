@@ -34,6 +34,7 @@ func (g *generation) reportProgress(s StepReport) {
 		UsersPerS:    users,
 		TokensPerS:   tokens,
 		ShardSeconds: slices.Clone(g.speed.shardSeconds),
+		Evaluates:    s.Step >= g.lastStep() && g.storesBeforeEvaluating(),
 	}}})
 }
 

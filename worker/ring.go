@@ -25,7 +25,7 @@ const (
 	// and the next two numbers: of recomputed gradients
 	hashBucket
 	validatedBucket           // after a validation that has failed
-	roundBucket     = 1 << 31 // and all higher numbers: of awaitCommit
+	roundBucket     = 1 << 31 // and all higher numbers: of holdRounds
 )
 
 // joinRing connects this worker to its neighbours, and checks that all members begin with the same
@@ -53,6 +53,7 @@ func (g *generation) joinRing(ctx context.Context) error {
 	}
 	g.replica.WatchMemory(g.size == 2)
 	if g.size == 1 && g.spec.What.HasOwnOptimizer() {
+		g.isCurrent = true
 		// The digest would cost a copy of the state, and has no peer. Each step checks the memory.
 		return nil
 	}

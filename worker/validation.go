@@ -3,8 +3,13 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
+	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/engine"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
@@ -15,13 +20,20 @@ func (g *generation) validateState(ctx context.Context) error {
 	if !r.IsValidationDue() {
 		return nil
 	}
-	g.evaluations.Wait() // a program has one evaluation at a time
-	v, err := r.Validate(ctx, g.group)
-	if training.IsJobError(err) && r.StateStep() > 0 {
+	v, err := g.runValidation(ctx)
+	switch {
+	case errors.Is(err, errMustStore), errors.Is(err, errAbandoned), errors.Is(err, errCancelled):
+		return g.followInterruption(ctx, err)
+	case training.IsJobError(err) && r.StateStep() > 0:
 		_, differs := g.compareStates(ctx, validatedBucket) // a flipped bit is no error of the job
 		return cmp.Or(differs, err)
-	} else if err != nil {
+	case err != nil:
 		return g.blameSelf(err)
+	}
+	if v.Unrepeated != "" {
+		r.note(fmt.Sprintf("evaluate does not repeat itself: for the weights of step %d it returns %s, and then %s. "+
+			"So the result may differ from run to run, and a gang of several workers would fail; "+
+			"want no times or random numbers of its own among the numbers", v.Step, v.Text, v.Unrepeated))
 	}
 	if g.rank == 0 {
 		g.reportEvaluation(v.Step, v.Evaluation, nil)
@@ -30,16 +42,36 @@ func (g *generation) validateState(ctx context.Context) error {
 	r.evaluated.Store(int64(v.Step))
 	isAsked := g.owesCheckpoint
 	switch g.owesCheckpoint = false; {
+	case v.Step >= g.lastStep(): // the final checkpoint follows
 	case v.Stopped != "":
 		g.stopped.Store(&v.Stopped)
 		if g.rank == 0 {
 			g.agent.curves.StoreNow()
 		}
-		return g.startEvaluation() // only finishes
 	case v.IsBest || g.spec.How.Checkpoint.KeepBest > 0:
 		return g.commitCheckpoint(ctx, saver.Best)
 	case isAsked:
 		return g.saveCheckpoint(ctx)
 	}
 	return nil
+}
+
+// runValidation has all members evaluate the state, when their other evaluations have ended: a
+// program has one at a time. A stop abandons it.
+func (g *generation) runValidation(ctx context.Context) (*engine.Validated, error) {
+	r, step := g.replica, g.replica.StateStep()
+	if g.isCurrent {
+		return r.ValidateWith(ctx, g.group, func(ctx context.Context, evaluate func(context.Context)) error {
+			return g.awaitEvaluation(ctx, step, history.CauseValidation, evaluate)
+		})
+	}
+	// A member that leaves ends the others' validations, and the leader has the state stored.
+	defer g.announceWait(history.CauseValidation, step)()
+	g.validatesAlone.Store(true)
+	defer g.validatesAlone.Store(false)
+	if g.flags.Load()&(1<<exact.FlagDrain|1<<exact.FlagCancel) != 0 {
+		g.leave(errLeftValidation)
+	}
+	g.evaluations.wait()
+	return r.Validate(ctx, g.group)
 }

@@ -149,7 +149,7 @@ func TestWorkerOfOldRelease(t *testing.T) {
 func TestPairIsExcluded(t *testing.T) {
 	var x Exclusions
 	now := time.Unix(100, 0)
-	for n, c := range []Culprit{{"a", "b", true}, {"b", "a", true}, {"a", "b", true}, {"b", "a", true}} {
+	for n, c := range []Culprit{{"a", "b", true, false}, {"b", "a", true, false}, {"a", "b", true, false}, {"b", "a", true, false}} {
 		x.RecordStep(now, "j", []string{"c", "b"})
 		x.RecordFault(now, "j", c)
 		want := []time.Duration{0, 2 * time.Second, 8 * time.Second, 32 * time.Second}[n]

@@ -58,6 +58,8 @@ type faults struct {
 const (
 	longestExclusion = 10 * time.Minute
 	longestDoubt     = 10 * time.Minute
+	// An outage often hits all workers, and a job that was stopped in it needs them again.
+	longestAfterOutage = 10 * time.Second
 )
 
 // forgiveAfter is how long a party trains a job until its earlier faults do not count.
@@ -68,6 +70,7 @@ type Culprit struct {
 	Worker  string
 	Accuses string // the worker that the culprit blames itself, or empty
 	Early   bool   // the gang had made no step
+	Outage  bool   // the culprit itself has reported that its data or its disk is away
 }
 
 // RecordFault counts a fault of the job's gang against a worker that others blame.
@@ -80,8 +83,12 @@ func (e *Exclusions) RecordFault(now time.Time, job string, c Culprit) {
 	if c.Accuses != "" {
 		n = max(n, e.addFault(now, job, pairOf(c.Worker, c.Accuses), faults{count: weight}))
 	}
+	longest := longestExclusion
+	if c.Outage {
+		longest = longestAfterOutage
+	}
 	if n >= 3 {
-		e.exclude(job, c.Worker, Exclusion{Until: now.Add(min(time.Second<<min(n-3, 10), longestExclusion))})
+		e.exclude(job, c.Worker, Exclusion{Until: now.Add(min(time.Second<<min(n-3, 10), longest))})
 	}
 }
 

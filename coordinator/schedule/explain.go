@@ -154,6 +154,17 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 	return append(append(causes, history.Joined(joined)...), history.Regrouped(describeStart(c, next, all)))
 }
 
+// describeOwnFault returns why the first member that blames itself has left, such as an outage of
+// its data, or an empty text.
+func describeOwnFault(g *gang) string {
+	for _, m := range g.members {
+		if m.left && m.holding.Culprit == m.WorkerId {
+			return history.OfWorker(m.WorkerId, m.holding.How)
+		}
+	}
+	return ""
+}
+
 // describeDoubts names the members that have left with a state which is given to no one.
 func (k *cluster) describeDoubts(c *claim) []history.Line {
 	var doubted []string

@@ -21,6 +21,9 @@ func (k *cluster) endsBy(c *claim) (at time.Time, limited bool) {
 // isAtTimeLimit reports whether a job has had workers for as long as how.time_limit allows, and is
 // not on its way to pause or end.
 func (k *cluster) isAtTimeLimit(c *claim) bool {
+	if last := state.LastStep(c.Demand); last > 0 && !c.isQueued() && k.v.Halted[c.Id] > 0 && k.v.Steps[c.Id].Step >= last {
+		return false // only its last evaluation is left
+	}
 	return c.Demand.TimeLimitMs > 0 && k.v.Trained[c.Id] >= timeLimit(c.Job) &&
 		(c.isQueued() || c.State == logpb.JobState_JOB_STATE_RUNNING && !c.hasWish() && !state.Current(c.Job).StoreOnly)
 }

@@ -146,6 +146,7 @@ func (r *reconciler) tendGang(c *claim) {
 		ask(Regroup, "how.where was changed")
 	case len(c.gives) > 0:
 		ask(Regroup, history.Reason(describeGifts(c)))
+	case r.v.Halted[c.Id] == g.Number: // joiners would make the gang evaluate again
 	case c.isIntact() && c.isTraining() && !r.now.Before(r.restsUntil(c)):
 		if r.prepareJoiners(c) {
 			ask(Regroup, "workers are ready to join")

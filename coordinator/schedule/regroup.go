@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -26,17 +27,21 @@ func (r *reconciler) replaceGang(c *claim) {
 	}
 	slices.Sort(joiners)
 	members, pause := slices.Concat(staying, joiners), c.Wish == logpb.JobAction_JOB_ACTION_PAUSE
+	holdsSteps := pause && r.newestStep(c, slices.Concat(r.listDraining(c), g.survivors)) > c.storedStep()
 	switch {
 	case c.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
 		r.finishJob(c, logpb.JobState_JOB_STATE_CANCELLED, history.Cancelled())
 	case r.isUnstored(c) && r.keepStateOnOne(c):
-	case pause && (g.left == 0 || !g.fault):
+	case pause && !holdsSteps && (g.left == 0 || !g.fault || len(r.holdersMayReturn(c)) == 0):
 		r.pauseUnstored(c)
 	case c.Demand.MaxRestarts > 0 && restarts >= c.Demand.MaxRestarts:
 		r.failJob(c, r.describeFailures(c, restarts))
 	case r.storeDrainingState(c, slices.Concat(g.survivors, joiners)):
 	case c.ends:
 		r.yieldGang(c)
+	case holdsSteps:
+		newest, holders := r.findHolders(c, g.survivors)
+		r.retryStoring(c, newest, holders, func(on []string) history.Line { return history.StoringForPause(newest, on) })
 	case len(members) >= c.minSize() && complete:
 		r.resumeGang(c, members, failed, restarts)
 	case pause:
@@ -75,7 +80,7 @@ func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restart
 		longest = longestLinkPause
 	}
 	if pause, over := r.failurePause(c, next.ResumeStep, longest); !over {
-		r.noteReason(c, history.WaitsAfterFailures(pause, loopbackWarning(next)))
+		r.noteReason(c, history.WaitsAfterFailures(pause, cmp.Or(loopbackWarning(next), describeOwnFault(g))))
 		return
 	}
 	r.out.Blamed[c.Id] = slices.DeleteFunc(g.findCulprits(failed), func(x Culprit) bool { return c.excluded[x.Worker].Unable != "" })
@@ -149,12 +154,7 @@ func (c *claim) findTaker() *claim {
 // the state: these form a generation that stores it. Otherwise the draining members may end, and
 // storeDrainingState returns false. others are the workers that can go on with the job.
 func (r *reconciler) storeDrainingState(c *claim, others []string) bool {
-	var draining []string
-	for _, m := range c.gang.members {
-		if m.left && m.draining && !r.v.Workers[m.WorkerId].Dismissed {
-			draining = append(draining, m.WorkerId)
-		}
-	}
+	draining := r.listDraining(c)
 	newest, holders := r.findHolders(c, slices.Concat(draining, others))
 	if newest <= c.storedStep() || slices.ContainsFunc(holders, func(id string) bool { return slices.Contains(others, id) }) {
 		for _, id := range draining {
@@ -162,13 +162,31 @@ func (r *reconciler) storeDrainingState(c *claim, others []string) bool {
 		}
 		return false
 	}
-	if pause, over := r.failurePause(c, newest, longestPause); !over {
+	r.retryStoring(c, newest, holders, func(on []string) history.Line {
+		return history.StoringOnLeavers(newest, on, r.v.Workers[on[0]].Draining)
+	})
+	return true
+}
+
+// listDraining returns the members that have left a gang, and wait until they may end.
+func (r *reconciler) listDraining(c *claim) (draining []string) {
+	for _, m := range c.gang.members {
+		if m.left && m.draining && !r.v.Workers[m.WorkerId].Dismissed {
+			draining = append(draining, m.WorkerId)
+		}
+	}
+	return draining
+}
+
+// retryStoring is storeState, after a pause if the gang that has ended has failed to store. The
+// first attempt never waits: a draining worker ends within seconds.
+func (r *reconciler) retryStoring(c *claim, step int64, holders []string, why func(on []string) history.Line) {
+	if pause, over := r.failurePause(c, step, longestPause); c.gang.StoreOnly && !over {
 		r.noteReason(c, history.WaitsForStore(pause))
-		return true
+		return
 	}
 	holders = holders[:min(len(holders), c.maxSize())]
-	r.storeState(c, holders, history.StoringOnLeavers(newest, holders, r.v.Workers[holders[0]].Draining))
-	return true
+	r.storeState(c, holders, why(holders))
 }
 
 // isUnstored reports whether a job has nothing left to compute, and the store has not taken its
@@ -276,7 +294,7 @@ func (g *gang) findCulprits(failed bool) (found []Culprit) {
 	for _, m := range g.members {
 		own := m.dead && !m.draining || m.left && m.holding.Culprit == m.WorkerId
 		if g.fault && m.WorkerId == blamed || failed && own {
-			c := Culprit{Worker: m.WorkerId, Early: failed}
+			c := Culprit{Worker: m.WorkerId, Early: failed, Outage: m.left && m.holding.OwnFault}
 			if m.left && m.holding.Culprit != m.WorkerId {
 				c.Accuses = m.holding.Culprit
 			}

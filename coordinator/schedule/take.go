@@ -3,6 +3,8 @@ package schedule
 import (
 	"cmp"
 	"slices"
+
+	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
 // source is a gang that other jobs may take members from.
@@ -24,7 +26,7 @@ func (a *allocator) listSources() {
 			stalled = append(stalled, source{c, true})
 		case len(a.shares) == 1 && c.Demand.Priority == a.claims[0].Demand.Priority:
 			// No job outranks it.
-		case (c.isIntact() || c.hasEnded()) && c.isTraining():
+		case (c.isIntact() || c.hasEnded()) && c.isTraining(), c.hasEnded() && c.keepsFailing():
 			if c.size > c.minSize() {
 				spare = append(spare, source{c, false})
 			}
@@ -41,6 +43,13 @@ func (a *allocator) listSources() {
 		})
 		a.sources = append(a.sources, list...)
 	}
+}
+
+// keepsFailing reports whether the gangs of a running job end without a step again and again, as
+// they do while its data is away. Such a job gives up workers like one that trains.
+func (c *claim) keepsFailing() bool {
+	const often = 3
+	return c.State == logpb.JobState_JOB_STATE_RUNNING && !c.hasWish() && !c.gang.StoreOnly && c.gang.Restarts >= often
 }
 
 // isStalled reports whether a gang has had too few members for so long that it does not keep them

@@ -74,6 +74,8 @@ type View struct {
 	Workers map[string]Worker // by id: workers that have attached to this leader
 	// by job: the newest progress that this leader knows
 	Steps map[string]Progress
+	// by job: the generation, if it waits for a validation or for its last evaluation
+	Halted map[string]uint64
 	// by job with a time limit: how long it has had workers
 	Trained map[string]time.Duration
 	// by job that has nothing left to compute: since when its state cannot be stored
@@ -117,6 +119,8 @@ type Holding struct {
 	Hung       bool   // the culprit's heartbeat counter stood still
 	Digest     string // of the state; empty without one, and for workers of earlier versions
 	OpenDigest string // the worker's part in a comparison whose result it has missed, or empty
+	// The worker has left because of its own machine, or because its data is away.
+	OwnFault bool
 }
 
 // Progress is the newest completed step of a generation.

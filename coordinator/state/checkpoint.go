@@ -36,6 +36,7 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 	}
 	cp = proto.CloneOf(cp)
 	cp.CommittedMs, cp.Refused, cp.Score = at.ms, "", takeScore(j, cp.Step)
+	isRepeated := found && j.Checkpoints[i].Refused == "" && j.Demand.Inherits
 	if found {
 		cp.Score = j.Checkpoints[i].Score
 		j.Checkpoints[i] = cp
@@ -43,7 +44,10 @@ func commitCheckpoint(j *logpb.Job, r *Result, at stamp, c *logpb.CheckpointComm
 		j.Checkpoints = slices.Insert(j.Checkpoints, i, cp)
 	}
 	j.Restored = false
-	addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))
+	if !isRepeated {
+		addEvent(j, at, history.Checkpoint(cp.Step, cp.Directory))
+	}
+	inheritCheckpoints(j, c.Inherited, c.InheritedMetric)
 	retireCheckpoints(j, cp, c.InUse, c.Evaluating)
 	r.Retire = listDeletable(j, c.InUse)
 	endByCheckpoint(j, at, c)

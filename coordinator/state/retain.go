@@ -9,8 +9,8 @@ import (
 // retireCheckpoints moves the checkpoints that retention does not keep to the job's retired list.
 // The list also repeats the directories that the previous commit retired, in case that the worker
 // which deletes them missed the message. Directories in use stay in the list until a commit finds
-// them unused. Checkpoints whose evaluation has not ended stay too, because their score may be the
-// best.
+// them unused. The steps that the leader names stay too: their scores may turn out to be the best,
+// for example.
 func retireCheckpoints(j *logpb.Job, committed *logpb.Checkpoint, inUse []string, evaluating []int64) {
 	last := int64(-1)
 	if n := len(j.Retired); n > 0 {
@@ -24,7 +24,7 @@ func retireCheckpoints(j *logpb.Job, committed *logpb.Checkpoint, inUse []string
 		}
 		return r.ByStep != last || r.Directory == committed.Directory
 	})
-	keep := StepsToKeep(j.Demand, j.Checkpoints)
+	keep := StepsToKeep(j.Demand, ListRanked(j))
 	// After a return to an older step, a commit can be older than other checkpoints and would
 	// retire itself. It stays until the next commit.
 	keep[committed.Step] = true
@@ -70,11 +70,11 @@ func StepsToKeep(d *logpb.Demand, all []*logpb.Checkpoint) map[int64]bool {
 		keep[c.Step] = keep[c.Step] || d.KeepEvery > 0 && c.Step%d.KeepEvery == 0
 		if c.Score != nil {
 			scored = append(scored, c)
-		} else if c.Found && d.KeepBest > 0 { // a restore has lost its score, which may be the best
+		} else if c.Found && d.KeepBest > 0 { // its score is lost, and may be the best
 			keep[c.Step] = true
 		}
 	}
-	slices.SortStableFunc(scored, compareScores)
+	slices.SortStableFunc(scored, func(a, b *logpb.Checkpoint) int { return compareCheckpoints(d, a, b) })
 	for i, c := range scored {
 		if n := int(d.KeepBest); i < n || d.KeepExtremes && i >= len(scored)-n {
 			keep[c.Step] = true

@@ -8,24 +8,72 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringleader-dev/ringleader/internal/best"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// compareScores orders checkpoints that have a score, the best first. Of equal scores the newer one
-// wins.
-func compareScores(a, b *logpb.Checkpoint) int {
-	return cmp.Or(cmp.Compare(b.GetScore(), a.GetScore()), cmp.Compare(b.Step, a.Step))
+// A job with Demand.inherits follows three rules that earlier versions lack. Of equal scores the
+// earlier one is better. Retention ranks the checkpoints of a resumed run with the job's own, and
+// Job.inherited keeps listing those that it has deleted. And a committed checkpoint becomes final
+// without a second event.
+
+// compareScores orders the scores of a job, the best first. For a job that an earlier version has
+// admitted, the newer one of equal scores wins.
+func compareScores(d *logpb.Demand, a, b best.Scored) int {
+	if !d.GetInherits() {
+		a.Step, b.Step = b.Step, a.Step
+	}
+	return best.Compare(a, b)
+}
+
+// compareCheckpoints is compareScores for checkpoints that have a score.
+func compareCheckpoints(d *logpb.Demand, a, b *logpb.Checkpoint) int {
+	return compareScores(d, best.Scored{Step: a.Step, Score: a.GetScore()}, best.Scored{Step: b.Step, Score: b.GetScore()})
 }
 
 // BestCheckpoint returns the checkpoint that keep_best keeps first, or nil if none has a score.
-// It also considers the checkpoints that the job has inherited.
-func BestCheckpoint(j *logpb.Job, inherited ...*logpb.Checkpoint) (best *logpb.Checkpoint) {
-	for _, c := range slices.Concat(ListCheckpoints(j), inherited) {
-		if c.Refused == "" && c.Score != nil && (best == nil || compareScores(c, best) < 0) {
-			best = c
+// It considers those that the job has inherited, and the further ones that are given.
+func BestCheckpoint(j *logpb.Job, inherited ...*logpb.Checkpoint) (first *logpb.Checkpoint) {
+	for _, c := range slices.Concat(ListRanked(j), inherited) {
+		if c.Refused == "" && c.Score != nil && (first == nil || compareCheckpoints(j.Demand, c, first) < 0) {
+			first = c
 		}
 	}
-	return best
+	return first
+}
+
+// ListRanked returns the checkpoints among which retention chooses, by increasing step: the job's
+// own and the inherited ones.
+func ListRanked(j *logpb.Job) []*logpb.Checkpoint {
+	inherited := slices.DeleteFunc(slices.Clone(j.Inherited), func(c *logpb.Checkpoint) bool {
+		_, isOwn := checkpointAt(j, c.Step)
+		return isOwn
+	})
+	return append(inherited, ListCheckpoints(j)...)
+}
+
+// inheritCheckpoints records the checkpoints that a job has from the run which it resumes, once.
+// A score that the job has found itself comes before that of the run.
+func inheritCheckpoints(j *logpb.Job, inherited []*logpb.Checkpoint, m *logpb.Metric) {
+	if len(inherited) == 0 || len(j.Inherited) > 0 {
+		return
+	}
+	sign, isSameMetric := 1.0, m != nil && (j.Metric == nil || j.Metric.Name == m.Name)
+	if isSameMetric {
+		sign = alignScores(j, 1, m)
+	}
+	for _, given := range lastN(inherited, MaxCheckpoints) {
+		c := &logpb.Checkpoint{Step: given.Step, Directory: given.Directory, StateDigest: given.StateDigest,
+			ManifestSha256: given.ManifestSha256, Found: given.Found || given.Score != nil, Score: takeScore(j, given.Step)}
+		if c.Score == nil && given.Score != nil && isSameMetric {
+			c.Score = new(sign * *given.Score)
+		}
+		if i, isOwn := checkpointAt(j, c.Step); isOwn {
+			c.Score = cmp.Or(j.Checkpoints[i].Score, c.Score)
+			j.Checkpoints[i].Score = c.Score
+		}
+		j.Inherited = append(j.Inherited, c)
+	}
 }
 
 // recordScore stores a score with the checkpoint of its step, or until that checkpoint is
@@ -39,6 +87,11 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	if e.Extreme && j.Metric != nil {
 		recordExtremes(j, &logpb.Score{Step: e.Step, Score: score})
 	}
+	for _, c := range j.Inherited {
+		if c.Step == e.Step {
+			c.Score = new(score)
+		}
+	}
 	if i, found := checkpointAt(j, e.Step); found {
 		j.Checkpoints[i].Score = &score
 		return nil
@@ -49,16 +102,17 @@ func recordScore(j *logpb.Job, at stamp, e *logpb.JobEvaluated) error {
 	return nil
 }
 
-// recordExtremes lets the newer one of equal scores win, as compareScores does.
+// recordExtremes decides between equal scores as compareScores does.
 func recordExtremes(j *logpb.Job, s *logpb.Score) {
 	if j.Extremes == nil {
 		j.Extremes = &logpb.Extremes{}
 	}
 	x := j.Extremes
-	if x.Highest == nil || s.Score >= x.Highest.Score {
+	winsTie := func(old *logpb.Score) bool { return s.Score == old.Score && (!j.Demand.Inherits || s.Step < old.Step) }
+	if x.Highest == nil || s.Score > x.Highest.Score || winsTie(x.Highest) {
 		x.Highest = proto.CloneOf(s)
 	}
-	if x.Lowest == nil || s.Score <= x.Lowest.Score {
+	if x.Lowest == nil || s.Score < x.Lowest.Score || winsTie(x.Lowest) {
 		x.Lowest = proto.CloneOf(s)
 	}
 }
@@ -86,7 +140,7 @@ func alignScores(j *logpb.Job, score float64, m *logpb.Metric) float64 {
 }
 
 func changeScores(j *logpb.Job, change func(float64) float64) {
-	for _, c := range j.Checkpoints {
+	for _, c := range slices.Concat(j.Checkpoints, j.Inherited) {
 		if c.Score != nil {
 			c.Score = new(change(*c.Score))
 		}

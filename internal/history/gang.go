@@ -155,6 +155,12 @@ func StoringOnLeavers(step int64, workers []string, drain bool) Line {
 	return cause(kind, "", "all workers with the state at step %d %s; storing it on %s", step, why, joinNames(workers))
 }
 
+// StoringForPause is the cause of a gang that only stores its state, because the gang before it has
+// ended without the checkpoint of a pause.
+func StoringForPause(step int64, workers []string) Line {
+	return cause(CausePausing, "", "the job pauses; storing the state at step %d on %s", step, joinNames(workers))
+}
+
 // StoringOnKeeper is the cause of a gang of one that waits until a store takes its state.
 func StoringOnKeeper(step int64, worker string) Line {
 	return cause(CauseUnstored, "", "the state at step %d cannot be stored; worker %s waits with it, and the others are free", step, worker)

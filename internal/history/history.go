@@ -77,6 +77,10 @@ const (
 	CauseData          = "data"
 	CauseEvaluation    = "evaluation"
 	CauseStopped       = "stopped"
+	CausePausing       = "pausing"
+	CauseLoading       = "loading"
+	CauseValidation    = "validation"
+	CauseCheckpoint    = "checkpoint"
 )
 
 // Detail has the fields of a Line, as logpb.Detail describes them.

@@ -51,6 +51,23 @@ func CheckpointSkipped(step int64, worker, why string) Line {
 	return checkpointFailed(step, worker, "checkpoint at step %d skipped: %s", why)
 }
 
+// CheckpointAwaited says that a member could not write its part of a checkpoint that the job needs.
+func CheckpointAwaited(step int64, worker, why string) Line {
+	return checkpointFailed(step, worker, "the job waits for the checkpoint at step %d, which is tried again: %s", why)
+}
+
+// OptimizerHasNaN says that a checkpoint has a NaN in a tensor of the optimizer. sound is the step
+// of the last checkpoint without one, or 0.
+func OptimizerHasNaN(step int64, tensor string, sound int64) Line {
+	text := fmt.Sprintf("the checkpoint at step %d has a NaN in the optimizer's state (%s)", step, tensor)
+	if sound > 0 {
+		text += fmt.Sprintf("; that of step %d is the last one without, and stays", sound)
+	}
+	l := Note(text)
+	l.Step = step
+	return l
+}
+
 // PauseUnstored says that a member could not write its part of the checkpoint of a pause.
 func PauseUnstored(step int64, worker, why string) Line {
 	return checkpointFailed(step, worker, "the pause waits for a checkpoint; step %d could not be stored: %s", why)

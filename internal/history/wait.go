@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The scheduler makes the lines of this file for jobs that wait. They are reasons, and no events.
+// The leader makes the lines of this file for jobs that wait. They are reasons, and no events.
 
 func waiting(cause, text string) Line { return Line{Detail{Kind: KindWaiting, Cause: cause}, text} }
 
@@ -53,6 +53,21 @@ func WaitsAfterFailures(pause time.Duration, warning string) Line {
 // WaitsForStore says that the next attempt to store a state is delayed.
 func WaitsForStore(pause time.Duration) Line {
 	return waiting(CauseUnstored, fmt.Sprintf("the state could not be stored; pausing for %v", pause))
+}
+
+// GangWaits says why a gang makes no steps for now. began is the reason of its generation, which
+// stays for a cause that only a later version knows.
+func GangWaits(cause string, step int64, generation uint64, began Line) Line {
+	text, known := map[string]string{
+		CauseLoading:    "the workers load the job and its state; " + began.Text,
+		CauseValidation: fmt.Sprintf("waiting for the validation of step %d", step),
+		CauseEvaluation: fmt.Sprintf("step %d is the last one and is stored; waiting for its evaluation", step),
+		CauseCheckpoint: fmt.Sprintf("waiting until the checkpoint of step %d is stored", step),
+	}[cause]
+	if !known {
+		return began
+	}
+	return Line{Detail{Kind: KindWaiting, Cause: cause, Step: step, Generation: generation}, text}
 }
 
 // Shortage has the facts about a job that lacks min workers. Empty fields say nothing.

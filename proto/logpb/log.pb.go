@@ -836,6 +836,7 @@ type Demand struct {
 	Secrets     []string          `protobuf:"bytes,60,rep,name=secrets,proto3" json:"secrets,omitempty"`                                                                       // the names in how.secrets
 	// The job does not say which direction of its metric is best, so keep_best keeps both ends.
 	KeepExtremes  bool `protobuf:"varint,70,opt,name=keep_extremes,json=keepExtremes,proto3" json:"keep_extremes,omitempty"`
+	Inherits      bool `protobuf:"varint,71,opt,name=inherits,proto3" json:"inherits,omitempty"` // the rules of version 0.7 for checkpoints apply: see coordinator/state/score.go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1063,13 @@ func (x *Demand) GetSecrets() []string {
 func (x *Demand) GetKeepExtremes() bool {
 	if x != nil {
 		return x.KeepExtremes
+	}
+	return false
+}
+
+func (x *Demand) GetInherits() bool {
+	if x != nil {
+		return x.Inherits
 	}
 	return false
 }
@@ -1592,8 +1600,10 @@ type CheckpointCommitted struct {
 	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is known.
 	Evaluating []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
 	// What the reason of a job that succeeds with this checkpoint says too. Earlier versions set none.
-	Stopped         string `protobuf:"bytes,6,opt,name=stopped,proto3" json:"stopped,omitempty"`                                        // why the job ends before its last step
-	EvaluationError string `protobuf:"bytes,7,opt,name=evaluation_error,json=evaluationError,proto3" json:"evaluation_error,omitempty"` // of the last evaluation
+	Stopped         string        `protobuf:"bytes,6,opt,name=stopped,proto3" json:"stopped,omitempty"`                                        // why the job ends before its last step
+	EvaluationError string        `protobuf:"bytes,7,opt,name=evaluation_error,json=evaluationError,proto3" json:"evaluation_error,omitempty"` // of the last evaluation
+	Inherited       []*Checkpoint `protobuf:"bytes,8,rep,name=inherited,proto3" json:"inherited,omitempty"`                                    // see Job.inherited; only with Demand.inherits
+	InheritedMetric *Metric       `protobuf:"bytes,9,opt,name=inherited_metric,json=inheritedMetric,proto3" json:"inherited_metric,omitempty"` // of their scores
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1675,6 +1685,20 @@ func (x *CheckpointCommitted) GetEvaluationError() string {
 		return x.EvaluationError
 	}
 	return ""
+}
+
+func (x *CheckpointCommitted) GetInherited() []*Checkpoint {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
+func (x *CheckpointCommitted) GetInheritedMetric() *Metric {
+	if x != nil {
+		return x.InheritedMetric
+	}
+	return nil
 }
 
 // CheckpointRefused marks a checkpoint that did not load. No generation resumes from it again.
@@ -2743,15 +2767,16 @@ type Job struct {
 	Request *Request `protobuf:"bytes,24,opt,name=request,proto3" json:"request,omitempty"`
 	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
 	// the fields that may change.
-	ChangedSpec   []byte    `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
-	Changes       int32     `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged and RightsRenewed
-	WishReason    string    `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
-	Metric        *Metric   `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
-	Outcome       *Outcome  `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
-	Deleting      bool      `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
-	Kept          bool      `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                              // the job does not expire
-	Restored      bool      `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                      // the record is from a backup, and the store may have later checkpoints
-	Extremes      *Extremes `protobuf:"bytes,70,opt,name=extremes,proto3" json:"extremes,omitempty"`                       // Invariant: only with a metric
+	ChangedSpec   []byte        `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
+	Changes       int32         `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                        // number of JobChanged and RightsRenewed
+	WishReason    string        `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"` // why no person's wish is to be done. Invariant: only with a wish
+	Metric        *Metric       `protobuf:"bytes,40,opt,name=metric,proto3" json:"metric,omitempty"`                           // of all scores of the job; absent until a worker has named it
+	Outcome       *Outcome      `protobuf:"bytes,41,opt,name=outcome,proto3" json:"outcome,omitempty"`                         // of an archived job; absent if an earlier version has archived the job
+	Deleting      bool          `protobuf:"varint,42,opt,name=deleting,proto3" json:"deleting,omitempty"`                      // see DeletionBegan. Invariant: only if the job has ended
+	Kept          bool          `protobuf:"varint,43,opt,name=kept,proto3" json:"kept,omitempty"`                              // the job does not expire
+	Restored      bool          `protobuf:"varint,44,opt,name=restored,proto3" json:"restored,omitempty"`                      // the record is from a backup, and the store may have later checkpoints
+	Extremes      *Extremes     `protobuf:"bytes,70,opt,name=extremes,proto3" json:"extremes,omitempty"`                       // Invariant: only with a metric
+	Inherited     []*Checkpoint `protobuf:"bytes,71,rep,name=inherited,proto3" json:"inherited,omitempty"`                     // of the resumed run, in the store at the first commit; by step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3013,6 +3038,13 @@ func (x *Job) GetRestored() bool {
 func (x *Job) GetExtremes() *Extremes {
 	if x != nil {
 		return x.Extremes
+	}
+	return nil
+}
+
+func (x *Job) GetInherited() []*Checkpoint {
+	if x != nil {
+		return x.Inherited
 	}
 	return nil
 }
@@ -3498,7 +3530,8 @@ type Checkpoint struct {
 	CommittedMs    int64                  `protobuf:"varint,7,opt,name=committed_ms,json=committedMs,proto3" json:"committed_ms,omitempty"`
 	Refused        string                 `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"` // why the checkpoint does not load, or empty
 	Score          *float64               `protobuf:"fixed64,9,opt,name=score,proto3,oneof" json:"score,omitempty"`
-	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"` // see CheckpointsFound: it may have had a score
+	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"` // see CheckpointsFound and Job.inherited: it may have had a score
+	Nan            bool                   `protobuf:"varint,11,opt,name=nan,proto3" json:"nan,omitempty"`     // the state of the optimizer has a NaN
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3599,6 +3632,13 @@ func (x *Checkpoint) GetScore() float64 {
 func (x *Checkpoint) GetFound() bool {
 	if x != nil {
 		return x.Found
+	}
+	return false
+}
+
+func (x *Checkpoint) GetNan() bool {
+	if x != nil {
+		return x.Nan
 	}
 	return false
 }
@@ -4055,7 +4095,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	" \x01(\bR\tsoleStore\x12\x14\n" +
 	"\x05retry\x18\v \x01(\bR\x05retry\x12\x1a\n" +
 	"\breplaces\x18\f \x01(\tR\breplaces\x12\x17\n" +
-	"\aown_key\x18\r \x01(\bR\x06ownKey\"\x95\a\n" +
+	"\aown_key\x18\r \x01(\bR\x06ownKey\"\xb1\a\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -4090,7 +4130,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x04fork\x18\x1e \x01(\bR\x04fork\x12:\n" +
 	"\tadmission\x182 \x01(\v2\x1c.ringleader.log.v1.AdmissionR\tadmission\x12\x18\n" +
 	"\asecrets\x18< \x03(\tR\asecrets\x12#\n" +
-	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x1a8\n" +
+	"\rkeep_extremes\x18F \x01(\bR\fkeepExtremes\x12\x1a\n" +
+	"\binherits\x18G \x01(\bR\binherits\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4140,7 +4181,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\v2\x1d.ringleader.log.v1.GenerationR\n" +
-	"generation\"\xfd\x01\n" +
+	"generation\"\x80\x03\n" +
 	"\x13CheckpointCommitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12=\n" +
 	"\n" +
@@ -4152,7 +4193,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"evaluating\x18\x05 \x03(\x03R\n" +
 	"evaluating\x12\x18\n" +
 	"\astopped\x18\x06 \x01(\tR\astopped\x12)\n" +
-	"\x10evaluation_error\x18\a \x01(\tR\x0fevaluationError\"~\n" +
+	"\x10evaluation_error\x18\a \x01(\tR\x0fevaluationError\x12;\n" +
+	"\tinherited\x18\b \x03(\v2\x1d.ringleader.log.v1.CheckpointR\tinherited\x12D\n" +
+	"\x10inherited_metric\x18\t \x01(\v2\x19.ringleader.log.v1.MetricR\x0finheritedMetric\"~\n" +
 	"\x11CheckpointRefused\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4235,7 +4278,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05usage\x18\x14 \x03(\v2\x18.ringleader.log.v1.UsageR\x05usage\x12\x1d\n" +
 	"\n" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
-	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xac\n" +
+	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\"\xe9\n" +
 	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
@@ -4275,7 +4318,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\bdeleting\x18* \x01(\bR\bdeleting\x12\x12\n" +
 	"\x04kept\x18+ \x01(\bR\x04kept\x12\x1a\n" +
 	"\brestored\x18, \x01(\bR\brestored\x127\n" +
-	"\bextremes\x18F \x01(\v2\x1b.ringleader.log.v1.ExtremesR\bextremes\"\x8d\x01\n" +
+	"\bextremes\x18F \x01(\v2\x1b.ringleader.log.v1.ExtremesR\bextremes\x12;\n" +
+	"\tinherited\x18G \x03(\v2\x1d.ringleader.log.v1.CheckpointR\tinherited\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +
@@ -4329,7 +4373,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xb8\x02\n" +
+	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xca\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
@@ -4344,7 +4388,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\arefused\x18\b \x01(\tR\arefused\x12\x19\n" +
 	"\x05score\x18\t \x01(\x01H\x00R\x05score\x88\x01\x01\x12\x14\n" +
 	"\x05found\x18\n" +
-	" \x01(\bR\x05foundB\b\n" +
+	" \x01(\bR\x05found\x12\x10\n" +
+	"\x03nan\x18\v \x01(\bR\x03nanB\b\n" +
 	"\x06_score\"\x92\x01\n" +
 	"\aDispute\x12\x1e\n" +
 	"\n" +
@@ -4510,48 +4555,51 @@ var file_logpb_log_proto_depIdxs = []int32{
 	33, // 35: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
 	34, // 36: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
 	36, // 37: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	39, // 38: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 39: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	41, // 40: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	41, // 41: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	41, // 42: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	41, // 43: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	49, // 44: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	43, // 45: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	30, // 46: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	37, // 47: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	30, // 48: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	33, // 49: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	28, // 50: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	50, // 51: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	26, // 52: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	51, // 53: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 54: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 55: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 56: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	39, // 57: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	34, // 58: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	36, // 59: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	38, // 60: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	40, // 61: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	52, // 62: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	37, // 63: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	36, // 64: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	32, // 65: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	49, // 66: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	31, // 67: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	53, // 68: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	36, // 69: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	36, // 70: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	44, // 71: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	35, // 72: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	41, // 73: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	41, // 74: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	36, // 38: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	49, // 39: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	39, // 40: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 41: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	41, // 42: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	41, // 43: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	41, // 44: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	41, // 45: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	49, // 46: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	43, // 47: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	30, // 48: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	37, // 49: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	30, // 50: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	33, // 51: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	28, // 52: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	50, // 53: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	26, // 54: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	51, // 55: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	4,  // 56: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 57: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 58: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	39, // 59: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	34, // 60: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	36, // 61: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	38, // 62: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	40, // 63: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	52, // 64: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	37, // 65: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	36, // 66: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	32, // 67: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	49, // 68: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	31, // 69: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	53, // 70: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	36, // 71: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	36, // 72: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	36, // 73: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	44, // 74: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
+	35, // 75: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
+	41, // 76: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
+	41, // 77: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }

@@ -635,9 +635,10 @@ func (*BackUpRequest) Descriptor() ([]byte, []int) {
 	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{6}
 }
 
+// BackUpResponse has the next part of the copy.
 type BackUpResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"` // the next part of the copy
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,6 +1152,7 @@ type AttachRequest struct {
 	//	*AttachRequest_Holding
 	//	*AttachRequest_Noted
 	//	*AttachRequest_CheckpointsFound
+	//	*AttachRequest_Waiting
 	Message       isAttachRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1310,6 +1312,15 @@ func (x *AttachRequest) GetCheckpointsFound() *CheckpointsFound {
 	return nil
 }
 
+func (x *AttachRequest) GetWaiting() *Waiting {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_Waiting); ok {
+			return x.Waiting
+		}
+	}
+	return nil
+}
+
 type isAttachRequest_Message interface {
 	isAttachRequest_Message()
 }
@@ -1366,6 +1377,10 @@ type AttachRequest_CheckpointsFound struct {
 	CheckpointsFound *CheckpointsFound `protobuf:"bytes,20,opt,name=checkpoints_found,json=checkpointsFound,proto3,oneof"`
 }
 
+type AttachRequest_Waiting struct {
+	Waiting *Waiting `protobuf:"bytes,21,opt,name=waiting,proto3,oneof"`
+}
+
 func (*AttachRequest_Register) isAttachRequest_Message() {}
 
 func (*AttachRequest_Heartbeat) isAttachRequest_Message() {}
@@ -1391,6 +1406,8 @@ func (*AttachRequest_Holding) isAttachRequest_Message() {}
 func (*AttachRequest_Noted) isAttachRequest_Message() {}
 
 func (*AttachRequest_CheckpointsFound) isAttachRequest_Message() {}
+
+func (*AttachRequest_Waiting) isAttachRequest_Message() {}
 
 // Register introduces a worker. It is the first message of every stream.
 type Register struct {
@@ -1857,8 +1874,9 @@ type PartsWritten struct {
 	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	StateDigest   string                 `protobuf:"bytes,4,opt,name=state_digest,json=stateDigest,proto3" json:"state_digest,omitempty"`
 	Files         []*FileInfo            `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`
-	Final         bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"` // the job ends with this checkpoint
-	Pause         bool                   `protobuf:"varint,7,opt,name=pause,proto3" json:"pause,omitempty"` // the job waits for this checkpoint, and then pauses or fails
+	Final         bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`        // the job ends with this checkpoint
+	Pause         bool                   `protobuf:"varint,7,opt,name=pause,proto3" json:"pause,omitempty"`        // the job waits for this checkpoint, and then pauses or fails
+	Evaluated     *Evaluated             `protobuf:"bytes,8,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // as in ManifestWritten, for a step that is committed already
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1942,6 +1960,13 @@ func (x *PartsWritten) GetPause() bool {
 	return false
 }
 
+func (x *PartsWritten) GetEvaluated() *Evaluated {
+	if x != nil {
+		return x.Evaluated
+	}
+	return nil
+}
+
 // ManifestWritten means that rank 0 has completed and verified a checkpoint. The leader then
 // commits the checkpoint to the log.
 type ManifestWritten struct {
@@ -1950,8 +1975,10 @@ type ManifestWritten struct {
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Checkpoint *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Earlier versions send neither of these.
-	Evaluated     *Evaluated `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // of this step, in case that its own message was lost
-	Stopped       string     `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`     // why the job ends before its last step
+	Evaluated     *Evaluated   `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"`     // of this step, in case that its own message was lost
+	Stopped       string       `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`         // why the job ends before its last step
+	Inheritance   *Inheritance `protobuf:"bytes,6,opt,name=inheritance,proto3" json:"inheritance,omitempty"` // see Assign.inherit_url
+	Nan           string       `protobuf:"bytes,7,opt,name=nan,proto3" json:"nan,omitempty"`                 // the name of a tensor of the optimizer that has a NaN, or empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2021,15 +2048,30 @@ func (x *ManifestWritten) GetStopped() string {
 	return ""
 }
 
+func (x *ManifestWritten) GetInheritance() *Inheritance {
+	if x != nil {
+		return x.Inheritance
+	}
+	return nil
+}
+
+func (x *ManifestWritten) GetNan() string {
+	if x != nil {
+		return x.Nan
+	}
+	return ""
+}
+
 // CheckpointFailed means that this member could not write its files. The gang skips the checkpoint,
-// unless it is the final one.
+// unless it waits for it.
 type CheckpointFailed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"` // the member tries again
+	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`     // the member tries again
+	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"` // the same, for any checkpoint; earlier versions do not say
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2095,6 +2137,13 @@ func (x *CheckpointFailed) GetError() string {
 func (x *CheckpointFailed) GetFinal() bool {
 	if x != nil {
 		return x.Final
+	}
+	return false
+}
+
+func (x *CheckpointFailed) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
 	}
 	return false
 }
@@ -3062,10 +3111,12 @@ type Assign struct {
 	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
-	Fork          bool        `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
-	Restored      bool        `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
-	Discards      []int32     `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
-	Secrets       *JobSecrets `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	Fork          bool            `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
+	Restored      bool            `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
+	Discards      []int32         `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
+	Secrets       *JobSecrets     `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	InheritUrl    string          `protobuf:"bytes,31,opt,name=inherit_url,json=inheritUrl,proto3" json:"inherit_url,omitempty"` // a checkpoint of the resumed run, whose best ones rank 0 has yet to copy
+	Unevaluated   *CheckpointInfo `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3215,6 +3266,20 @@ func (x *Assign) GetDiscards() []int32 {
 func (x *Assign) GetSecrets() *JobSecrets {
 	if x != nil {
 		return x.Secrets
+	}
+	return nil
+}
+
+func (x *Assign) GetInheritUrl() string {
+	if x != nil {
+		return x.InheritUrl
+	}
+	return ""
+}
+
+func (x *Assign) GetUnevaluated() *CheckpointInfo {
+	if x != nil {
+		return x.Unevaluated
 	}
 	return nil
 }
@@ -3416,7 +3481,8 @@ type Committed struct {
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Step          int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	Final         bool                   `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
-	Retire        []string               `protobuf:"bytes,4,rep,name=retire,proto3" json:"retire,omitempty"` // directories of old checkpoints for rank 0 to delete
+	Retire        []string               `protobuf:"bytes,4,rep,name=retire,proto3" json:"retire,omitempty"`           // directories of old checkpoints for rank 0 to delete
+	Unevaluated   *CheckpointInfo        `protobuf:"bytes,5,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"` // as in Assign
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3475,6 +3541,13 @@ func (x *Committed) GetFinal() bool {
 func (x *Committed) GetRetire() []string {
 	if x != nil {
 		return x.Retire
+	}
+	return nil
+}
+
+func (x *Committed) GetUnevaluated() *CheckpointInfo {
+	if x != nil {
+		return x.Unevaluated
 	}
 	return nil
 }
@@ -3921,7 +3994,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x0frpcpb/job.proto\x1a\x10rpcpb/load.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x10rpcpb/load.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xb0\x04\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -4002,7 +4075,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x16AddCoordinatorResponse\"4\n" +
 	"\x18RemoveCoordinatorRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x1b\n" +
-	"\x19RemoveCoordinatorResponse\"\x97\a\n" +
+	"\x19RemoveCoordinatorResponse\"\xcf\a\n" +
 	"\rAttachRequest\x129\n" +
 	"\bregister\x18\x01 \x01(\v2\x1b.ringleader.rpc.v1.RegisterH\x00R\bregister\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -4018,7 +4091,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bprepared\x18\f \x01(\v2\x1b.ringleader.rpc.v1.PreparedH\x00R\bprepared\x126\n" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholding\x120\n" +
 	"\x05noted\x18\x0e \x01(\v2\x18.ringleader.rpc.v1.NotedH\x00R\x05noted\x12R\n" +
-	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFoundB\t\n" +
+	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x126\n" +
+	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaitingB\t\n" +
 	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x98\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
@@ -4068,7 +4142,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\bFileInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\xdb\x01\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x97\x02\n" +
 	"\fPartsWritten\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4078,7 +4152,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\fstate_digest\x18\x04 \x01(\tR\vstateDigest\x121\n" +
 	"\x05files\x18\x05 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\x12\x14\n" +
 	"\x05final\x18\x06 \x01(\bR\x05final\x12\x14\n" +
-	"\x05pause\x18\a \x01(\bR\x05pause\"\xe1\x01\n" +
+	"\x05pause\x18\a \x01(\bR\x05pause\x12:\n" +
+	"\tevaluated\x18\b \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\"\xb5\x02\n" +
 	"\x0fManifestWritten\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4088,7 +4163,9 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"checkpoint\x18\x03 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\n" +
 	"checkpoint\x12:\n" +
 	"\tevaluated\x18\x04 \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\x12\x18\n" +
-	"\astopped\x18\x05 \x01(\tR\astopped\"\x89\x01\n" +
+	"\astopped\x18\x05 \x01(\tR\astopped\x12@\n" +
+	"\vinheritance\x18\x06 \x01(\v2\x1e.ringleader.rpc.v1.InheritanceR\vinheritance\x12\x10\n" +
+	"\x03nan\x18\a \x01(\tR\x03nan\"\xa3\x01\n" +
 	"\x10CheckpointFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4096,7 +4173,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"generation\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x14\n" +
-	"\x05final\x18\x05 \x01(\bR\x05final\"\x80\x01\n" +
+	"\x05final\x18\x05 \x01(\bR\x05final\x12\x18\n" +
+	"\aawaited\x18\x06 \x01(\bR\aawaited\"\x80\x01\n" +
 	"\x12CheckpointUnusable\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4189,7 +4267,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\xb2\x04\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x98\x05\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -4214,7 +4292,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04fork\x18\x15 \x01(\bR\x04fork\x12\x1a\n" +
 	"\brestored\x18\x16 \x01(\bR\brestored\x12\x1a\n" +
 	"\bdiscards\x18\r \x03(\x05R\bdiscards\x127\n" +
-	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\"W\n" +
+	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\x12\x1f\n" +
+	"\vinherit_url\x18\x1f \x01(\tR\n" +
+	"inheritUrl\x12C\n" +
+	"\vunevaluated\x18  \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -4231,12 +4312,13 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x121\n" +
-	"\x05files\x18\x04 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\"d\n" +
+	"\x05files\x18\x04 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\"\xa9\x01\n" +
 	"\tCommitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
-	"\x06retire\x18\x04 \x03(\tR\x06retire\"v\n" +
+	"\x06retire\x18\x04 \x03(\tR\x06retire\x12C\n" +
+	"\vunevaluated\x18\x05 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\"v\n" +
 	"\x13CheckpointAbandoned\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -4380,28 +4462,30 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	nil,                               // 51: ringleader.rpc.v1.Register.LabelEntry
 	(*Load)(nil),                      // 52: ringleader.rpc.v1.Load
 	(*Progress)(nil),                  // 53: ringleader.rpc.v1.Progress
-	(*CheckpointInfo)(nil),            // 54: ringleader.rpc.v1.CheckpointInfo
-	(*Metric)(nil),                    // 55: ringleader.rpc.v1.Metric
-	(*Clearance)(nil),                 // 56: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 57: ringleader.rpc.v1.JobSecrets
-	(*SubmitJobRequest)(nil),          // 58: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 59: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 60: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 61: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 62: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 63: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 64: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 65: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 66: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 67: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 68: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 69: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 70: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 71: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 72: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 73: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 74: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 75: ringleader.rpc.v1.ListQueuesResponse
+	(*Waiting)(nil),                   // 54: ringleader.rpc.v1.Waiting
+	(*CheckpointInfo)(nil),            // 55: ringleader.rpc.v1.CheckpointInfo
+	(*Inheritance)(nil),               // 56: ringleader.rpc.v1.Inheritance
+	(*Metric)(nil),                    // 57: ringleader.rpc.v1.Metric
+	(*Clearance)(nil),                 // 58: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 59: ringleader.rpc.v1.JobSecrets
+	(*SubmitJobRequest)(nil),          // 60: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 61: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 62: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 63: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 64: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 65: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 66: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 67: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 68: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 69: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 70: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 71: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 72: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 73: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 74: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 75: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 76: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 77: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4423,77 +4507,82 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	21, // 16: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
 	31, // 17: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
 	29, // 18: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
-	21, // 19: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	51, // 20: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	0,  // 21: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 22: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	52, // 23: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	24, // 24: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
-	54, // 25: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	30, // 26: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	54, // 27: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	55, // 28: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	37, // 29: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	38, // 30: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	40, // 31: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	41, // 32: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	42, // 33: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	44, // 34: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	43, // 35: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 36: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	36, // 37: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	35, // 38: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	56, // 39: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	57, // 40: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	39, // 41: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	56, // 42: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	57, // 43: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	1,  // 44: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 45: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	49, // 46: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	58, // 47: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	59, // 48: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	60, // 49: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	61, // 50: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	62, // 51: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	63, // 52: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	64, // 53: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	65, // 54: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	66, // 55: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 56: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 57: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 58: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 59: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 60: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 61: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 62: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 63: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	45, // 64: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	47, // 65: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	67, // 66: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	68, // 67: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	69, // 68: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	70, // 69: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	71, // 70: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	72, // 71: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	73, // 72: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	74, // 73: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	75, // 74: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 75: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 76: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 77: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 78: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 79: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 80: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 81: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	34, // 82: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	46, // 83: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	48, // 84: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	66, // [66:85] is the sub-list for method output_type
-	47, // [47:66] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	54, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
+	21, // 20: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	51, // 21: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	0,  // 22: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 23: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	52, // 24: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
+	24, // 25: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
+	30, // 26: ringleader.rpc.v1.PartsWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	55, // 27: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
+	30, // 28: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	56, // 29: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
+	55, // 30: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	57, // 31: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
+	37, // 32: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	38, // 33: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	40, // 34: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	41, // 35: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	42, // 36: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	44, // 37: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	43, // 38: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 39: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	36, // 40: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	35, // 41: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	58, // 42: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	59, // 43: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	39, // 44: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	58, // 45: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	59, // 46: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	55, // 47: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 48: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 49: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	55, // 50: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	49, // 51: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	60, // 52: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	61, // 53: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	62, // 54: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	63, // 55: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	64, // 56: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	65, // 57: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	66, // 58: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	67, // 59: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	68, // 60: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 61: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 62: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 63: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 64: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 65: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 66: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 67: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 68: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	45, // 69: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	47, // 70: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	69, // 71: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	70, // 72: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	71, // 73: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	72, // 74: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	73, // 75: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	74, // 76: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	75, // 77: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	76, // 78: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	77, // 79: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 80: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 81: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 82: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 83: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 84: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 85: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 86: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	34, // 87: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	46, // 88: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	48, // 89: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	71, // [71:90] is the sub-list for method output_type
+	52, // [52:71] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4502,6 +4591,7 @@ func file_rpcpb_rpc_proto_init() {
 		return
 	}
 	file_rpcpb_admission_proto_init()
+	file_rpcpb_gang_proto_init()
 	file_rpcpb_job_proto_init()
 	file_rpcpb_load_proto_init()
 	file_rpcpb_secret_proto_init()
@@ -4521,6 +4611,7 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachRequest_Holding)(nil),
 		(*AttachRequest_Noted)(nil),
 		(*AttachRequest_CheckpointsFound)(nil),
+		(*AttachRequest_Waiting)(nil),
 	}
 	file_rpcpb_rpc_proto_msgTypes[28].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[32].OneofWrappers = []any{

@@ -70,6 +70,16 @@ class Run:
         """
         return cast(list[Output], self._ask("job outputs", dir=dir) or [])
 
+    def best(self) -> "Run":
+        """Returns the checkpoint with the best evaluation, as in `run.best().state_dict()`.
+
+        It has `digest`, `state_dict` and `arrays`, and `resume` and `start_from` take it. They
+        raise InputError unless the job has `how.checkpoint.best` or `what.stop`, or is no program.
+        """
+        best = Run(self.name.rstrip("/").removesuffix("/step-best") + "/step-best")
+        best._env = self._env
+        return best
+
     def digest(self) -> str:
         """Returns the state digest of the newest checkpoint. Equal digests mean equal bits."""
         return cast(str, self._ask("checkpoint digest")["state_digest"])

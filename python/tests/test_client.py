@@ -89,6 +89,16 @@ assert (layer.weight == -3).all()
     subprocess.run([os.environ["RINGLEADER_TORCH"], "-c", script], check=True)
 
 
+def test_best_weights(cluster: ringleader.Cluster) -> None:
+    fields = {"what.validate.every": 2, "what.stop": {"min": "depth", "patience": 5}}
+    for run in (
+        cluster.submit("job.yaml", set=fields).wait(),
+        ringleader.local("job.yaml", "run", set=fields),
+    ):
+        assert (run.best().arrays()["weight"] == -1).all()
+        assert (run.arrays()["weight"] == -2).all()
+
+
 def test_sweep_with_a_failure(cluster: ringleader.Cluster) -> None:
     sweep = cluster.sweep("job.yaml", {"what.program.file": ["fails.py", "train.py"]}, key="two")
     with pytest.raises(

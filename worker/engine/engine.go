@@ -55,6 +55,7 @@ type Engine struct {
 	parcels     []parcel                   // of this pass: the extras by shard, then the rows
 	failures    map[ringleader.Shard]error // of the job, in the shards of this pass
 	validated   *Validated                 // the newest; nil: none
+	hasRepeated bool                       // see repeatValidation
 }
 
 // Config describes an engine.

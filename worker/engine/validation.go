@@ -13,6 +13,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/best"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -25,6 +26,8 @@ type Validated struct {
 	Step    ringleader.Step
 	IsBest  bool   // so far, by what.stop
 	Stopped string // why the job ends at this step; empty: it goes on
+	// Unrepeated is the text of a second evaluation that has given other numbers, or empty.
+	Unrepeated string
 
 	record checkpoints.Record // with this validation
 }
@@ -39,16 +42,29 @@ func (e *Engine) validates(step ringleader.Step) bool {
 // Validate evaluates the state on each member of the group, and compares their numbers. If one has
 // an error or other numbers, all return the same *training.JobError, and keep their states.
 func (e *Engine) Validate(ctx context.Context, group *allreduce.Group) (*Validated, error) {
+	return e.ValidateWith(ctx, group, func(ctx context.Context, evaluate func(context.Context)) error {
+		beatDuring(e.heartbeat, func() { evaluate(ctx) })
+		return ctx.Err()
+	})
+}
+
+// ValidateWith is Validate for a caller that may abandon the evaluation. run calls evaluate at most
+// once, and waits for its return. It may use the group meanwhile, but not the engine. An error of
+// run ends the validation, and leaves the state as it is.
+func (e *Engine) ValidateWith(
+	ctx context.Context, group *allreduce.Group, run func(ctx context.Context, evaluate func(context.Context)) error,
+) (*Validated, error) {
 	e.validated = nil
 	v := &Validated{Step: e.StateStep()}
-	living, end := WhileGroupLives(training.WithValidation(ctx, group.Rank() == 0), group)
-	evaluate, err := e.BeginEvaluation(living)
-	var failure error
-	if err == nil {
-		beatDuring(e.heartbeat, func() { v.Evaluation, failure = evaluate(living) })
-		err = living.Err()
-	}
-	if err = end(err); err != nil {
+	living, end := WhileGroupLives(ctx, group)
+	var lost, failure error
+	err := run(living, func(ctx context.Context) {
+		v.Evaluation, failure, lost = e.evaluateState(training.WithValidation(ctx, group.Rank() == 0))
+		if lost == nil && failure == nil && group.Size() == 1 {
+			v.Unrepeated, lost = e.repeatValidation(ctx, v)
+		}
+	})
+	if err = end(cmp.Or(err, lost)); err != nil {
 		return nil, err
 	}
 	if failure == nil && math.IsNaN(v.Score) {
@@ -62,7 +78,8 @@ func (e *Engine) Validate(ctx context.Context, group *allreduce.Group) (*Validat
 	}
 	if stop := e.what.Stop; e.what.Stops() {
 		v.record.Waited++
-		if v.IsBest = v.record.Step == 0 || v.Score > v.record.Score; v.IsBest {
+		now, before := best.Scored{Step: int64(v.Step), Score: v.Score}, best.Scored{Step: int64(v.record.Step), Score: v.record.Score}
+		if v.IsBest = v.record.Step == 0 || best.Compare(now, before) < 0; v.IsBest {
 			v.record = checkpoints.Record{Step: v.Step, Score: v.Score}
 		}
 		if v.record.Waited >= stop.Patience {
@@ -71,6 +88,30 @@ func (e *Engine) Validate(ctx context.Context, group *allreduce.Group) (*Validat
 	}
 	e.validated = v
 	return v, nil
+}
+
+// evaluateState scores the present state. failure is an error of the evaluation, and lost one of
+// the engine.
+func (e *Engine) evaluateState(ctx context.Context) (_ training.Evaluation, failure, lost error) {
+	evaluate, lost := e.BeginEvaluation(ctx)
+	if lost != nil {
+		return training.Evaluation{}, nil, lost
+	}
+	result, failure := evaluate(ctx)
+	return result, failure, nil
+}
+
+// repeatValidation stands in for the comparison with other members, in the first validation of an
+// engine whose result may depend on the numbers. It returns Validated.Unrepeated.
+func (e *Engine) repeatValidation(ctx context.Context, first *Validated) (text string, lost error) {
+	if e.hasRepeated || !e.what.Stops() && e.model.Keeper == nil {
+		return "", nil
+	}
+	second, failure, lost := e.evaluateState(training.WithValidation(ctx, false))
+	if e.hasRepeated = ctx.Err() == nil; failure == nil && hashNumbers(second.Numbers) != hashNumbers(first.Numbers) {
+		text = second.Text
+	}
+	return text, lost
 }
 
 // compareValidations returns an error unless all members have the same numbers.

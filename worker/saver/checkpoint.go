@@ -21,6 +21,7 @@ const (
 	Periodic Kind = "periodic" // may be skipped
 	Pause    Kind = "pause"    // the job waits for the checkpoint
 	Best     Kind = "best"     // the gang waits for the checkpoint, and then goes on
+	Last     Kind = "last"     // as Best, before the evaluation of the last step
 	Final    Kind = "final"    // the job ends with the checkpoint
 )
 
@@ -35,7 +36,7 @@ type checkpoint struct {
 	ctx      context.Context // ends when the checkpoint is given up
 	giveUp   context.CancelCauseFunc
 
-	files     []checkpoints.FileInfo    // written by this member
+	record    record
 	names     []string                  // of files that this member may have written
 	manifest  chan *rpcpb.WriteManifest // the leader's request, once
 	committed chan struct{}
@@ -43,6 +44,19 @@ type checkpoint struct {
 	// guarded by Saver.mu
 	partsWritten, manifestWritten *rpcpb.AttachRequest // nil until they are sent
 	expectedBy                    time.Time            // see Patience
+}
+
+// record is what a member knows about its work on a checkpoint. A step that is stored before its
+// evaluation is reported again after it, and its files are not written twice.
+type record struct {
+	step        ringleader.Step
+	digest      ringleader.Digest
+	isCommitted bool
+
+	files   []checkpoints.FileInfo // written by this member
+	request *rpcpb.WriteManifest   // nil: none has come
+	sum     string                 // of the manifest that rank 0 has written
+	nan     string                 // see rpcpb.ManifestWritten
 }
 
 // attempts bounds the attempts at each store operation of a checkpoint that may be skipped.
@@ -55,25 +69,34 @@ func (s *Saver) storeCheckpoint(cp *checkpoint) error {
 	if cp.ctx.Err() != nil {
 		return context.Cause(cp.ctx) // a snapshot would delay the end of the generation
 	}
-	if cp.state == nil {
-		var err error
-		if cp.state, err = cp.snapshot(s.TakeSpare()); err != nil {
-			return err
+	if before := s.before; before.step == cp.step && before.digest == cp.digest {
+		// The leader asks a generation only once for the manifest of a step.
+		if before.request != nil && (cp.kind == Final || !before.isCommitted) {
+			s.HandleWriteManifest(before.request)
+		}
+		// Rank 0 lacks the manifest of a checkpoint that an earlier generation has committed.
+		if before.isCommitted && (before.sum != "" || s.cfg.Rank != 0 || cp.kind != Final) {
+			cp.record = before
 		}
 	}
-	if err := s.writeFiles(cp); err != nil {
-		return err
+	if !cp.record.isCommitted {
+		if err := s.writeFiles(cp); err != nil {
+			return err
+		}
+		s.cfg.Observer.Stored(time.Since(began))
 	}
-	s.cfg.Observer.Stored(time.Since(began))
 	s.reportParts(cp)
 	for {
 		select {
 		case m := <-cp.manifest:
+			cp.record.request = m
 			if err := s.writeManifest(cp, m); err != nil {
 				return err
 			}
 		case <-cp.committed:
-			s.cfg.Observer.Committed(time.Since(began))
+			if !cp.record.isCommitted {
+				s.cfg.Observer.Committed(time.Since(began))
+			}
 			return nil
 		case <-cp.ctx.Done():
 			if cp.isCommitted() {
@@ -94,7 +117,12 @@ func (cp *checkpoint) isCommitted() bool {
 }
 
 // writeFiles writes this member's files of a checkpoint.
-func (s *Saver) writeFiles(cp *checkpoint) error {
+func (s *Saver) writeFiles(cp *checkpoint) (err error) {
+	if cp.state == nil {
+		if cp.state, err = cp.snapshot(s.TakeSpare()); err != nil {
+			return err
+		}
+	}
 	if got := cp.state.Digest(); got != cp.digest {
 		return fmt.Errorf("the copy of the state has digest %s, the state had %s", got, cp.digest)
 	}
@@ -121,7 +149,7 @@ func (s *Saver) writeFiles(cp *checkpoint) error {
 		cp.names = append(cp.names, p.Names()...) // a failed attempt may have written the files
 		if err := s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) error {
 			files, err := checkpoints.WriteParts(ctx, store, cp.dir, []*checkpoints.Part{p})
-			cp.files = append(cp.files, files...)
+			cp.record.files = append(cp.record.files, files...)
 			return err
 		}); err != nil {
 			return err
@@ -155,7 +183,7 @@ func (s *Saver) findStored(
 	}
 	for _, p := range mine {
 		if i := slices.IndexFunc(m.Files, func(f checkpoints.FileInfo) bool { return f.Name == p.Name }); i >= 0 {
-			cp.files = append(cp.files, m.Files[i])
+			cp.record.files = append(cp.record.files, m.Files[i])
 		}
 	}
 	return true, nil
@@ -165,53 +193,65 @@ func (s *Saver) findStored(
 func (s *Saver) reportParts(cp *checkpoint) {
 	m := &rpcpb.PartsWritten{
 		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(cp.step), StateDigest: cp.digest.String(),
-		Files: filesToProto(cp.files), Final: cp.kind == Final, Pause: cp.kind == Pause,
+		Files: filesToProto(cp.record.files), Final: cp.kind == Final, Pause: cp.kind == Pause,
+	}
+	if s.cfg.Evaluated != nil {
+		m.Evaluated = s.cfg.Evaluated(cp.step)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	parameters := 0
-	for _, t := range cp.state.ModelTensors() {
-		parameters += len(t.Data) / 4
+	if cp.state != nil { // else its files are in the store
+		for _, t := range cp.state.ModelTensors() {
+			parameters += len(t.Data) / 4
+		}
 	}
 	cp.expectedBy = time.Now().Add(s.Patience(parameters))
 	cp.partsWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_PartsWritten{PartsWritten: m}}
 	s.cfg.Gang.Tell(cp.partsWritten)
 }
 
-// writeManifest completes the checkpoint, reads all of it back and tells the leader. So every
-// committed checkpoint has been verified, and retention never deletes the last verified one.
+// writeManifest completes the checkpoint, unless it is committed, and tells the leader.
 func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
-	manifest := s.cfg.Manifest
-	if s.cfg.Inputs != nil {
-		manifest.Inputs = s.cfg.Inputs()
-	}
-	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, filesFromProto(m.Files)
-	manifest.Volatile.Time = time.Now().UTC()
-	var sum string
-	if err := s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) (err error) {
-		if sum, err = checkpoints.WriteManifest(ctx, store, cp.dir, &manifest); err == nil {
-			err = errors.Join(checkpoints.Verify(ctx, store, cp.dir)...)
+	if !cp.record.isCommitted {
+		if err := s.completeFiles(cp, m); err != nil {
+			return err
 		}
-		if checkpoints.IsDamage(err) {
-			err = errors.Join(fmt.Errorf("read back: %w", err), s.rewriteFiles(ctx, store, cp, &manifest))
-		}
-		return err
-	}); err != nil {
-		return err
+		cp.record.nan = cp.state.FindOptimizerNaN()
 	}
 	info := &rpcpb.CheckpointInfo{
-		Step: m.Step, Directory: cp.dir, StateDigest: cp.digest.String(), ManifestSha256: sum,
+		Step: m.Step, Directory: cp.dir, StateDigest: cp.digest.String(), ManifestSha256: cp.record.sum,
 		Generation: m.Generation, Final: cp.kind == Final,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	written := &rpcpb.ManifestWritten{JobId: m.JobId, Generation: m.Generation, Checkpoint: info}
+	written := &rpcpb.ManifestWritten{JobId: m.JobId, Generation: m.Generation, Checkpoint: info, Nan: cp.record.nan}
 	if s.cfg.AddResults != nil {
 		s.cfg.AddResults(written)
 	}
 	cp.manifestWritten = &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: written}}
 	s.cfg.Gang.Tell(cp.manifestWritten)
 	return nil
+}
+
+// completeFiles writes the manifest, and reads all of the checkpoint back. So every committed
+// checkpoint has been verified, and retention never deletes the last verified one.
+func (s *Saver) completeFiles(cp *checkpoint, m *rpcpb.WriteManifest) error {
+	manifest := s.cfg.Manifest
+	if s.cfg.Inputs != nil {
+		manifest.Inputs = s.cfg.Inputs()
+	}
+	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, filesFromProto(m.Files)
+	manifest.Volatile.Time = time.Now().UTC()
+	return s.retryOperation(cp, func(ctx context.Context, store checkpoints.Store) (err error) {
+		if cp.record.sum, err = checkpoints.WriteManifest(ctx, store, cp.dir, &manifest); err == nil {
+			err = errors.Join(checkpoints.Verify(ctx, store, cp.dir)...)
+		}
+		if checkpoints.IsDamage(err) {
+			err = errors.Join(fmt.Errorf("read back: %w", err), s.rewriteFiles(ctx, store, cp, &manifest))
+		}
+		return err
+	})
 }
 
 // rewriteFiles removes the manifest of a damaged checkpoint and writes all members' files again,

@@ -44,7 +44,7 @@ func (s *Saver) HandleWriteManifest(m *rpcpb.WriteManifest) {
 func (s *Saver) HandleCommitted(m *rpcpb.Committed) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cp := s.findUnderWay(m.Step); cp != nil && !cp.isCommitted() {
+	if cp := s.findUnderWay(m.Step); cp != nil && !cp.isCommitted() && (m.Final || cp.kind != Final) {
 		close(cp.committed)
 	}
 	step := ringleader.Step(m.Step)

@@ -9,7 +9,8 @@
 //	leader -> members  Committed        the checkpoint is in the replicated log
 //
 // If a member cannot write its files, it sends CheckpointFailed, and the leader sends
-// CheckpointAbandoned to all members. A failing store never stops the training.
+// CheckpointAbandoned to all members. A failing store stops the training only at a checkpoint that
+// must be stored.
 package saver
 
 import (
@@ -51,9 +52,12 @@ type Config struct {
 	Complete func(ctx context.Context, store checkpoints.Store) error
 	// AddResults completes rank 0's report of a checkpoint. It returns at once, and may be nil.
 	AddResults func(*rpcpb.ManifestWritten)
-	Cleaner    *Cleaner
-	Log        *slog.Logger
-	Observer   Observer // nil: nothing observes the saver
+	// Evaluated returns this member's report of the evaluation of a step, or nil. It returns at
+	// once, and may be nil.
+	Evaluated func(ringleader.Step) *rpcpb.Evaluated
+	Cleaner   *Cleaner
+	Log       *slog.Logger
+	Observer  Observer // nil: nothing observes the saver
 }
 
 // Observer follows a saver. Its methods return at once.
@@ -80,6 +84,7 @@ type Saver struct {
 	cancel  context.CancelCauseFunc
 	stopped chan struct{} // closed when run has returned
 	queue   chan *checkpoint
+	before  record // of the checkpoint before the present one; only run uses it
 
 	mu        sync.Mutex
 	underWay  []*checkpoint        // the present checkpoint and those in the queue
@@ -252,6 +257,8 @@ func (s *Saver) finishCheckpoint(cp *checkpoint, err error) {
 		s.discardFiles(cp)
 	}
 	cp.giveUp(nil)
+	s.before = cp.record
+	s.before.step, s.before.digest, s.before.isCommitted = cp.step, cp.digest, err == nil
 	s.mu.Lock()
 	s.underWay = s.underWay[1:]
 	if cp.state != nil && cp.state.Own == nil { // a program's state is never written into
@@ -275,7 +282,8 @@ func (s *Saver) reportFailure(step ringleader.Step, kind Kind, err error) {
 		s.cfg.Observer.StoreFailed()
 	}
 	m := &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_CheckpointFailed{CheckpointFailed: &rpcpb.CheckpointFailed{
-		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(step), Error: err.Error(), Final: kind == Final}}}
+		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(step), Error: err.Error(),
+		Final: kind == Final || kind == Last, Awaited: kind != Periodic}}}
 	if kind == Periodic { // the next attempt repeats the other reports
 		s.mu.Lock()
 		s.failed = m

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,7 +19,9 @@ type CallOptions struct {
 	// Starting lets the process wait for StartLimit, for example for the driver of a GPU. That time
 	// does not count towards Timeout.
 	Starting bool
-	OnSpan   func(span int) // called when a span of the gradient is complete, before the answer
+	// MayIdle is how long the process may wait, if Config.Hang is shorter.
+	MayIdle time.Duration
+	OnSpan  func(span int) // called when a span of the gradient is complete, before the answer
 	// OnComplete is OnSpan for an AddShardsRequest. A range is its first element and its length.
 	OnComplete func(ranges [][2]int)
 	Progress   *Progress  // shows the ends of shards; Timeout then applies to each shard

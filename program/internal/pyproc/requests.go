@@ -286,6 +286,7 @@ type ConstantsRequest struct {
 type EvaluateRequest struct {
 	Step    ringleader.Step `json:"step"`
 	Outputs string          `json:"outputs"` // a folder that does not exist yet
+	IsMain  bool            `json:"is_main"` // of all calls for the step, this one is kept
 }
 
 // ExportRequest calls the program's export.

@@ -90,15 +90,22 @@ func (p *Process) watch() error {
 	if isBusy || c.Starting {
 		p.beat()
 	}
-	idleLimit := hang
+	idleLimit := max(hang, c.MayIdle)
 	if c.Starting {
-		idleLimit = max(hang, StartLimit)
+		idleLimit = max(idleLimit, StartLimit)
 	} else {
 		c.computed += watchInterval // unlike the clock, this pauses while the worker is stopped
 		c.slowest = max(c.slowest, c.computed)
 	}
-	switch {
-	case hang > 0 && time.Since(c.busyAt) >= idleLimit:
+	switch isIdle := hang > 0 && time.Since(c.busyAt) >= idleLimit; {
+	case c.MayIdle > 0 && c.Timeout.IsExceededBy(c.computed) && !isBusy:
+		p.abort()
+		return fmt.Errorf("the program still waits after %v; end its wait, or raise how.deadlines.%s",
+			c.Timeout.Limit.Round(time.Second), c.Timeout.Deadline)
+	case c.MayIdle > 0 && isIdle:
+		p.abort()
+		return fmt.Errorf("%w for %v; end its wait, or set how.deadlines.%s", ErrIdle, idleLimit, c.Timeout.Deadline)
+	case isIdle:
 		p.abort()
 		return fmt.Errorf("%w for %v; end its wait, or raise how.deadlines.hang if it waits for data", ErrIdle, idleLimit)
 	case c.Timeout.IsExceededBy(c.computed):

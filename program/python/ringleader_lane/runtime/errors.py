@@ -252,8 +252,8 @@ def is_local(error: BaseException) -> bool:
     return lacks or is_outage(error)
 
 
-def is_away(error: BaseException, opening: bool = False) -> bool:
-    """Tells whether the data is out of reach for now. opening: the error may be one of dataset."""
+def is_away(error: BaseException, operation: str = "") -> bool:
+    """Tells whether the data is out of reach for now. operation names the worker's request."""
     if isinstance(error, ExampleError):
         return is_outage(error.cause)
-    return opening and is_outage(error)
+    return operation in ("open", "evaluate", "evaluate_here") and is_outage(error)

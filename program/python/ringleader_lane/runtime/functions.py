@@ -21,7 +21,7 @@ CALLED = (
 )
 
 OF_EPOCHS = ("epoch", "steps_per_epoch")
-OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs", "metrics")
+OPTIONAL = ("step", "steps", *OF_EPOCHS, "key", "outputs", "is_main", "metrics")
 
 # These parameters get their value also if they have a default. Other parameters with a default keep
 # it: steps=50 in loss may be the steps of a diffusion.
@@ -46,6 +46,7 @@ class Functions:
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
         self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.outputs = ""  # the folder for the files of the next call of evaluate
+        self.is_main = True  # that call is the one of its step that should log
         self.validates = False  # the job has what.validate
         self.metrics: dict[str, float] | None = None  # of the validation before the next update
         self.wanted: dict[str, list[str]] = {}  # by function
@@ -138,7 +139,7 @@ def list_optional(
         and (p.default is p.empty or p.name in given)
         and (p.name != "metrics" or name == "update")
         and (p.name != "key" or "jax" in sys.modules)
-        and (p.name != "outputs" or name == "evaluate")
+        and (p.name not in ("outputs", "is_main") or name == "evaluate")
     ]
 
 

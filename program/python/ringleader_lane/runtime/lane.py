@@ -196,7 +196,7 @@ class Lane:
         return self.program.network.outline_export() if request["outline"] else {}
 
     def evaluate(self, request: EvaluateRequest) -> Evaluated:
-        return self.program.evaluate(request["step"], request["outputs"])
+        return self.program.evaluate(request["step"], request["outputs"], request["is_main"])
 
     def evaluate_here(self, request: EvaluateRequest) -> Evaluated:
         """Evaluates in the process that holds the state. spoiled: that has changed the state."""

@@ -434,6 +434,7 @@ class DumpRequest(TypedDict):
 class EvaluateRequest(TypedDict):
     step: int
     outputs: str  # a folder that does not exist yet
+    is_main: bool  # of all calls for the step, this one's results are kept
 
 
 class Metric(TypedDict):

@@ -240,7 +240,7 @@ def serve(
             reply = Failure(
                 error=describe_error(shown, file(), may_be_late=broken),
                 local=broken or is_local(shown),
-                away=is_away(shown, opening=request["op"] == "open"),
+                away=is_away(shown, request["op"]),
                 doubted=broken or (computes and not is_certain),
             )
         if os.getpid() != own:

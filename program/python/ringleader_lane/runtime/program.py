@@ -324,10 +324,10 @@ class Program:
                 self.network.function,
             )
 
-    def evaluate(self, step: int, outputs: str) -> Evaluated:
+    def evaluate(self, step: int, outputs: str, is_main: bool = True) -> Evaluated:
         """Returns the numbers of the program's evaluate."""
         self.begin_call(step, self.seed)
-        self.functions.outputs = outputs
+        self.functions.outputs, self.functions.is_main = outputs, is_main
         # With other numbers than dataset had, a random split would hold out trained examples.
         self.restore_generators()
         values = read_metrics(self.network.evaluate(self.config))

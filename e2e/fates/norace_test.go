@@ -1,0 +1,5 @@
+//go:build !race
+
+package fates
+
+const cellStride = 1 // see race_test.go

@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/ringleader-dev/ringleader/internal/history"
+	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/saver"
+)
+
+// finishJob stores and evaluates the last step, and ends the job. The checkpoint comes first, so
+// that no stop costs the finished model. A member of version 0.6 knows only the other order.
+func (g *generation) finishJob(ctx context.Context) (err error) {
+	if g.storesBeforeEvaluating() {
+		err = g.storeAndEvaluate(ctx)
+	} else if g.lacksLastEvaluation() {
+		err = g.evaluateBeside(g.ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return g.commitFinal(ctx)
+}
+
+// commitFinal ends the job, when the evaluations have ended.
+func (g *generation) commitFinal(ctx context.Context) error {
+	if finish := g.replica.source.Model().Finish; finish != nil && g.rank == 0 {
+		g.evaluations.start(finish)
+	}
+	g.notePasses()
+	return g.commitCheckpoint(ctx, saver.Final)
+}
+
+// storeAndEvaluate commits the last step, and then validates or evaluates it.
+func (g *generation) storeAndEvaluate(ctx context.Context) error {
+	if err := g.commitCheckpoint(ctx, saver.Last); err != nil {
+		return err
+	}
+	if err := g.validateState(ctx); training.IsJobError(err) {
+		return g.keepState(ctx, err)
+	} else if err != nil {
+		return err
+	}
+	step, isDue := g.replica.StateStep(), g.lacksLastEvaluation()
+	var lost error
+	err := g.awaitEvaluation(ctx, step, history.CauseEvaluation, func(ctx context.Context) {
+		if repeat := g.takeUnevaluated(step); repeat != nil {
+			repeat(ctx)
+		}
+		if isDue {
+			var evaluate func(context.Context)
+			if evaluate, lost = g.beginEvaluation(ctx); lost == nil {
+				evaluate(ctx)
+			}
+		}
+	})
+	if err == nil {
+		return lost
+	}
+	return g.followInterruption(ctx, err)
+}
+
+// evaluatesLast tells whether the job evaluates its last step. People judge a job by that.
+func (g *generation) evaluatesLast() bool {
+	return g.spec.How.Evaluate.Every > 0 || g.replica.source.Model().EvaluatesLast
+}
+
+// storesBeforeEvaluating tells whether finishJob takes storeAndEvaluate. All members get the same
+// answer. A job that has stopped early has validated its last step.
+func (g *generation) storesBeforeEvaluating() bool {
+	return g.isCurrent && g.evaluatesLast() && g.stopped.Load() == nil
+}
+
+// lacksLastEvaluation tells whether this member has yet to evaluate the state, which is the last.
+func (g *generation) lacksLastEvaluation() bool {
+	return g.rank == 0 && g.evaluatesLast() && g.replica.evaluated.Load() != int64(g.replica.StateStep())
+}
+
+// storeAndLeave is all that a generation does whose workers are wanted elsewhere. It leaves the
+// last evaluation to the next one.
+func (g *generation) storeAndLeave(ctx context.Context) error {
+	if g.replica.StateStep() < g.lastStep() || g.lacksLastEvaluation() {
+		return g.commitCheckpoint(ctx, saver.Pause)
+	}
+	defer g.beginCurves()()
+	return g.commitFinal(ctx)
+}
