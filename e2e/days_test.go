@@ -20,16 +20,23 @@ import (
 )
 
 // tally is a program whose parameter counts how often each row was trained. A row is its own
-// number. The count 0 makes the update divide by 1.
+// number. The count 0 makes the update divide by 1. Its parts are files, folders, or files with a
+// parsed login and the config.
 const tally = `
+import json, os
 from pathlib import Path
 import numpy as np
 
 def dataset(config):
-    return sorted(Path(config["folder"]).glob("*/*"))
+    paths = sorted(Path(config["folder"]).glob("*" if config.get("folders") else "*/*"))
+    if "login" in config:
+        return [(path, json.loads(os.environ[config["login"]]), dict(config)) for path in paths]
+    return paths
 
 def read(part, config):
-    for line in open(part):
+    path = part[0] if "login" in config else part
+    files = sorted(path.iterdir()) if path.is_dir() else [path]
+    for line in (line for file in files for line in open(file)):
         row = {"id": int(line), "scaled": config["scale"] * int(line)}
         yield {name: [value] for name, value in row.items()} if config["columns"] else row
 
@@ -121,17 +128,24 @@ func (l *logs) wantFailure(want string, flags ...string) string {
 }
 
 // TestEachRowOnce trains days of uneven and empty files as forks, with other settings each day,
-// through kills, joins, stops and resumes. DAYS_SEEDS=50 tries more seeds.
+// through kills, joins, stops and resumes. A third of the seeds have folders as parts, and a third
+// have the config and a login in each part, which is renewed daily. DAYS_SEEDS=50 tries more seeds.
 func TestEachRowOnce(t *testing.T) {
 	slowtest.Mark(t)
 	seeds, _ := strconv.Atoi(os.Getenv("DAYS_SEEDS"))
-	for seed := range max(seeds, 2) {
+	for seed := range max(seeds, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			draw := rand.New(rand.NewPCG(uint64(seed), 0))
 			l := newLogs(t, tallyOptimizers[seed%2], (seed+seed/2)%2 == 0)
-			var from []string
+			var from, kind []string
 			var last report
+			login, hasLogin := fmt.Sprint("DAYS_LOGIN_", seed), (seed+seed/3)%3 == 1
+			if hasLogin {
+				kind = setFlags([]string{"how.secrets=[" + login + "]", "what.program.config.login=" + login})
+			} else if (seed+seed/3)%3 == 2 {
+				kind = setFlags([]string{"what.program.config.folders=true"})
+			}
 			for day := range 4 {
 				sizes := []int{90 + draw.IntN(30)} // enough for 15 steps
 				for range draw.IntN(5) {
@@ -139,11 +153,14 @@ func TestEachRowOnce(t *testing.T) {
 				}
 				draw.Shuffle(len(sizes), func(i, j int) { sizes[i], sizes[j] = sizes[j], sizes[i] })
 				l.addDay(day, sizes...)
-				set := setFlags([]string{
+				noError(t, os.Setenv(login, fmt.Sprintf(`{"user": "reader", "password": "made-up-%d"}`, draw.Uint32())))
+				// Parts with a config that changes their examples would count as new.
+				setting := map[bool]string{false: "scale", true: "label"}[hasLogin]
+				set := append(setFlags([]string{
 					fmt.Sprint("what.seed=", draw.IntN(9)), fmt.Sprint("what.shards=", 3+draw.IntN(3)),
 					fmt.Sprint("what.examples_per_shard=", 2+draw.IntN(4)), fmt.Sprint("what.program.shuffle_block=", 1+draw.IntN(20)),
-					"what.program.shuffle=" + []string{"blocks", "none"}[draw.IntN(2)], fmt.Sprint("what.program.config.scale=", draw.IntN(2)),
-				})
+					"what.program.shuffle=" + []string{"blocks", "none"}[draw.IntN(2)], fmt.Sprintf("what.program.config.%s=%d", setting, draw.IntN(2)),
+				}), kind...)
 				at := func(format string, step int) string { return fmt.Sprintf(format, last.Steps+int64(step)) }
 				var run string
 				switch (seed + day) % 3 {
@@ -167,10 +184,10 @@ func TestEachRowOnce(t *testing.T) {
 				}
 				from = []string{"--resume", run, "--fork"}
 			}
-			run, last := runLocal(t, l.job, from...)
+			run, last := runLocal(t, l.job, append(from, kind...)...)
 			l.wantCounts(last.Checkpoint, l.rows, 1)
 			noError(t, os.RemoveAll(filepath.Join(l.dir, "logs")))
-			_, idle := runLocal(t, l.job, "--resume", run, "--fork")
+			_, idle := runLocal(t, l.job, append(kind, "--resume", run, "--fork")...)
 			if l.wantCounts(idle.Checkpoint, l.rows, 1); idle.Steps != last.Steps {
 				t.Errorf("a day without files has trained from step %d to %d", last.Steps, idle.Steps)
 			}
@@ -267,6 +284,23 @@ func TestColumnThatChangesInAFork(t *testing.T) {
 	out, _, err := runProgram(t, "local", l.job, "--dir", filepath.Join(l.dir, "fork"), "--resume", first, "--fork", "--set", "what.program.config.scale=0.5")
 	if err != nil || !strings.Contains(out, "the column scaled is float64, and was int64") || strings.Contains(out, "the column id") {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// TestRowsThatAJobCannotTrainOnce: a job says when its parts make batches small, or hide a file.
+func TestRowsThatAJobCannotTrainOnce(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	l := newLogs(t, tallyOptimizers[1], false)
+	flags := []string{"local", l.job, "--set", "what.program.config.folders=true"}
+	l.addDay(0, 9)
+	if out := mustRun(t, append(flags, "--dir", l.dir+"/first")...); !strings.Contains(out, "at most 4 examples in place of 12") {
+		t.Errorf("one part for three shards:\n%s", out)
+	}
+	l.write("logs/day-0/late", "0100\n")
+	out := mustRun(t, append(flags, "--dir", l.dir+"/second", "--resume", l.dir+"/first", "--fork")...)
+	if !strings.Contains(out, "it has 2 files of 50 bytes, and had 1 file of 45 bytes") {
+		t.Errorf("a late file in a trained folder:\n%s", out)
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// braggart puts its secret into each value that it can return.
+// braggart puts its secret into each value that it can return, and a parsed login into its parts.
 const braggart = `
-import os, threading, time, warnings
+import base64, json, os, threading, time, warnings
 import numpy as np
 
 token = os.environ["HF_TOKEN"]
@@ -26,12 +26,15 @@ warnings.warn(token)
 def dataset(config):
     if config.get("fail"):
         os.environ["FAIL"] = "1"
-    return [f"https://reader:{token}@{host}/{token}/part?sig={token}" for host in "ab"]
+    login = json.loads(os.environ["LOGIN"])
+    field = login["database"]["password"].encode()
+    forms = [login, field, field.hex(), base64.b64encode(b"reader:" + field).decode()]
+    return [(f"https://reader:{token}@{host}/{token}/part?sig={token}", forms) for host in "ab"]
 
 def read(part):
     for i in range(8):
         if i == 1 and os.environ.get("FAIL"):
-            raise ValueError(part)
+            raise ValueError(f"{part[0]} {part[1]}")
         yield np.ones(1, np.float32)
 
 def init(config):
@@ -58,7 +61,7 @@ func TestSecretInEveryValue(t *testing.T) {
 	slowtest.Mark(t)
 	dir, site, address, stores := t.TempDir(), findFreeAddress(t), findFreeAddress(t), t.TempDir()
 	job := "what:\n  program: {file: train.py, project: ., stream: true, config: {api_key: of-the-config}}\n  shards: 2\n  examples_per_shard: 1\n  steps: 2\n" +
-		"how:\n  deadlines: {hang: 2m, assemble: 2m}\n  secrets: [HF_TOKEN]\n  evaluate: {every: 2}\n  checkpoint: {every: 2, keep_best: 1}\n  python: " + pythontest.NumPy(t)
+		"how:\n  deadlines: {hang: 2m, assemble: 2m}\n  secrets: [HF_TOKEN, LOGIN]\n  evaluate: {every: 2}\n  checkpoint: {every: 2, keep_best: 1}\n  python: " + pythontest.NumPy(t)
 	noError(t, os.WriteFile(dir+"/train.py", []byte(braggart), 0o644))
 	noError(t, os.WriteFile(dir+"/job.yaml", []byte(job), 0o644))
 	d := &daemons{T: t, dir: t.TempDir(), flags: []string{"--coordinators", address, "--token-file", writeToken(t)}}
@@ -70,7 +73,9 @@ func TestSecretInEveryValue(t *testing.T) {
 	willing.flags = append(d.flags[:4:4], "--allow-programs", "--program-user", who.Username, "--lanes", "1")
 	worker := willing.startWorker("worker", "cpu")
 	ada := d.newMember("ada", site, "--role", "submitter")
+	const login = `{"user": "reader", "database": {"password": "` + indexPassword + `"}}`
 	setSecret(t, "HF_TOKEN", hubToken, ada.flags...)
+	setSecret(t, "LOGIN", login, ada.flags...)
 	trained, err := ada.byCommand(attempt{file: dir + "/job.yaml", key: "first"}, "--wait")
 	noError(t, err)
 	failed, err := ada.byCommand(attempt{file: dir + "/job.yaml", set: []string{"what.program.config.fail=true"}}, "--wait")
@@ -122,6 +127,7 @@ func TestSecretInEveryValue(t *testing.T) {
 	noError(t, os.Rename(filepath.Join(stores, trained), moved))
 	noError(t, os.RemoveAll(stores))
 	t.Setenv("HF_TOKEN", hubToken)
+	t.Setenv("LOGIN", login)
 	mustRun(t, "checkpoint", "export", moved, "--dir", dir+"/model", "--allow-programs")
 	_, err = os.Stat(dir + "/model/w.npy")
 	noError(t, err)

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -97,6 +99,11 @@ func searchFolder(t *testing.T, dir string) {
 		}
 		content, err := os.ReadFile(path)
 		searchSecrets(t, path, path+string(content))
+		// Lists of parts are packed.
+		if packed, err := gzip.NewReader(bytes.NewReader(content)); err == nil {
+			content, _ = io.ReadAll(packed)
+			searchSecrets(t, path, string(content))
+		}
 		return err
 	}))
 }

@@ -55,9 +55,10 @@ func openStream(ctx context.Context, l loader, native []string) (*openedStream, 
 	s := &streamOpening{loader: l, order: newOrder(&o.What), native: native}
 	s.changed = map[int]int64{}
 	began := time.Now()
-	if err := s.call(ctx, pyproc.ListPartsRequest{}, &s.listing); err != nil {
+	if err := s.call(ctx, pyproc.ListPartsRequest{Folders: o.record == nil}, &s.listing); err != nil {
 		return nil, err
 	}
+	hasSecrets := s.listing.Clean(s.hideInPart) || s.listing.Signed
 	var err error
 	switch w := &o.What.Program; {
 	case o.record != nil:
@@ -77,7 +78,7 @@ func openStream(ctx context.Context, l loader, native []string) (*openedStream, 
 		s.record.Time, s.record.Folder, s.record.Apart = began.UnixNano(), s.listing.Folder, o.isApart
 		s.record.Revised = s.record.Revised || o.isApart
 	}
-	s.isPlain = s.isPlain && !s.listing.Signed && !o.isApart
+	s.isPlain = s.isPlain && !hasSecrets && !o.isApart
 	_, err = s.chooseParts(ctx)
 	return &s.openedStream, err
 }
@@ -116,9 +117,11 @@ func (s *streamOpening) digestParts(ctx context.Context) error {
 	return nil
 }
 
+// sampledParts is how many parts an opening reads the first examples of.
+const sampledParts = 4
+
 // surveyParts fills in what only reading tells: the samples, the form and the empty shards.
 func (s *streamOpening) surveyParts(ctx context.Context) error {
-	const sampledParts = 4
 	r, request := s.record, pyproc.SurveyRequest{Refills: s.options.Advise && !s.order.Columns && s.order.Epochs == 0}
 	for i, n := 0, len(r.Parts); i < n; i += (n + sampledParts - 1) / sampledParts {
 		request.Sampled = append(request.Sampled, i)
@@ -145,7 +148,26 @@ func (s *streamOpening) surveyParts(ctx context.Context) error {
 		s.note("shard %d gets only empty parts, and trains nothing; other what.shards or the default "+
 			"what.program.shuffle would give it examples", found.Empty[0])
 	}
+	s.noteSmallBatches(len(found.Empty))
 	return nil
+}
+
+// noteSmallBatches says so if the parts of a job with epochs leave shards idle: from its first step
+// on, or for a large share of its steps.
+func (s *streamOpening) noteSmallBatches(idle int) {
+	const lowFill = 0.7
+	o := s.order
+	if o.Epochs == 0 || idle == o.Shards {
+		return
+	}
+	const advice = "each shard reads whole parts, so want more and smaller parts, such as row groups, or fewer what.shards with more examples each"
+	if whole := o.Shards * o.Batch; idle > 0 {
+		s.note("%d of %d shards get no examples, so a batch has at most %d examples in place of %d; %s",
+			idle, o.Shards, (o.Shards-idle)*o.Batch, whole, advice)
+	} else if fill := o.EstimateFill(s.record.Parts); fill < lowFill {
+		s.note("some shards end long before others, so a batch has about %.0f examples on average in place of %d; %s",
+			fill*float64(whole), whole, advice)
+	}
 }
 
 // noteParts says what cannot be compared later.
@@ -155,7 +177,7 @@ func (s *streamOpening) noteParts() {
 	}
 	var unmeasured []string
 	for _, p := range s.record.Parts {
-		if p.Size == parts.NoFile {
+		if p.Size == parts.NoFile && p.Inside == "" {
 			unmeasured = append(unmeasured, p.Name)
 		}
 	}
@@ -197,6 +219,9 @@ func (s *streamOpening) followRecord(ctx context.Context) (err error) {
 	differ := func(cause error) error {
 		return &Error{Local: true, Text: fmt.Sprintf("%s: the parts on this worker differ from those of the job (%v); "+
 			"give all workers the same data and files", filepath.Base(s.options.What.Program.File), cause)}
+	}
+	if err := s.alignNames(ctx, r); err != nil {
+		return err
 	}
 	s.record = r
 	if s.places, _, err = s.listing.Locate(r); err != nil {

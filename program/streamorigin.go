@@ -38,6 +38,9 @@ func (s *streamOpening) continueOrigin(ctx context.Context) error {
 	if err == nil && was == nil {
 		was, err = s.recoverOrigin(ctx)
 	}
+	if s.notes = nil; err == nil {
+		err = s.alignNames(ctx, was)
+	}
 	if err != nil {
 		return err
 	}
@@ -48,7 +51,7 @@ func (s *streamOpening) continueOrigin(ctx context.Context) error {
 		failure = errors.Join(failure, err)
 		return found
 	}
-	s.notes, s.isPlain = nil, false
+	s.isPlain = false
 	if inherits {
 		err = s.inheritParts(ctx, was, trained, isRepaired)
 	} else {
@@ -105,14 +108,18 @@ func (s *streamOpening) keepParts(ctx context.Context, was *parts.Record, traine
 	}
 	s.record, s.places, r.Parts, r.Sampled = &r, places, slices.Clone(was.Parts), slices.Clone(was.Sampled)
 	var repaired []string
-	for i, now := range s.listing.Select(places) {
+	listed := s.listing.Select(places)
+	if text := parts.NoteFolders(trained, listed); text != "" {
+		s.notes = append(s.notes, text)
+	}
+	for i, now := range listed {
 		if now.Size != r.Parts[i].Size && !isRepaired(i, now.Size) {
 			if !mayChange(trained[i]) {
 				return s.refuse("%v", parts.RefuseChange(trained[i], now.Size))
 			}
 			repaired = append(repaired, now.Name)
 		}
-		r.Parts[i].Name, r.Parts[i].Size = now.Name, now.Size
+		r.Parts[i].Name, r.Parts[i].Size, r.Parts[i].Inside = now.Name, now.Size, now.Inside
 	}
 	if o.Fork {
 		r.Sampled, r.Start, r.Follows = nil, nil, ""
@@ -255,7 +262,7 @@ func (s *streamOpening) inheritParts(ctx context.Context, was *parts.Record, tra
 	r := &parts.Record{
 		Version: parts.Version, Parts: in.Parts, Trained: in.Trained, Follows: o.State.String(), Statistics: was.Statistics,
 	}
-	s.record, s.places, s.notes = r, in.Places, in.Notes
+	s.record, s.places, s.notes = r, in.Places, append(s.notes, in.Notes...)
 	if err := s.digestParts(ctx); err != nil {
 		return err
 	}

@@ -72,3 +72,45 @@ func TestReleasedStream(t *testing.T) {
 		t.Errorf("the rows were trained %s times; want once each", got)
 	}
 }
+
+// TestReleasedStreamWithALogin: the last release has recorded a field of a secret in the names of
+// parts. After the secret is replaced, a fork trains only the rows that are left.
+func TestReleasedStreamWithALogin(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	release := os.Getenv("RINGLEADER_RELEASED")
+	if release == "" {
+		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
+	}
+	old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))
+	today := newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
+	old.environment = append(old.environment, `LOGIN={"user": "reader", "password": "made-up-first"}`)
+	today.environment = append(today.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
+	old.writeFile("tally.py", tally+`
+import json, os
+
+def dataset(config):
+    return [(file, json.loads(os.environ["LOGIN"])) for file in sorted(Path(__file__).parent.glob("*.rows"))]
+
+def read(part):
+    return map(int, open(part[0]))
+`)
+	old.writeFile("job.yaml", strings.NewReplacer("steps: 20", "epochs: 1", "how: {", "how: {secrets: [LOGIN], ").Replace(tallyJob))
+	for day := range 5 {
+		if day == 4 {
+			old.runCommand("local job.yaml --dir half --stop-at 9")
+		}
+		var rows strings.Builder
+		for row := range 20 {
+			fmt.Fprintln(&rows, 20*day+row)
+		}
+		old.writeFile(fmt.Sprint(day, ".rows"), rows.String())
+	}
+	out := today.runCommand("local job.yaml --dir rest --resume half") + today.runCommand("local job.yaml --dir fork --resume rest --fork")
+	if got, want := fmt.Sprint(today.exportWeights("fork")), fmt.Sprint(strings.Fields(strings.Repeat("1 ", 100))); got != want {
+		t.Errorf("the rows were trained %s times; want once each", got)
+	}
+	if strings.Contains(out, "made-up") {
+		t.Errorf("a password is shown:\n%s", out)
+	}
+}

@@ -25,8 +25,8 @@ type Redactor struct {
 	sizes [Window + 1]bool
 }
 
-// NewRedactor returns a redactor for the values of entries NAME=VALUE. It also knows each line of a
-// value, and the value with escapes, in a URL, in base64 and in hex.
+// NewRedactor returns a redactor for the values of entries NAME=VALUE. It also knows each line and
+// each field of a value, and all of these with escapes, in a URL, in base64 and in hex.
 func NewRedactor(entries []string) *Redactor {
 	if len(entries) == 0 {
 		return nil
@@ -40,17 +40,27 @@ func NewRedactor(entries []string) *Redactor {
 		for _, line := range strings.FieldsFunc(value, func(c rune) bool { return c == '\n' || c == '\r' }) {
 			r.addForm(strings.TrimSpace(line))
 		}
-		for _, form := range slices.Concat(listEscaped(value), listInURL(value), []string{value, hex.EncodeToString([]byte(value))}) {
-			r.addForm(form)
-		}
-		// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64.
-		// The characters that also depend on its neighbours are left out.
-		for before := range 3 {
-			text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), value...))
-			r.addForm(text[(8*before+5)/6 : 8*(before+len(value))/6])
+		for _, text := range append(listFields(value, maxFieldDepth), value) {
+			r.addEncoded(text)
 		}
 	}
 	return r
+}
+
+// addEncoded adds a text in all its forms.
+func (r *Redactor) addEncoded(text string) {
+	digits := hex.EncodeToString([]byte(text))
+	for _, form := range slices.Concat(listEscaped(text), listInURL(text), []string{text, digits, strings.ToUpper(digits)}) {
+		r.addForm(form)
+	}
+	// Within a longer text, such as USER:PASSWORD, a value has one of three forms in base64.
+	// The characters that also depend on its neighbours are left out.
+	for before := range 3 {
+		for _, alphabet := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
+			form := alphabet.EncodeToString(append(make([]byte, before), text...))
+			r.addForm(form[(8*before+5)/6 : 8*(before+len(text))/6])
+		}
+	}
 }
 
 // listEscaped returns a value as it stands between quotes: in JSON, and in Python's repr of a text

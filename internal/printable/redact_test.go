@@ -2,8 +2,10 @@ package printable
 
 import (
 	"encoding/base64"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -56,6 +58,28 @@ func TestRedactorHidesEachLongPart(t *testing.T) {
 		before, after := strings.Repeat("<", random.IntN(3)), strings.Repeat(">", random.IntN(3))
 		if got := NewRedactor([]string{"X=" + string(secret)}).Hide(before + part + after); got != before+Hidden+after {
 			t.Fatalf("the part %s of %s became %q", part, secret, got)
+		}
+	}
+}
+
+// TestRedactorKnowsFields: what a program parses out of a secret is hidden in each encoding, also
+// if it is shorter than a window. Common words beside it stay.
+func TestRedactorKnowsFields(t *testing.T) {
+	const field = "Zq8/v+ü3k"
+	asJSON := `{"type": "postgres", "login": {"password": "Zq8\/v+\u00fc3k"}}`
+	for _, secret := range []string{
+		asJSON, base64.StdEncoding.EncodeToString([]byte(asJSON)), hex.EncodeToString([]byte(asJSON)),
+		"postgres://ada:" + url.QueryEscape(field) + "@db/shop", `{"url": "postgres://ada:` + url.QueryEscape(field) + `@db/shop"}`,
+		"Driver=postgres;Pwd=" + field + ";Port=1", "[postgres]\nsecret_key = " + field, "type: postgres\ntoken: '" + field + "'", "postgres:" + field,
+	} {
+		r := NewRedactor([]string{"LOGIN=" + secret})
+		for _, form := range []string{
+			field, url.QueryEscape(field), fmt.Sprintf("%x", field), fmt.Sprintf("%X", field),
+			base64.StdEncoding.EncodeToString([]byte(field))[:12], base64.URLEncoding.EncodeToString([]byte(field))[:12],
+		} {
+			if got := r.Hide("postgres <" + form + ">"); got != "postgres <"+Hidden+">" {
+				t.Errorf("with the secret %q, %s became %s", secret, form, got)
+			}
 		}
 	}
 }

@@ -70,13 +70,13 @@ func (s *deviceState) matchFork(ctx context.Context, f training.Fork) (_ *checkp
 			param, m1, m2 = addRows(param, t, true), addRows(m1, t, false), addRows(m2, t, false)
 		}
 		if !slices.Equal(param.Shape, t.Shape) {
-			return nil, nil, refuseFork("the source has %q as %v, and the model as %v; want the model of the source", t.Name, param.Shape, t.Shape)
+			return nil, nil, refuseModel("the source has %q as %v, and the model as %v; want the model of the source", t.Name, param.Shape, t.Shape)
 		}
 		st.Params, st.Moment1, st.Moment2 = append(st.Params, param), append(st.Moment1, m1), append(st.Moment2, m2)
 	}
 	for _, t := range old.Params {
 		if _, isLeft := places[t.Name]; isLeft {
-			return nil, nil, refuseFork("the source has trained %q, which the model lacks; want the model of the source", t.Name)
+			return nil, nil, refuseModel("the source has trained %q, which the model lacks; want the model of the source", t.Name)
 		}
 	}
 	if len(changed) > 0 {
@@ -111,7 +111,7 @@ func findConstant(f *checkpoints.Frozen, name string) (checkpoints.Constant, boo
 func readThawed(ctx context.Context, f *checkpoints.Frozen, t checkpoints.Tensor) (checkpoints.Tensor, error) {
 	c, found := findConstant(f, t.Name)
 	if !found || c.Type != safetensors.F32 && c.Type != safetensors.I64 {
-		return t, refuseFork("the source has no float32 tensor %q; want the model of the source", t.Name)
+		return t, refuseModel("the source has no float32 tensor %q; want the model of the source", t.Name)
 	}
 	raw, err := f.Source.Read(ctx, []checkpoints.Constant{c})
 	if err != nil {
@@ -128,8 +128,14 @@ func readThawed(ctx context.Context, f *checkpoints.Frozen, t checkpoints.Tensor
 	return t, nil
 }
 
+// refuseFork refuses a source whose weights fit the model.
 func refuseFork(format string, args ...any) error {
-	return &training.JobError{Err: fmt.Errorf("--fork: "+format+", or --start-from for the weights alone", args...)}
+	return refuseModel(format+", or --start-from for the weights alone", args...)
+}
+
+// refuseModel refuses a source whose weights do not fit, and which --start-from refuses too.
+func refuseModel(format string, args ...any) error {
+	return &training.JobError{Err: fmt.Errorf("--fork: "+format, args...)}
 }
 
 // listSome joins the first names, and counts the others.

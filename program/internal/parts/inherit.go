@@ -17,11 +17,7 @@ type Inheritance struct {
 // has all that they have trained. isRepaired tells whether the part at an index of known was read
 // with another size than it has there.
 func Inherit(l *Listing, known []Part, epochs int64, isRepaired func(i int, size int64) bool) (in Inheritance, err error) {
-	all := make([]int, len(l.Names))
-	for at := range all {
-		all[at] = at
-	}
-	listed := l.Select(all)
+	listed := l.selectAll()
 	for _, list := range [][]Part{listed, known} {
 		if name, found := FindEqual(list); found {
 			return in, fmt.Errorf("two parts have the name %s, so a fork cannot tell which one was trained; "+
@@ -34,6 +30,13 @@ func Inherit(l *Listing, known []Part, epochs int64, isRepaired func(i int, size
 			unlisted[p.Name] = i
 		}
 	}
+	before := make([]Part, len(listed))
+	for at, p := range listed {
+		if i, isKnown := unlisted[p.Name]; isKnown {
+			before[at] = known[i]
+		}
+	}
+	folders := NoteFolders(before, listed)
 	var fresh, begun, done []string
 	for at, p := range listed {
 		if i, isKnown := unlisted[p.Name]; isKnown {
@@ -43,9 +46,10 @@ func Inherit(l *Listing, known []Part, epochs int64, isRepaired func(i int, size
 			if isChanged && was.Passes > 0 && !isRepaired(i, p.Size) {
 				return in, RefuseChange(was, p.Size)
 			}
-			if p.Passes, p.Begun = was.Passes, slices.Clone(was.Begun); p.Size == NoFile {
+			if p.Passes, p.Begun, p.Probe = was.Passes, slices.Clone(was.Begun), was.Probe; p.Size == NoFile {
 				p.Size = was.Size
 			}
+			listed[at] = p
 		}
 		switch {
 		case p.Passes >= epochs:
@@ -67,15 +71,23 @@ func Inherit(l *Listing, known []Part, epochs int64, isRepaired func(i int, size
 	}
 	in.Notes = append(in.Notes, note+"; it leaves out "+Count(done)+" as trained")
 	var unfinished []string
+	var gone []Part
 	for _, p := range known {
 		if _, isLeft := unlisted[p.Name]; isLeft {
-			if in.Trained = append(in.Trained, p); p.Passes == 0 {
+			if in.Trained, gone = append(in.Trained, p), append(gone, p); p.Passes == 0 {
 				unfinished = append(unfinished, p.Name)
 			}
 		}
 	}
 	if len(unfinished) > 0 {
 		in.Notes = append(in.Notes, "dataset no longer returns "+Count(unfinished)+" that the source has only begun")
+	}
+	if folders != "" {
+		in.Notes = append(in.Notes, folders)
+	}
+	if again := findRepeated(listed, gone); len(again) > 0 {
+		in.Notes = append(in.Notes, "the fork may train rows again: it takes "+Count(again)+" as new, although earlier jobs have "+
+			"trained their files in other parts; want parts that stay the same from day to day, and settings in read(part, config)")
 	}
 	return in, nil
 }

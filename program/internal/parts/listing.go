@@ -1,6 +1,7 @@
 package parts
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,17 +14,37 @@ type Listing struct {
 	Names   []string `json:"names"`
 	Sizes   []int64  `json:"sizes"`
 	Changed []int64  `json:"changed"` // when a file of the part was written last, as Record.Time
-	Folder  string   `json:"folder"`  // that all paths have in common
-	Signed  bool     `json:"signed"`  // a secret or a signature was cut from a name
+	// Inside counts the files and bytes in the folders that a part names; empty: it names none.
+	Inside []string `json:"inside"`
+	Folder string   `json:"folder"` // that all paths have in common
+	Signed bool     `json:"signed"` // a secret or a signature was cut from a name
 }
 
 // Select returns the parts at some places.
 func (l *Listing) Select(places []int) []Part {
 	list := make([]Part, len(places))
 	for i, at := range places {
-		list[i] = Part{Name: l.Names[at], Size: l.Sizes[at]}
+		list[i] = Part{Name: l.Names[at], Size: l.Sizes[at], Inside: l.Inside[at]}
 	}
 	return list
+}
+
+func (l *Listing) selectAll() []Part {
+	all := make([]int, len(l.Names))
+	for at := range all {
+		all[at] = at
+	}
+	return l.Select(all)
+}
+
+// Clean replaces each name by what hide makes of it, and tells whether one has changed.
+func (l *Listing) Clean(hide func(string) string) (hasChanged bool) {
+	for at, name := range l.Names {
+		l.Names[at] = hide(name)
+		hasChanged = hasChanged || l.Names[at] != name
+	}
+	l.Folder = hide(l.Folder)
+	return hasChanged
 }
 
 // Locate returns the place of each part of a record. The error names a part that is missing.
@@ -112,4 +133,26 @@ func Count(names []string) string {
 func RefuseChange(p Part, size int64) error {
 	return fmt.Errorf("%s has %d bytes, and had %d when it was trained; want the file as it was, and further "+
 		"examples in a new one", Show(p.Name), size, p.Size)
+}
+
+// NoteFolders returns a note about the parts whose folders have other files than when a pass over
+// them ended, or an empty text. now has the same parts as trained. It gets what the record should
+// say of their folders: what that pass has found.
+func NoteFolders(trained, now []Part) string {
+	var changed []string
+	var first string
+	for i, was := range trained {
+		if was.Passes == 0 || was.Inside == "" {
+			continue
+		}
+		if p := now[i]; p.Inside != "" && p.Inside != was.Inside {
+			changed, first = append(changed, p.Name), cmp.Or(first, p.Inside+", and had "+was.Inside)
+		}
+		now[i].Inside = was.Inside
+	}
+	if len(changed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the folder of %s has changed since it was trained: it has %s. Files that came after it was read "+
+		"are not trained; want files as parts, or late files in a new folder", Count(changed), first)
 }

@@ -36,6 +36,31 @@ func (o Order) Deal(parts int, pass int64) []int {
 	return dealt
 }
 
+// EstimateFill returns the share of a whole batch that the steps of a job with epochs have on
+// average, if rows have equal sizes. A shard whose parts have ended is idle until the last step.
+// Without the sizes of all parts it counts them as equal.
+func (o Order) EstimateFill(list []Part) float64 {
+	const maxPasses = 16 // later ones are dealt alike
+	isMeasured := !slices.ContainsFunc(list, func(p Part) bool { return p.Size == NoFile || len(p.Begun) > 0 })
+	loads, total := make([]int64, o.Shards), int64(0)
+	for pass := range min(o.Epochs, maxPasses) {
+		for place, i := range o.Deal(len(list), pass) {
+			size := int64(1)
+			if isMeasured {
+				size = list[i].Size
+			}
+			if pass >= list[i].Passes {
+				loads[(pass*int64(len(list))+int64(place))%int64(o.Shards)] += size
+				total += size
+			}
+		}
+	}
+	if total == 0 {
+		return 1
+	}
+	return float64(total) / float64(slices.Max(loads)) / float64(o.Shards)
+}
+
 // Progress returns the job's parts with all that was trained of them, by the job at these positions
 // and by its ancestors. Without positions the job has trained nothing.
 func (r *Record) Progress(o Order, positions []checkpoints.Position) []Part {

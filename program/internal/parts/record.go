@@ -52,6 +52,16 @@ type Part struct {
 	// What was trained of the part before the job began: whole passes, and passes that were begun.
 	Passes int64     `json:"passes,omitempty"`
 	Begun  []Reading `json:"begun,omitempty"`
+
+	// Version 0.6 does not know these fields.
+	Inside string `json:"inside,omitempty"` // see Listing
+	Probe  Probe  `json:"probe,omitzero"`   // zero unless a job has sampled the part
+}
+
+// Probe is a Sample that stays with its part from fork to fork.
+type Probe struct {
+	Seed int    `json:"seed"` // of the random numbers with which it was read
+	Hash string `json:"hash"`
 }
 
 // NoFile is the size of a part that names no file of this machine.

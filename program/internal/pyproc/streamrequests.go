@@ -24,7 +24,9 @@ type StreamOrder struct {
 }
 
 // ListPartsRequest lists what dataset has returned.
-type ListPartsRequest struct{}
+type ListPartsRequest struct {
+	Folders bool `json:"folders"` // the answer must count the files in folders
+}
 
 // FindPartsRequest looks for parts in that list by their digest.
 type FindPartsRequest struct {
@@ -66,6 +68,7 @@ type Spot struct {
 // SurveyRequest reads some examples: see data/survey.py.
 type SurveyRequest struct {
 	Sampled []int  `json:"sampled"` // parts
+	Seeds   []int  `json:"seeds"`   // for each of them; nil: its place
 	Spots   []Spot `json:"spots"`
 	Ends    bool   `json:"ends"`    // the answer must have the empty shards
 	Refills bool   `json:"refills"` // it must say whether read fills a buffer again

@@ -14,7 +14,7 @@ torch = pytest.importorskip("torch")
 
 def make_program(frozen: bool = False, **parts: Any) -> dict[str, Any]:
     def model(config: Any) -> Any:
-        layers = {name: torch.nn.Linear(2, parts.get("width", 2)) for name in ("body", "head")}
+        layers = {name: torch.nn.Linear(parts.get("width", 2), 2) for name in ("body", "head")}
         network = torch.nn.ModuleDict(layers)
         network.register_buffer("margin", torch.tensor(parts.get("margin", 0.5)))
         network.register_buffer("drawn", torch.randn(2))
@@ -134,7 +134,6 @@ def test_unchanged_buffer_is_a_setting_unless_the_seed_differs() -> None:
 @pytest.mark.parametrize(
     ("change", "cause"),
     [
-        ({"width": 3}, r"has body.weight as float32 \[3, 2\], and the source has float32 \[2, 2\]"),
         ({"optimizer": lambda m, c: torch.optim.RAdam(m.parameters())}, "to a RAdam.*of a AdamW"),
         ({"optimizer": lambda m, c: torch.optim.AdamW(m.parameters(), amsgrad=True)}, "amsgrad"),
     ],
@@ -142,3 +141,9 @@ def test_unchanged_buffer_is_a_setting_unless_the_seed_differs() -> None:
 def test_what_cannot_be_brought_over_is_refused(change: dict[str, Any], cause: str) -> None:
     with pytest.raises(Refused, match=f"{cause}.*--start-from"):
         Job(make_program(**change), 8, Job(make_program(), 4).train(4))
+
+
+def test_other_shapes_get_no_advice_that_fails_too() -> None:
+    want = r"has body.weight as float32 \[2, 3\], and the source has float32 \[2, 2\]; .* source$"
+    with pytest.raises(Refused, match=want):
+        Job(make_program(width=3), 8, Job(make_program(), 4).train(4))

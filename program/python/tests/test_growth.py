@@ -66,6 +66,24 @@ def test_a_moving_average_grows_too() -> None:
     assert average.tolist() == [[7, 7]] * OLD + FIRST[OLD:].tolist()
 
 
+def test_an_output_layer_grows_with_its_table() -> None:
+    def program(rows: int) -> dict[str, Any]:
+        def model(config: Any) -> Any:
+            layers = {"ids": torch.nn.Embedding(rows, 2), "out": torch.nn.Linear(2, rows)}
+            network = torch.nn.ModuleDict(layers)
+            network.register_parameter("prior", torch.nn.Parameter(torch.zeros(rows)))
+            return network
+
+        return {"model": model, "optimizer": lambda m, _: torch.optim.Adam(m.parameters())}
+
+    source = Job(program(OLD), 6).train(3)
+    fork = Job(program(NEW), 6, source)
+    for name, old in source.keeper.network.named_parameters():
+        assert torch.equal(fork.keeper.network.get_parameter(name)[:OLD], old)
+        assert f"the table {name} grows from 3 to 5 rows" in fork.notes
+    fork.train(6)
+
+
 def test_a_table_must_not_shrink() -> None:
     source = Job(make_program(NEW, torch.optim.Adam), 6).train(1)
     with pytest.raises(Refused, match=r"table users\.weight with 3 rows, .* has 5; .* may shrink$"):

@@ -57,6 +57,15 @@ def test_files_are_found_in_any_value(tmp_path: pathlib.Path) -> None:
     assert Listing(parts).describe()["sizes"] == list(map(measure_files, parts)) == [3] * 6 + [-1]
 
 
+def test_files_in_folders_are_counted(tmp_path: pathlib.Path) -> None:
+    for name in ("1/a", "1/hour/b", "1/_SUCCESS", "2/a.log", "2/b.tmp"):
+        (path := tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("abc")
+    parts = [(tmp_path, tmp_path / "1"), (tmp_path, f"{tmp_path}/2/*.log"), (tmp_path, 3)]
+    want = ["2 files of 6 bytes", "1 file of 3 bytes", ""]
+    assert Listing(parts).describe(folders=True)["inside"] == want
+
+
 def test_parts_are_found_by_their_digest() -> None:
     digest = StreamParts(["x/b", "x/c"]).digest[:12]
     assert find_parts(Listing(["y/b", "y/c", "y/d"]), 2, digest) == [0, 1]

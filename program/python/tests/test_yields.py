@@ -66,6 +66,22 @@ def test_an_example_is_what_was_yielded(holder: str) -> None:
     assert [find(x) for x in batch] == list(range(6))
 
 
+@pytest.mark.parametrize("holder", ["array", "strided view", "namedtuple", "dataclass", "objects"])
+@pytest.mark.parametrize("dtype", ["int64", "bfloat16"])
+def test_a_tensor_is_what_was_yielded(holder: str, dtype: str) -> None:
+    torch = pytest.importorskip("torch")
+    hold, find = HOLDERS[holder]
+
+    def read() -> Iterator[Any]:
+        buffer = torch.zeros(4, dtype=getattr(torch, dtype))
+        for value in range(6):
+            yield hold(buffer.fill_(value))
+
+    reader = open_reader(read)
+    batch: Any = reader.join_pieces([reader.read_examples(4), reader.read_examples(4)])
+    assert [find(x) for x in batch] == list(range(6))
+
+
 def test_examples_that_stay_keep_layout_identity_and_hash() -> None:
     table = numpy.asfortranarray(numpy.arange(12).reshape(4, 3))
     for examples in (list(table), [Row(1)], [lambda: 0], [(row.copy(), "a") for row in table]):
@@ -142,6 +158,10 @@ def test_types_of_arrow() -> None:
         ({"id": 1}, "the column id is one int"),
         ({"id": numpy.ma.array([1], mask=[True])}, "the column id is a masked array"),
         (pyarrow.table({"id": [1, None]}), "the column id has 1 nulls"),
+        (pyarrow.table({"id": [[1, None], [2]]}), "the column id has 1 nulls"),
+        (pyarrow.table({"id": [[[1, None]], []]}), "the column id has 1 nulls"),
+        (pyarrow.table({"id": [{"a": 1}, {"a": None}]}), "the column id has 1 nulls"),
+        ({"id": [2**53 + 1, 0.5]}, "the column id has the integer 9007199254740993 among"),
         ((numpy.ones(2),), "it is a tuple without columns"),
         ({0: [1]}, r"its columns have the names \[0\]"),
     ],

@@ -14,7 +14,7 @@ import numpy
 from ..checks.hidden import Survey
 from ..checks.trial import probe_program
 from ..fork.arrays import carry_leaves, check_classes, check_degrees, list_classes, measure_degrees
-from ..fork.carryover import Fork, refuse_fork
+from ..fork.carryover import Fork
 from ..runtime.channel import map_memory
 from ..runtime.errors import Refused
 from ..runtime.messages import Beginning, KeeperOptions, Settings, ShardExtra
@@ -109,7 +109,7 @@ class ArrayKeeper(Keeper):
             if not name.startswith(OPTIMIZER) and shapes.get(name) != t.shape:
                 here = f"{name} as {shapes[name]}" if name in shapes else f"no {name}"
                 cause = f"returned {here}, and the source has {t.shape}"
-                raise refuse_fork("init", cause, "the parameters of the source")
+                raise Refused(f"init {cause}; want the parameters of the source", "init")
         new = (name for name in shapes if name not in state.tensors)
         fork.note("the source lacks {}; the fork begins with the first values", new)
         check_classes(self.state, fork)

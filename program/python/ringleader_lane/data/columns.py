@@ -9,6 +9,7 @@ from typing import Any
 from ..checks.fingerprint import Checksum, add_value
 
 Form = dict[str, str]  # for each column, its type and the shape of a row: "float32 [3]"
+EXACT = 2.0**53  # a float64 holds all integers below this
 
 
 class ColumnError(Exception):
@@ -155,7 +156,45 @@ def copy_column(name: str, column: Any) -> Any:
         raise ColumnError(
             f"the column {name} is one {type(column).__name__}; want an array of rows"
         )
+    if array.dtype.kind == "f":
+        check_floats(name, column, array)
     return copy_objects(array) if array.dtype.kind == "O" else array
+
+
+def check_floats(name: str, column: Any, array: Any) -> None:
+    """Refuses integers that have become floats: beside a null, or with other values."""
+    import numpy
+
+    if "int" in (kind := str(getattr(column, "dtype", ""))).lower():  # of pandas or Polars
+        raise refuse_nulls(name, int(numpy.isnan(array).sum()), kind)
+    if isinstance(column, (list, tuple)) and (large := abs(array) >= EXACT).any():
+        for given in numpy.array(column, object)[large]:
+            if isinstance(given, (int, numpy.integer)) and int(given) != int(float(given)):
+                raise ColumnError(
+                    f"the column {name} has the integer {given} among values that make it an "
+                    "array of floats; want an array of int64 or uint64, without nulls"
+                )
+
+
+def refuse_nulls(name: str, nulls: int, kind: Any) -> ColumnError:
+    return ColumnError(
+        f"the column {name} has {nulls} nulls, which {kind} cannot hold in an array; "
+        "want fill_null or drop_null in read"
+    )
+
+
+def find_inner_nulls(column: Any) -> Any:
+    """Returns integers with nulls inside of the lists, maps and structs of Arrow, or None."""
+    types = sys.modules["pyarrow"].types
+    if types.is_integer(column.type):
+        return column if column.null_count else None
+    if types.is_struct(column.type):
+        inner = [column.field(i) for i in range(column.type.num_fields)]
+    elif types.is_dictionary(column.type):
+        inner = [column.dictionary_decode()]
+    else:
+        inner = [getattr(column, way) for way in ("values", "storage") if hasattr(column, way)]
+    return next((x for x in map(find_inner_nulls, inner) if x is not None), None)
 
 
 def convert_arrow(name: str, column: Any) -> Any:
@@ -168,13 +207,14 @@ def convert_arrow(name: str, column: Any) -> Any:
     is_axis = arrow.types.is_fixed_size_list(column.type)
     is_whole = arrow.types.is_integer(column.type) or arrow.types.is_boolean(column.type)
     if column.null_count and (is_axis or is_whole):  # ids would become floats
-        raise ColumnError(
-            f"the column {name} has {column.null_count} nulls, which {column.type} cannot hold in "
-            "an array; want fill_null or drop_null in read"
-        )
+        raise refuse_nulls(name, column.null_count, column.type)
     if is_axis:
         values = convert_arrow(name, column.flatten())
         return values.reshape(len(column), column.type.list_size, *values.shape[1:])
+    if find_inner_nulls(column) is not None:  # one null makes floats of the ids of all rows
+        column = column.take(arrow.array(range(len(column)), "int64"))  # a slice has other rows'
+        if (inner := find_inner_nulls(column)) is not None:
+            raise refuse_nulls(name, inner.null_count, column.type)
     return column.to_numpy(zero_copy_only=False)
 
 

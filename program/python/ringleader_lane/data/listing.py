@@ -18,6 +18,7 @@ from typing import Any
 from ..checks.fingerprint import fingerprint
 from ..runtime.errors import Code, Refused
 from ..runtime.paths import advise_relative
+from .folders import count_inside
 from .streammessages import Listed
 
 MAX_DEPTH, MAX_ITEMS = 6, 4096  # of the values in a part; a hash stands for the rest
@@ -54,9 +55,10 @@ class Listing:
             for text in (value, urllib.parse.quote(value, ""))
         }
 
-    def describe(self) -> Listed:
-        listed: Listed = {"names": [], "sizes": [], "changed": [], "folder": "", "signed": False}
-        look, paths = functools.cache(look_up), []
+    def describe(self, folders: bool = False) -> Listed:
+        """folders: count the files in the folders that parts name."""
+        listed = Listed(names=[], sizes=[], changed=[], inside=[], folder="", signed=False)
+        look, paths, unmeasured = functools.cache(look_up), [], []
         for value in self.values:
             texts: list[str] = []
             listed["names"].append(spell_part(value, texts, self.clean_text))
@@ -65,6 +67,8 @@ class Listing:
             listed["changed"].append(max((f.st_ctime_ns for f in files), default=0))
             listed["signed"] |= any(self.cut_secrets(text) != text for text in texts)
             paths += [self.clean_text(text) for text in texts if "/" in text]
+            unmeasured.append([text for text in texts if not look(text)] if folders else [])
+        listed["inside"] = count_inside(unmeasured)
         listed["folder"] = "".join(os.path.commonprefix(paths).rpartition("/")[:2])  # noqa: RUF071
         return listed
 

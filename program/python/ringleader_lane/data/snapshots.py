@@ -90,8 +90,11 @@ class ExamplePickler(pickle.Pickler):
         if isinstance(value, memoryview):
             return memoryview.cast, (Bytes(value.tobytes()), value.format, value.shape)
         with contextlib.suppress(TypeError, RuntimeError, NotImplementedError):
-            if is_tensor(value):
-                return restore_tensor, (value.numpy().copy(),)
+            if is_tensor(value) and not value.requires_grad:
+                flat = value.new_empty(value.shape).copy_(value).reshape(-1)
+                content = flat.view(sys.modules["torch"].uint8).numpy().tobytes()  # also bfloat16
+                dtype = str(value.dtype).removeprefix("torch.")
+                return restore_tensor, (content, dtype, tuple(value.shape))
             if type(value).__module__ == "pyarrow.lib" and hasattr(value, "take"):
                 return value.take(numpy.arange(len(value))).__reduce__()
         return NotImplemented

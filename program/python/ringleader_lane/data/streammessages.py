@@ -25,12 +25,17 @@ class StreamRequest(TypedDict):
     apart: bool  # dataset runs in a process of its own
 
 
+class ListRequest(TypedDict):
+    folders: bool  # the answer must count the files in folders
+
+
 class Listed(TypedDict):
     """See parts.Listing."""
 
     names: list[str]
     sizes: list[int]
     changed: list[int]
+    inside: list[str]
     folder: str
     signed: bool
 
@@ -82,6 +87,7 @@ Spot = TypedDict("Spot", {"part": int, "pass": int, "offset": int})
 
 class SurveyRequest(TypedDict):
     sampled: list[int] | None  # parts
+    seeds: list[int] | None  # for each of them; None: its place
     spots: list[Spot] | None
     ends: bool  # the answer must have the empty shards
     refills: bool  # the answer must say whether read fills a buffer again

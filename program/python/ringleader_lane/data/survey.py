@@ -17,7 +17,8 @@ SAMPLED_EXAMPLES = 16  # of a part, in the fingerprint of a stream
 
 def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
     shards = range(stream.options["shards"] if request["ends"] else 0)
-    samples = [sample_part(stream, part) for part in request["sampled"] or ()]
+    parts = request["sampled"] or []
+    samples = [sample_part(stream, *x) for x in zip(parts, request["seeds"] or parts, strict=True)]
     tables = {found for _, found in samples} - {None}
     answer: Surveyed = {
         "sampled": [hash_ for hash_, _ in samples],
@@ -37,9 +38,9 @@ def survey_stream(stream: Stream, request: SurveyRequest) -> Surveyed:
     return answer
 
 
-def sample_part(stream: Stream, part: int) -> tuple[str, bool | None]:
+def sample_part(stream: Stream, part: int, seed: int) -> tuple[str, bool | None]:
     """Returns the hash of a part's first examples, and whether they are tables; None: it has none."""
-    seed_libraries(part)
+    seed_libraries(seed)
     first = stream.open_part(part).read_first(SAMPLED_EXAMPLES)
     if stream.options["columns"] or not first:
         return fingerprint(first), None

@@ -99,6 +99,7 @@ class Fork:
 
 
 def refuse_fork(function: str, cause: str, want: str) -> Refused:
+    """Refuses a source whose weights fit the model. --start-from refuses any other too."""
     text = f"{function} {cause}; want {want}, or --start-from for the weights alone"
     return Refused(text, function)
 

@@ -13,11 +13,16 @@ from .carryover import Fork, refuse_fork
 
 
 def list_tables(network: torch.nn.Module) -> list[str]:
-    """Returns the names of the parameters that may grow."""
+    """Returns the names of the parameters that may grow.
+
+    Those are embeddings, what has as many rows as one, such as a bias for each item, and linear
+    layers. Only an output layer can grow so: the layer after any other would get more columns.
+    """
     kinds = (torch.nn.Embedding, torch.nn.EmbeddingBag)
-    layers = (m for m in network.modules() if isinstance(m, kinds))
-    weights = {id(dict(m.named_parameters(recurse=False)).get("weight")) for m in layers}
-    return [name for name, p in network.named_parameters() if id(p) in weights]
+    layers = [m for m in network.modules() if isinstance(m, (*kinds, torch.nn.Linear))]
+    own = {id(p) for m in layers for p in m.parameters(recurse=False)}
+    rows = {(m.num_embeddings,) for m in layers if isinstance(m, kinds)}
+    return [n for n, p in network.named_parameters() if id(p) in own or p.shape[:1] in rows]
 
 
 def find_grown(network: torch.nn.Module, stored: dict[str, Stored], fork: Fork) -> dict[str, int]:

@@ -7,6 +7,7 @@ from typing import Any
 
 import torch
 
+from ..runtime.errors import Refused
 from ..runtime.messages import Beginning, Settings
 from ..state.keeper import State
 from ..state.tensorfile import OPTIMIZER, Stored
@@ -52,7 +53,7 @@ def carry_tensors(
         if t is None or t.dtype != stored.dtype or (t.shape != stored.shape and name not in grown):
             here = f"no tensor {name}" if t is None else f"{name} as {t.dtype} {t.shape}"
             cause = f"has {here}, and the source has {stored.dtype} {stored.shape}"
-            raise refuse_fork("model", cause, "the model of the source")
+            raise Refused(f"model {cause}; want the model of the source", "model")
     for name, digest in state.tree["constants"].items():  # large ones, which the state lacks
         if name not in first or hash_stored(store_tensor(first[name])) != digest:
             cause = f"gives {name} another first value than the source, which has never changed it"

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import NoReturn, cast
 
-from ..data.streammessages import Choice, Chosen, FindRequest, Found, Listed
+from ..data.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
 from ..data.streamparts import find_parts
 from ..data.streams import Stream
 from .bytecode import Compilations
@@ -97,8 +97,8 @@ class Opener:
             "uncompiled": self.compilations.count_unstored(),
         }
 
-    def list_parts(self, _: Empty) -> Listed:
-        return cast(Stream, self.program.data).listing.describe()
+    def list_parts(self, request: ListRequest) -> Listed:
+        return cast(Stream, self.program.data).listing.describe(request["folders"])
 
     def find_parts(self, request: FindRequest) -> Found:
         listing = cast(Stream, self.program.data).listing
