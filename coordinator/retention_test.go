@@ -141,7 +141,7 @@ func TestElectionTimeout(t *testing.T) {
 }
 
 // TestMissingMetricDeletesNothing: evaluations without the job's metric cost no checkpoint, until
-// one has it.
+// a committed one has it.
 func TestMissingMetricDeletesNothing(t *testing.T) {
 	testCluster(t, 1, func(t *testing.T, c *cluster) {
 		w := c.startWorker("w")
@@ -150,11 +150,11 @@ func TestMissingMetricDeletesNothing(t *testing.T) {
 			s.How.Checkpoint.Every, s.How.Checkpoint.Keep, s.How.Checkpoint.KeepBest, s.How.Evaluate.Every = 10, 1, 1, 10
 		}))
 		a := w.waitForAssign()
-		for i, score := range []*float64{nil, nil, nil, new(1.0)} {
+		for i, score := range []*float64{nil, nil, nil, new(1.0), new(2.0)} {
 			step := int64(10 + 10*i)
 			w.send(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: &rpcpb.Evaluated{
 				JobId: a.JobId, Generation: a.Generation, Step: step, Text: "text", Score: score}}})
-			if retired := commitCheckpoint(a, step, "d", false, false, w)[0].Retire; (len(retired) > 0) != (score != nil) {
+			if retired := commitCheckpoint(a, step, "d", false, false, w)[0].Retire; (len(retired) > 0) != (i == 4) {
 				t.Errorf("step %d with the score %v retires %q", step, score, retired)
 			}
 		}
