@@ -18,14 +18,18 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 JOBS = {"movielens-1m": "movielens-published.yaml", "amazon2014-beauty": "beauty-published.yaml"}
-# The data set, the objective, and the other fields of "what" that differ from the job file.
+# The data set, the name of the row, and the fields of "what" that differ from the job file.
 ROWS: list[tuple[str, str, list[str]]] = [
-    ("movielens-1m", "sasrec", []),
-    ("amazon2014-beauty", "sasrec", []),
-    ("movielens-1m", "dense_all_action_exact", ["loss.horizon_days=0.001"]),
-    ("amazon2014-beauty", "dense_all_action_exact", ["loss.horizon_days=28"]),
+    ("movielens-1m", "dense", []),
+    ("amazon2014-beauty", "dense", []),
+    ("amazon2014-beauty", "dense-bfloat16", ["precision=bfloat16"]),
+    ("amazon2014-beauty", "sasrec", ["loss.objective=sasrec", "loss.horizon_days=3650"]),
 ]
-SCORES = {"towers": ["--towers-only"], "whole": []}
+SCORES = {
+    "towers": ["--towers-only"],
+    "whole": [],
+    "towers, second last item": ["--towers-only", "--protocol=second-last-item"],
+}
 METRICS = (("hit_rate_at_10", "hit_rate_interval"), ("ndcg_at_10", "ndcg_interval"))
 
 
@@ -38,22 +42,20 @@ def run_command(*args: object) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-def measure_run(
-    out: Path, name: str, objective: str, changes: list[str], seed: int
-) -> dict[str, Any]:
-    """Trains one model, and evaluates it on the last item of each user."""
-    run, data = out / f"{name}-{objective}-{seed}", out / name
+def measure_run(out: Path, name: str, row: str, changes: list[str], seed: int) -> dict[str, Any]:
+    """Trains one model, and evaluates it."""
+    run, data = out / f"{name}-{row}-{seed}", out / name
     stored = run.with_suffix(".json")
     if not stored.exists():
         job = ROOT / "examples" / JOBS[name]
-        fields = [f"data={data}", f"seed={seed}", f"loss.objective={objective}", *changes]
+        fields = [f"data={data}", f"seed={seed}", *changes]
         options = [f"--set=what.{field}" for field in fields]
         shutil.rmtree(run, ignore_errors=True)  # of an interrupted call
         result: dict[str, Any] = {
             "cpu_s": run_command("local", "--job", job, "--dir", run, *options)
         }
         for score, flags in SCORES.items():
-            report = run / f"{score}.json"
+            report = run / "evaluation.json"
             inputs = ["--checkpoint", run, "--data", data]
             run_command("evaluate", *inputs, "--no-baselines", "--json", report, *flags)
             result[score] = json.loads(report.read_text())["new_only"]
@@ -76,6 +78,7 @@ def main() -> None:
     parser.add_argument("logs", type=Path)
     parser.add_argument("out", type=Path)
     parser.add_argument("--seeds", type=int, default=3)
+    parser.add_argument("--only", choices=JOBS, help="one data set")
     args = parser.parse_args()
     out = args.out.resolve()
     for name in JOBS:
@@ -84,19 +87,17 @@ def main() -> None:
             items = ["--items", logs / "titles.csv", "--item-text", "title"]
             split = ["--split", "leave-one-out", "--out", out / name]
             run_command("data", "import", logs / "log.csv", *items, *split)
-    print(
-        "| data | objective | score | HR@10 | NDCG@10 | CPU seconds of a run |\n|---|---|---|---|---|---|"
-    )
-    for name, objective, changes in ROWS:
-        results = [
-            measure_run(out, name, objective, changes, seed + 1) for seed in range(args.seeds)
-        ]
+    print("| data | row | score | HR@10 | NDCG@10 | CPU seconds |\n|---|---|---|---|---|---|")
+    for name, row, changes in ROWS:
+        if args.only not in (None, name):
+            continue
+        results = [measure_run(out, name, row, changes, seed + 1) for seed in range(args.seeds)]
         seconds = statistics.mean(r["cpu_s"] for r in results)
         for score in SCORES:
             cells = " | ".join(
                 format_cell([r[score] for r in results], *metric) for metric in METRICS
             )
-            print(f"| {name} | `{objective}` | {score} | {cells} | {seconds:.0f} |", flush=True)
+            print(f"| {name} | {row} | {score} | {cells} | {seconds:.0f} |", flush=True)
 
 
 if __name__ == "__main__":
