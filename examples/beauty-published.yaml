@@ -5,13 +5,14 @@ name: beauty-published
 what:
   data: amazon2014-beauty
   seed: 1
-  shards: 1
-  users_per_shard: 512
-  steps: 450
-  model: {preset: next_item, width: 64, dim: 64, heads: 2, ffn: 128, item_hidden: 128, window: 50, layers: 1, item_ids: true, dropout: 0.3,
+  shards: 2
+  users_per_shard: 256
+  steps: 250
+  reduction: exact32
+  model: {preset: next_item, width: 64, dim: 64, heads: 2, ffn: 128, item_hidden: 128, window: 50, layers: 1, item_ids: true, dropout: 0.2,
     drop_features: {action: true, absolute_time: true, relative_time: true}}
-  loss: {horizon_days: 3650, full_windows: true, weights: tokens} # the next item may come years later
-  negatives: {in_batch: 0, random: 2048}
+  loss: {objective: dense_all_action_exact, horizon_days: 45, full_windows: true, weights: tokens}
+  negatives: {in_batch: 0, random: 8192}
   optimizer:
     lr: 0.0015
     groups: [{params: embeddings.item.weight, lr: 0.1}]
