@@ -21,6 +21,7 @@ import (
 type Options struct {
 	Job          job.Spec // complete, with the digest of its data
 	Dir          string   // new or empty, or the directory of the run that Resume names
+	OwnsDir      bool     // Dir may have files: the caller has checked them
 	Coordinators int
 	Workers      int
 	Lanes        int    // of each worker; 0: the default
@@ -94,7 +95,7 @@ func (p *Plan) claimDir() error {
 	switch {
 	case err != nil:
 		err = fmt.Errorf("--dir: %w", err)
-	case len(entries) == 0:
+	case len(entries) == 0 || p.OwnsDir:
 	case !containsRun(p.Dir, p.Resume):
 		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, or the directory that --resume names",
 			p.Dir)

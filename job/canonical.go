@@ -85,5 +85,9 @@ func (w What) Decisive() What {
 	w.Program = Program{Config: p.Config, Shuffle: p.Shuffle, DropLast: p.DropLast, Source: p.Source, Examples: p.Examples}
 	w.Program.Stream, w.Program.Columns, w.Program.ShuffleBlock = p.Stream, p.Columns, p.ShuffleBlock
 	w.Program.Sparse, w.Program.Joint, w.Program.Env, w.Program.ForkRate = p.Sparse, p.Joint, p.Env, p.ForkRate
+	w.Program.Processes, w.Program.Script = p.Processes, p.Script
+	if p.Processes > 0 { // a waiver then decides which hooks are called
+		w.Program.Waive = p.Waive
+	}
 	return w
 }

@@ -29,9 +29,16 @@ type Program struct {
 	Sparse bool `yaml:"sparse" json:"sparse,omitzero"`
 	// the rate of a fork with its own optimizer: ForkRateNew or ForkRateSource; empty: as observed
 	ForkRate string `yaml:"fork_rate" json:"fork_rate,omitzero"`
-	// Hooks, callbacks and arguments of the program's trainer that the job may leave out. It trains
-	// without them or not at all, so the field is not part of the digest.
+	// Hooks, callbacks and arguments of the program's trainer that the job leaves out. The field is
+	// part of the digest only with Processes.
 	Waive Patterns `yaml:"waive" json:"waive,omitzero"`
+	// The processes of the program's trainer, as torchrun's --nproc-per-node. The job then has exactly
+	// the trainer's batches, and any field that disagrees with the trainer is an error. 0: neither.
+	Processes int `yaml:"nproc" json:"nproc,omitzero"`
+	// The file is a script that calls fit or train of its trainer. Config has its arguments as args.
+	Script bool `yaml:"script" json:"script,omitzero"`
+	// the working directory of a script without a project; not part of the digest
+	Directory string `yaml:"directory" json:"directory,omitzero"`
 	// The folder whose Python files travel with a submitted job; empty: only File does. This field
 	// and the next four are not part of the digest.
 	Project string   `yaml:"project" json:"project,omitzero"`
@@ -143,6 +150,7 @@ func (c *checker) checkProgram(w *What) {
 		c.addError("what.program.config", "has %d bytes; want at most %d", len(p.Config), maxSource)
 	}
 	c.checkOrder(w)
+	c.checkTrainer(w)
 	c.checkInt("what.program.examples", int64(p.Examples), 0, 1<<31-1)
 	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {
 		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
@@ -159,6 +167,21 @@ func (c *checker) checkProgram(w *What) {
 	if w.Precision != "float32" {
 		c.addError("what.precision", "is %q; want float32, because the program chooses the precision of its products",
 			clipText(w.Precision))
+	}
+}
+
+// checkTrainer checks the fields that only a program with a trainer has.
+func (c *checker) checkTrainer(w *What) {
+	p := &w.Program
+	if len(p.Directory) > 4096 || !isPrintable(p.Directory) || p.Directory != "" && !p.Script {
+		c.addError("what.program.directory", "is %q; want a folder, and only with what.program.script", clipText(p.Directory))
+	}
+	switch {
+	case p.Processes == 0:
+	case p.Processes < 0 || w.Shards%p.Processes != 0:
+		c.addError("what.program.nproc", "is %d; want a divisor of what.shards, which is %d", p.Processes, w.Shards)
+	case p.Stream || p.Shuffle != ShuffleAll && p.Shuffle != ShuffleNone:
+		c.addError("what.program.nproc", "is %d with what.program.shuffle %q; want %s or %s, and no stream", p.Processes, clipText(p.Shuffle), ShuffleAll, ShuffleNone)
 	}
 }
 

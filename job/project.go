@@ -69,6 +69,7 @@ func (p *Program) resolvePlaces(dir string) {
 		return
 	}
 	p.File, p.Project = resolvePlace(dir, p.File), resolvePlace(dir, p.Project)
+	p.Directory = resolvePlace(dir, p.Directory)
 	if p.Project == "" && (p.Include != "" || p.Environment != "" && p.Environment != Inline) {
 		p.Project = filepath.Dir(p.File)
 	}

@@ -108,6 +108,7 @@ func (g *gradients) addPart(ctx context.Context, shards []pyproc.ShardRequest, s
 		shards[i].Early, shards[i].RetryNonFinite = true, g.retriesNonFinite()
 	}
 	shards[0].Load, shards[0].Settings = g.reload, g.executor.takeSettings()
+	shards[0].View = g.executor.readView()
 	hasReleased := false
 	onComplete := func(ranges [][2]int) {
 		if early {

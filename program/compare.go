@@ -26,7 +26,7 @@ func (p *Program) GradientVersion(device string) int {
 	if device == "cuda" && p.options.isOnHost() {
 		isRevised = p.Compiles
 	}
-	if isRevised {
+	if isRevised || p.Hooks {
 		return job.GradientVersion
 	}
 	return 0
@@ -72,7 +72,8 @@ func (p *Program) compare(ctx context.Context, w *job.What) error {
 		return differ("examples differ on this worker: their hashes are %s, and %s", p.DataSample, want.DataSample)
 	case here == want.Numerics || isMixed:
 		return nil
-	case strings.HasPrefix(want.Numerics, p.numericsPrefix()) && p.isPinnedUnrevised(w) && p.Compiles && !p.options.isOnHost():
+	case strings.HasPrefix(want.Numerics, p.numericsPrefix()) && want.GradientVersion < job.GradientVersion &&
+		(p.Hooks || p.Revised && p.Compiles && !p.options.isOnHost()):
 		return nil // the pinned gradient may be the wrong one
 	case strings.HasPrefix(want.Numerics, p.numericsPrefix()):
 		return fmt.Errorf("%s: this worker computes other bits with the same versions: %s, and %s where the job was submitted; "+

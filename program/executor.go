@@ -26,6 +26,8 @@ type executor interface {
 	isRunning() bool
 	// takeSettings returns the ShardRequest.Settings that the next request must have.
 	takeSettings() json.RawMessage
+	// readView returns the ShardRequest.View that the next request must have.
+	readView() json.RawMessage
 	close()
 }
 
@@ -69,7 +71,7 @@ func (x *forkedExecutor) repeat(ctx context.Context, request pyproc.ShardRequest
 		defer grad.Close()
 		fresh := newForkedExecutor(x.program, x.model, grad, x.keeper)
 		defer fresh.close()
-		request.Settings = fresh.takeSettings()
+		request.Settings, request.View = fresh.takeSettings(), fresh.readView()
 		err = fresh.compute(ctx, pyproc.GradientRequest(request), nil, pyproc.CallOptions{Timeout: timeout})
 	}
 	if failed, ok := errors.AsType[*Error](err); err == nil || ctx.Err() != nil || ok && !failed.Local {
@@ -98,6 +100,13 @@ func (x *forkedExecutor) takeSettings() json.RawMessage {
 	return x.sent.text
 }
 
+func (x *forkedExecutor) readView() json.RawMessage {
+	if x.keeper == nil {
+		return nil
+	}
+	return x.keeper.hooks.Load().View
+}
+
 // residentExecutor computes in the optimizer process, so that a GPU has one copy of the model.
 type residentExecutor struct {
 	keeper *keeper
@@ -123,6 +132,8 @@ func (residentExecutor) isRunning() bool { return true }
 
 // takeSettings returns nil: the settings are the process's own.
 func (residentExecutor) takeSettings() json.RawMessage { return nil }
+
+func (residentExecutor) readView() json.RawMessage { return nil }
 
 // close does nothing: the process belongs to the keeper.
 func (residentExecutor) close() {}

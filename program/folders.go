@@ -49,6 +49,7 @@ func openFolders(o *Options) (_ *folders, err error) {
 		return nil, fmt.Errorf("make a folder for outputs: %w", err)
 	}
 	o.access.Write = append(o.access.Write, f.scratch.Path)
+	o.scratch = path.Join(f.scratch.Path, callPrefix+"script") // no note names what it has
 	if f.work, _ = os.OpenRoot(path.Clean(w.Project)); f.work != nil && f.isCopy {
 		files, _ := scanFolder(f.work, ".", isBytecode) // nameDropped reports the error
 		maps.Copy(f.known, files)

@@ -36,6 +36,7 @@ type keeper struct {
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
+	hooks    atomic.Pointer[hookResults] // never nil
 }
 
 // settings are what the lanes need beside the memory of the model.
@@ -56,6 +57,14 @@ type published struct {
 	Norm     float64         // see training.Kept.RowsNorm
 	Proof    json.RawMessage // of an update that is checked
 	Restart  bool            // a fork has left more in the process than its state
+	hookResults
+}
+
+// hookResults is what the hooks of a trainer of Lightning or Hugging Face have made of an update.
+type hookResults struct {
+	View    json.RawMessage    // for the lanes; only Python reads it
+	Stopped string             // why the job ends at this step; empty: it goes on
+	Figures map[string]float64 // for the curves
 }
 
 // KeeperName is the name in ps of the process that holds the state of a program with its own
@@ -69,6 +78,7 @@ var errNoState = errors.New("the process that held the program's state has ended
 
 func newKeeper(s *Source) (k *keeper, err error) {
 	k = &keeper{source: s, repeats: map[ringleader.Shard]pyproc.ShardRequest{}}
+	k.hooks.Store(&hookResults{})
 	if s.program.options.isOnHost() {
 		k.memory, err = pyproc.MemoryFile("model")
 	}
@@ -197,6 +207,7 @@ func (k *keeper) follow(answer published) {
 	for _, text := range answer.Notes {
 		k.source.program.note(text)
 	}
+	k.hooks.Store(&answer.hookResults)
 	k.kept.Hash, k.kept.HasRate, k.kept.RowsNorm = answer.Hash, answer.Rate != nil, answer.Norm
 	if k.kept.LearningRate = 0; answer.Rate != nil {
 		k.kept.LearningRate = *answer.Rate

@@ -112,6 +112,7 @@ func (l *Lane) attemptShard(ctx context.Context, op shardOp, shard pyproc.ShardR
 	for n := 1 + l.takeDeaths(shard.Shard); ; n++ {
 		a := attempt{number: n, began: time.Now(), timeout: o.Timeout}
 		shard.RetryNonFinite, shard.Settings = l.retriesNonFinite(), l.executor.takeSettings()
+		shard.View = l.executor.readView()
 		var answer shardAnswer
 		err := l.executor.compute(ctx, op.request(shard), &answer, o)
 		if err == nil {

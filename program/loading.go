@@ -66,7 +66,7 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 		}
 	}
 	l, what := loader{opener, o}, o.What
-	if d.Examples, d.Joint, err = l.loadData(ctx); err != nil {
+	if err = l.loadData(ctx, &d); err != nil {
 		return d, nil, err
 	}
 	if err := checkLength(&what, d.Examples); err != nil {
@@ -110,19 +110,25 @@ func loadProgram(ctx context.Context, opener *pyproc.Process, o *Options) (d Des
 	return d, first, nil
 }
 
-// loadData runs the program's file and opens its data set. It tells whether the loss is joint.
-func (l loader) loadData(ctx context.Context) (examples int, isJoint bool, err error) {
-	o, w := l.options, &l.options.What
-	request := pyproc.OpenRequest{
+func describeOpening(o *Options) pyproc.OpenRequest {
+	w := &o.What
+	return pyproc.OpenRequest{
+		Script: w.Program.Script, Scratch: o.scratch,
 		File: w.Program.File, Source: w.Program.Source, Config: w.Program.Config, Seed: seedOf(w), Shards: w.Shards,
 		Device: o.torchDevice(), CustomOptimizer: w.HasOwnOptimizer(), Sparse: w.Program.Sparse, Withheld: o.listWithheld(),
 		Project: w.Program.Project, Files: project.ReadHashes(w.Program.Files),
 		Plan: pyproc.Plan{
+			Shards: w.Shards, Processes: w.Program.Processes, Best: o.Checkpoint.Best,
 			Batch: w.Shards * w.UsersPerShard, Seed: w.Seed, Shuffle: w.Program.Shuffle, DropLast: w.Program.DropLast,
 			Validate: int64(w.Validation.Every), Stop: w.Stop, Waive: append([]string{}, w.Program.Waive.List()...),
 		},
 	}
-	if w.Program.Stream {
+}
+
+// loadData runs the program's file and opens its data set. It begins the description.
+func (l loader) loadData(ctx context.Context, d *Description) error {
+	o, request := l.options, describeOpening(l.options)
+	if o.What.Program.Stream {
 		request.Stream = describeStream(o)
 	}
 	var files []*os.File
@@ -132,9 +138,11 @@ func (l loader) loadData(ctx context.Context) (examples int, isJoint bool, err e
 	var opened struct {
 		Examples int
 		Joint    bool
+		Sampled  string
 	}
-	err = l.call(ctx, request, &opened, files...)
-	return opened.Examples, opened.Joint, err
+	err := l.call(ctx, request, &opened, files...)
+	d.Examples, d.Joint, d.Sampled = opened.Examples, opened.Joint, opened.Sampled
+	return err
 }
 
 // inspect runs the preflight checks, and completes d. It returns the first parameters, unless the

@@ -73,6 +73,7 @@ type Options struct {
 	isApart   bool                // see parts.Record
 	imports   []string            // names of the packages to hash
 	sequences *sequences          // of Data
+	scratch   string              // see pyproc.OpenRequest
 	access    sandbox.Access      // to the project and the environment
 	redactor  *printable.Redactor // of Secrets
 }

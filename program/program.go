@@ -48,8 +48,12 @@ type Description struct {
 	// Plain: Python's conversion has given other integers than plain autograd, and is not used.
 	Plain bool `json:"plain"`
 	// Revised: workers of version 0.6 may compute other bits on this kind of device.
-	Revised  bool `json:"revised"`
-	Compiles bool `json:"compiles"` // it has called torch.compile
+	Revised  bool   `json:"revised"`
+	Compiles bool   `json:"compiles"` // it has called torch.compile
+	Trainer  bool   `json:"trainer"`  // it has a trainer of Lightning or Hugging Face
+	Sampled  string `json:"-"`        // hash of some examples of a script
+	// Hooks: it has a trainer of which workers of version 0.6 would leave something out.
+	Hooks bool `json:"hooks"`
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen

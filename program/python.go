@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"embed"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +41,7 @@ func startPython(o *Options) (*pyproc.Process, error) {
 		return nil, err
 	}
 	in := pyproc.Interpreter{
-		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: o.What.Program.Project, Log: o.Log,
+		Python: cmp.Or(o.Python, "python3"), Archive: archive, Dir: cmp.Or(o.What.Program.Project, o.What.Program.Directory), Log: o.Log,
 		Env:     append(environment(o.Environment), "CUDA_VISIBLE_DEVICES="+visibleGPU(o)),
 		Sandbox: cmp.Or(o.Sandbox, sandbox.Unconfined(o.User)), Access: o.access,
 	}
@@ -63,13 +64,22 @@ func forkPython(opener *pyproc.Process, o *Options, timeout pyproc.Timeout) (*py
 }
 
 func (o *Options) processConfig() pyproc.Config {
-	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang}
+	return pyproc.Config{Program: o.What.Program.File, Redactor: o.redactor, Heartbeat: o.Heartbeat, Hang: o.Hang, Note: o.Note}
+}
+
+// ofLauncher matches the variables by which srun, mpiexec, torchrun and accelerate place a process
+// in their group. Libraries would form a group of their own.
+var ofLauncher = regexp.MustCompile(`^((PMIX?|OMPI|MV2_COMM|TORCHELASTIC|ACCELERATE_USE)_\w+|MPI_LOCAL\w+|` +
+	`(LOCAL_|NODE_|GROUP_)?RANK|(LOCAL_)?WORLD_SIZE)=`)
+
+func withoutLauncher(all []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), ofLauncher.MatchString)
 }
 
 // environment returns the variables for a program: those of this process without secrets, and
 // settings that make libraries compute the same bits each time.
 func environment(all []string) []string {
-	return append(slices.DeleteFunc(slices.Clone(all), sandbox.IsSecret),
+	return append(slices.DeleteFunc(withoutLauncher(all), sandbox.IsSecret),
 		"OMP_NUM_THREADS=1", "MKL_NUM_THREADS=1", "OPENBLAS_NUM_THREADS=1", // a lane is one thread
 		// XLA reads no flag after a word without a dash.
 		"XLA_FLAGS=--xla_gpu_deterministic_ops=true --xla_cpu_multi_thread_eigen=false intra_op_parallelism_threads=1",

@@ -21,7 +21,7 @@ import (
 // examples. With job.ShuffleAll an epoch has one random order, which is cut into batches whose
 // sizes differ by at most 1, and so has job.ShuffleBlocks: see blockOrder. With job.ShuffleNone
 // each batch has the next examples. With DropLast an epoch ends before the first step that is not
-// full.
+// full. With Processes an epoch is cut as a trainer's DataLoaders cut it.
 //
 // The indices of a stream are only places in a full batch.
 type Sampler struct {
@@ -61,10 +61,28 @@ func (s *Sampler) stepsOfEpoch() int64 {
 		return 0
 	}
 	perStep := s.what.Shards * s.what.UsersPerShard
-	if s.what.Program.DropLast {
+	if s.what.Program.DropLast && s.what.Program.Processes == 0 {
 		return int64(s.examples / perStep)
 	}
-	return int64((s.examples + perStep - 1) / perStep)
+	return int64((s.countLoaded() + perStep - 1) / perStep)
+}
+
+// countLoaded returns the examples that the DataLoaders of a trainer's processes have in an epoch.
+func (s *Sampler) countLoaded() int {
+	if p := &s.what.Program; p.DropLast {
+		return s.examples - s.examples%(p.Processes*s.what.UsersPerShard)
+	}
+	return s.examples
+}
+
+// cutAsLoader returns the places of a batch with what.program.nproc. All batches are full, except
+// that the processes share the rest of an epoch evenly.
+func (s *Sampler) cutAsLoader(batch int) (first, end int) {
+	processes := s.what.Program.Processes
+	full, rank := processes*s.what.UsersPerShard, batch%processes
+	first = batch / processes * full
+	shared := max(0, min(full, s.countLoaded()-first))
+	return first + (rank*shared+processes-1)/processes, first + ((rank+1)*shared+processes-1)/processes
 }
 
 // findPlaces returns where the examples of a shard are at a step: at the places first..end-1 of an
@@ -72,6 +90,10 @@ func (s *Sampler) stepsOfEpoch() int64 {
 func (s *Sampler) findPlaces(step ringleader.Step, shard ringleader.Shard) (order, from, to, first, end int) {
 	k, size := int(int64(step)%s.stepsOfEpoch()), s.what.UsersPerShard
 	b, batches := k*s.what.Shards+int(shard), int(s.stepsOfEpoch())*s.what.Shards
+	if s.what.Program.Processes > 0 {
+		first, end = s.cutAsLoader(b)
+		return 0, 0, s.examples, first, end
+	}
 	switch s.what.Program.Shuffle {
 	case job.ShuffleNone:
 		return 0, 0, s.examples, b * size, min((b+1)*size, s.examples)

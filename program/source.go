@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/curves"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/littleendian"
 	"github.com/ringleader-dev/ringleader/internal/project"
@@ -99,7 +100,13 @@ func newSource(p *Program) (_ *Source, err error) {
 	s.model.Joint, s.model.SteadyLanes = p.Joint, true
 	if p.Extras {
 		s.model.Figures = func(extras []string, count int64) map[string]float64 {
-			return hideInKeys(p.options.redactor, averageSums(extras, count))
+			figures := averageSums(extras, count)
+			if s.keeper != nil {
+				for name, value := range s.keeper.hooks.Load().Figures {
+					figures[curves.SumPrefix+name] = value
+				}
+			}
+			return hideInKeys(p.options.redactor, figures)
 		}
 	}
 	if s.model.OneLane = !o.isOnHost(); s.keeper != nil {
@@ -107,6 +114,7 @@ func newSource(p *Program) (_ *Source, err error) {
 		if !s.keeper.isAlone() {
 			s.model.EvaluateStored = s.evaluateStored
 		}
+		s.model.Stopped = func() string { return s.keeper.hooks.Load().Stopped }
 	} else {
 		s.model.Frozen = p.frozenBeside(nil)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -57,12 +58,16 @@ func (p *Program) readState(file *os.File) (*checkpoints.OwnState, error) {
 	return checkpoints.UnpackOwnState(beatingReader{io.NewSectionReader(file, 0, info.Size()), p.options.Heartbeat}, info.Size())
 }
 
+// hookPrefix begins the names of the tensors that the hooks of a trainer keep.
+const hookPrefix = checkpoints.OptimizerPrefix + "trainer/"
+
 // shareModel copies the model of a checkpoint to a file that the program can map.
 func (p *Program) shareModel(st *checkpoints.State) (*os.File, error) {
 	if own := p.options.What.HasOwnOptimizer(); own != (st.Own != nil) {
 		return nil, fmt.Errorf("parameters: those of another optimizer than %s", p.options.What.Optimizer.Name)
 	} else if own {
-		return p.shareState(&checkpoints.OwnState{Model: st.Own.Model, Tree: st.Own.Tree})
+		ofHooks := slices.DeleteFunc(slices.Clone(st.Own.Optimizer), func(t checkpoints.RawTensor) bool { return !strings.HasPrefix(t.Name, hookPrefix) })
+		return p.shareState(&checkpoints.OwnState{Model: st.Own.Model, Optimizer: ofHooks, Tree: st.Own.Tree})
 	}
 	params := st.Params
 	if len(params) != len(p.Tensors) {

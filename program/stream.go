@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader"
@@ -71,7 +72,7 @@ func nameOrderChange(was, now *job.What) string {
 
 // checkLength refuses data that is too short for the job's steps.
 func checkLength(w *job.What, examples int) error {
-	if perStep := w.Shards * w.UsersPerShard; w.Program.DropLast && examples < perStep {
+	if perStep := cmp.Or(w.Program.Processes, w.Shards) * w.UsersPerShard; w.Program.DropLast && examples < perStep {
 		return &Error{Text: fmt.Sprintf("what.program.drop_last leaves no step: dataset has %d examples; "+
 			"want at least shards x examples_per_shard, which is %d", examples, perStep)}
 	}

@@ -74,6 +74,9 @@ type Model struct {
 	// members learn that in the same step. Steps is then only the length of schedules, and may be
 	// 0.
 	HasEnded func(checkpoints.Scalars) bool
+	// Stopped, if it is not nil, returns why the state that the Keeper has written last ends the
+	// job, or "". Any goroutine may call it.
+	Stopped func() string
 	// Growing names the tensors that may have more rows than in the source of a fork.
 	Growing []string
 

@@ -213,5 +213,7 @@ func (g *generation) addResults(m *rpcpb.ManifestWritten) {
 	m.Evaluated, m.Inheritance = g.findReport(ringleader.Step(m.Checkpoint.Step)), g.inheritance.found
 	if why := g.stopped.Load(); why != nil && m.Checkpoint.Final {
 		m.Stopped = *why
+	} else if m.Checkpoint.Final {
+		_, m.Stopped = g.replica.FindStop()
 	}
 }

@@ -38,7 +38,8 @@ nothing is stored.
 
 --compare trains the steps twice more, with all examples of a step as one batch, in two
 orders. It lists how far each tensor is from the job's, from the other order's, and
-from its first value.`,
+from its first value. For a trainer of Lightning or Hugging Face the reference is its
+own fit or train, on the job's batches, unless the job begins at a checkpoint.`,
 		Example: "  ringleader debug job.yaml --steps 3\n  ringleader debug job.yaml --resume run --pdb\n" +
 			"  ringleader debug job.yaml --compare",
 		RunE: func(cmd *cobra.Command, _ []string) error { return d.debugJob(cmd) },
@@ -48,7 +49,7 @@ from its first value.`,
 	f.StringVar(&d.resume, "resume", "", "RUN: begin at this run's checkpoint; a changed job goes on as a fork")
 	f.Int64Var(&d.steps, "steps", 0, fmt.Sprintf("N: train at most this many steps (default: all, or %d with --compare)", comparedSteps))
 	f.BoolVar(&d.pdb, "pdb", false, "open pdb where the program raises an exception")
-	f.BoolVar(&d.compare, "compare", false, "compare the weights with those of a plain loop")
+	f.BoolVar(&d.compare, "compare", false, "compare the weights with those of a plain loop, or of the program's own trainer")
 	addArgumentFlag(cmd, &d.jobFile, "FILE", "job")
 	return cmd
 }
@@ -93,5 +94,8 @@ func (d *debugFlags) debugJob(cmd *cobra.Command) error {
 		return s.Run(ctx)
 	}
 	s.Steps = cmp.Or(s.Steps, comparedSteps)
+	if backends.DescribeProgram(m).Trainer && d.resume == "" {
+		return s.CompareWithTrainer(ctx)
+	}
 	return s.Compare(ctx)
 }

@@ -22,12 +22,18 @@ import (
 func jobInit() *cobra.Command {
 	var project, device string
 	var workers int
+	var fromTrainer bool
+	var derived derivation
 	cmd := &cobra.Command{
-		Use: "init [PROGRAM]", Short: "Print a job file for a program, a project or the recommender",
+		Use: "init [PROGRAM] [ARGUMENT...]", Short: "Print a job file for a program, a project or the recommender",
 		Long: `
 PROGRAM is a Python file with a data set, a model and a loss. The command reads
 it, and does not run it. Without PROGRAM, the job trains the recommender: a small
 one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
+
+--from-trainer runs PROGRAM up to its trainer of Lightning or Hugging Face, and writes
+that trainer's batches, length, validations, early stop and best model. PROGRAM has a
+function trainer, or is a script, whose ARGUMENTs come after "--".
 
 With --project, the folder's Python files travel with the job. Workers install
 the packages of the first of these that exists: uv.lock, PROGRAM.lock,
@@ -39,8 +45,20 @@ workers that you will use.
 
 The paths in the job file start at the working directory, so save it there.`,
 		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
+			"  ringleader job init --from-trainer train.py --nproc 4 -- --lr 0.01 > job.yaml\n" +
 			"  ringleader job init > job.yaml\n  ringleader job init --device cuda > job.yaml",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if fromTrainer {
+				return cobra.MinimumNArgs(1)(cmd, args)
+			}
+			return cobra.MaximumNArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f := cmd.Flags(); !fromTrainer && (f.Changed("nproc") || f.Changed("set")) {
+				return exitcode.With(exitcode.Usage, errors.New("--nproc and --set: want --from-trainer too"))
+			} else if fromTrainer && f.Changed("workers") {
+				return exitcode.With(exitcode.Usage, errors.New("--workers: the trainer decides the shards; want --nproc, which multiplies its batch"))
+			}
 			if workers < 1 || workers > maxWorkersOfInit {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--workers %d: want 1 to %d", workers, maxWorkersOfInit))
 			}
@@ -48,7 +66,18 @@ The paths in the job file start at the working directory, so save it there.`,
 			if !ok {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--device %q: allowed: cpu, cuda", device))
 			}
-			if len(args) > 0 {
+			if fromTrainer {
+				if cmd.Flags().Changed("device") {
+					derived.set = append(derived.set, "how.device="+device)
+				}
+				p, err := inspectProgram(args[0], project)
+				if err != nil {
+					return exitcode.With(exitcode.Input, err)
+				}
+				if text, err = derived.deriveJob(cmd.Context(), p, args[1:]); err != nil {
+					return err
+				}
+			} else if len(args) > 0 {
 				p, err := inspectProgram(args[0], project)
 				if err == nil {
 					p.Device = device
@@ -71,6 +100,8 @@ The paths in the job file start at the working directory, so save it there.`,
 	cmd.Flags().StringVar(&project, "project", "", "DIR: folder that contains PROGRAM, its modules and its list of packages")
 	cmd.Flags().IntVar(&workers, "workers", 8, "N: the most workers that will train PROGRAM; the job gets as many shards")
 	cmd.Flags().StringVar(&device, "device", "cpu", "DEVICE: kind of the workers that will train the job: cpu or cuda")
+	cmd.Flags().BoolVar(&fromTrainer, "from-trainer", false, "run PROGRAM, and take the job's fields from its trainer")
+	derived.registerFlags(cmd)
 	return cmd
 }
 

@@ -40,7 +40,7 @@ what:
   examples_per_shard: {{printf "%-4d" .ExamplesPerShard}} # a step has shards x examples_per_shard examples
   optimizer:
 {{- if and (index .Functions "trainer") (not (index .Functions "dataset"))}}
-    name: program          # the trainer's; give the job its steps and its batch size
+    name: program          # the trainer's; job init --from-trainer writes its steps and batches
 {{- else if index .Functions "optimizer"}}
     name: program          # the program's function optimizer
 {{- else}}
@@ -65,6 +65,9 @@ how:
   evaluate:
     every: 100             # steps between calls of the program's evaluate
     required: true         # the job fails if its last evaluation does
+{{- else if index .Functions "trainer"}}
+  evaluate:
+    required: true         # the job fails if its last validation does
 {{- end}}
 {{- if not .Environment}}
   # python: python3        # interpreter with the program's packages

@@ -97,8 +97,13 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt > 0 {
 		spec.How.StopAt = l.stopAt
 	}
-	l.Job, l.Program, l.Notes, l.LivePage = spec, backends.DescribeProgram(m), m.Notes(), true
-	if len(l.faults) > 0 {
+	l.Job, l.Program, l.Notes = spec, backends.DescribeProgram(m), m.Notes()
+	return l.runLoaded(ctx, show)
+}
+
+// runLoaded runs the job of the options.
+func (l *localFlags) runLoaded(ctx context.Context, show *progress.Display) (*cluster.Report, error) {
+	if l.LivePage = true; len(l.faults) > 0 {
 		return chaos.RunFaults(ctx, opener, l.Options, l.faults, show)
 	}
 	return cluster.Run(ctx, opener, l.Options, show)

@@ -149,7 +149,7 @@ on any number of workers, through failures, joins and restarts.`,
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Train on this machine", []*cobra.Command{newDemo(), newLocal(), newDebug()}},
+		{"Train on this machine", []*cobra.Command{newDemo(), newRun(), newLocal(), newDebug()}},
 		{"Train on a cluster", []*cobra.Command{newCoordinator(), newWorker(), newJob(), newQueue(), newSecret(), newUsage(), newDashboard(), newToken()}},
 		{"Data and models", []*cobra.Command{newData(), newCheckpoint(), newRuns(), newEvaluate(), newEmbed(), newServe()}},
 		{"Tests and measurements", []*cobra.Command{newBench(), newChaos(), newReproduce()}},

@@ -32,12 +32,19 @@ func HideCredentials(text string) string {
 
 // secretField matches a text in JSON whose name says that it is a credential. Most names that end
 // in "token" are those of a tokenizer.
-var secretField = regexp.MustCompile(
-	`(?i)([{,]"[\w.-]*(?:password|passwd|secret|(?:api|access|secret|private)[_-]?key|(?:access|auth|api|hf|hub)[_-]?token)":")(?:[^"\\]|\\.)+`)
+var secretField = regexp.MustCompile(`(?i)([{,]"` + secretName + `":")(?:[^"\\]|\\.)+`)
+
+const secretName = `[\w.-]*(?:password|passwd|secret|(?:api|access|secret|private)[_-]?key|(?:access|auth|api|hf|hub)[_-]?token)`
+
+// secretArgument matches the same in a list of a script's arguments: "--name","value" or
+// "name=value".
+var secretArgument = regexp.MustCompile(
+	`(?i)([\[,]"(?:-(?:` + secretName + `|-token)","|(?:\+*` + secretName + `|--token)=))(?:[^"\\]|\\.)+`)
 
 // HideInJSON is HideCredentials for compact JSON. It also hides the texts of secret fields.
 func HideInJSON(text string) string {
-	return secretField.ReplaceAllString(HideCredentials(text), "${1}"+Hidden)
+	text = secretField.ReplaceAllString(HideCredentials(text), "${1}"+Hidden)
+	return secretArgument.ReplaceAllString(text, "${1}"+Hidden)
 }
 
 // RemoveLogins takes users and passwords out of the URLs in a text, which stay valid.

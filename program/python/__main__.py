@@ -3,6 +3,8 @@
 The worker starts this file once. The process opens the program and its data set, and then makes a
 copy of itself (a fork) for each lane. The copies compute gradients. A copy that has died is replaced
 by another fork, which opens nothing again but calls init, if the program has one.
+
+With the argument drive, it runs a script on the terminal instead: see scripts/driver.py.
 """
 
 import importlib
@@ -27,4 +29,5 @@ class ArchiveImporter(zipimport.zipimporter):
 
 
 sys.path_hooks.insert(0, ArchiveImporter)
-importlib.import_module("ringleader_lane.runtime.processes").main()
+MAIN = "scripts.driver" if sys.argv[1] == "drive" else "runtime.processes"
+importlib.import_module(f"ringleader_lane.{MAIN}").main()

@@ -75,6 +75,7 @@ type envelope struct {
 	Complete  [][2]int // see OnComplete
 	Compiling bool
 	Reading   bool // an example has arrived
+	Note      string
 
 	Error                string
 	Local, Away, Doubted bool
@@ -97,7 +98,10 @@ func (p *Process) takeNotice(notice envelope) bool {
 		c.computed = 0 // a reader that skips to its position is in no endless loop
 		p.beat()
 	}
-	return notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading
+	if notice.Note != "" && p.config.Note != nil {
+		p.config.Note(notice.Note)
+	}
+	return notice.Note != "" || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading
 }
 
 // encodeRequest returns the JSON of a request, with the field "op".

@@ -33,6 +33,7 @@ type Config struct {
 	// UsesGPU says that the process may wait for a GPU, which looks like a hang. Only timeouts end
 	// its calls, and they shrink to what the same operations have taken before.
 	UsesGPU bool
+	Note    func(text string) // gets the notes that come before an answer; may be nil
 }
 
 // Process is a Python process: the interpreter that opens a program, or a fork of it.

@@ -37,6 +37,8 @@ type OpenRequest struct {
 	Withheld        []string          `json:"withheld"` // names of environment variables
 	Project         string            `json:"project"`
 	Files           map[string]string `json:"files"` // hashes of the project's modules
+	Script          bool              `json:"script"`
+	Scratch         string            `json:"scratch"` // a folder for what a script writes; it may not exist yet
 	Plan            Plan              `json:"plan"`
 	Stream          *Stream           `json:"stream,omitempty"`
 	Data            string            `json:"data,omitempty"` // digest of a data set of Ringleader
@@ -46,13 +48,37 @@ type OpenRequest struct {
 // Plan has the fields of a job that a trainer of Lightning or Hugging Face has too. Python refuses
 // a trainer that disagrees with them.
 type Plan struct {
-	Batch    int      `json:"batch"` // examples of a step
-	Seed     uint64   `json:"seed"`
-	Shuffle  string   `json:"shuffle"`
-	DropLast bool     `json:"drop_last"`
-	Validate int64    `json:"validate"` // a job.Period
-	Stop     job.Stop `json:"stop"`
-	Waive    []string `json:"waive"`
+	Batch     int      `json:"batch"` // examples of a step
+	Shards    int      `json:"shards"`
+	Processes int      `json:"nproc"`
+	Best      job.Best `json:"best"`
+	Seed      uint64   `json:"seed"`
+	Shuffle   string   `json:"shuffle"`
+	DropLast  bool     `json:"drop_last"`
+	Validate  int64    `json:"validate"` // a job.Period
+	Stop      job.Stop `json:"stop"`
+	Waive     []string `json:"waive"`
+}
+
+// ReferenceRequest takes the place of an OpenRequest. The program's own trainer then trains twice,
+// and writes its tensors to two files.
+type ReferenceRequest struct {
+	OpenRequest
+	Examples      int                `json:"examples"`
+	Steps         ringleader.Step    `json:"steps"` // of the job
+	StepsPerEpoch int64              `json:"steps_per_epoch"`
+	Until         ringleader.Step    `json:"until"`     // the step at which the trainer is left
+	Batches       [][]ReferenceShard `json:"batches"`   // by step
+	EpochEnd      []ReferenceShard   `json:"epoch_end"` // the last step of an epoch
+}
+
+// Op implements Request.
+func (ReferenceRequest) Op() string { return "reference" }
+
+// ReferenceShard is a shard that has examples.
+type ReferenceShard struct {
+	Seed    uint64 `json:"seed"`
+	Indices []int  `json:"indices"`
 }
 
 // ModelRequest builds the model.
@@ -128,6 +154,7 @@ type ShardRequest struct {
 	// with a custom optimizer
 	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, like rank 0's
 	Settings    json.RawMessage `json:"settings"`     // of the optimizer process; nil: as before
+	View        json.RawMessage `json:"view"`         // what a trainer's hooks have set; nil: as before
 
 	// with encode and joint_loss
 	Joint       bool `json:"joint"` // the gradient is that of the joint loss

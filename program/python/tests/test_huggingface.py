@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import copy
+import gc
 from pathlib import Path
 from typing import Any
 
 import pytest
-from trainerjobs import Run, list_notes, read_refusal
+from trainerjobs import Run, read_refusal
 
 transformers = pytest.importorskip("transformers")
 pytest.importorskip("accelerate")
@@ -16,7 +17,10 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 
 BASE = """
 import torch, transformers as T
-from transformers import Trainer
+
+class Trainer(T.Trainer):
+    def _get_train_sampler(self, *_):
+        return torch.utils.data.SequentialSampler(self.train_dataset)
 
 torch.manual_seed(0)
 ids = torch.randint(1, 12, (22, 6))
@@ -27,7 +31,7 @@ rows = [
 ]
 sizes = dict(vocab_size=12, hidden_size=8, num_hidden_layers=1, num_attention_heads=2, intermediate_size=8)
 arguments = dict(
-    use_cpu=True, optim="sgd", learning_rate=0.2, train_sampling_strategy="sequential",
+    use_cpu=True, optim="sgd", learning_rate=0.2, report_to="none",
     disable_tqdm=True, save_strategy="no", per_device_eval_batch_size=5,
 )
 parts = {}
@@ -36,7 +40,7 @@ def build():
     return T.LlamaForCausalLM(T.LlamaConfig(**sizes))
 
 def trainer(config):
-    settings = T.TrainingArguments(**arguments)
+    settings = T.TrainingArguments("out", **arguments)
     return Trainer(build(), settings, train_dataset=rows, eval_dataset=rows[:7], **parts)
 """
 
@@ -70,6 +74,46 @@ class Trainer(Trainer):
         loss, outputs = super().compute_loss(model, inputs, True, num_items_in_batch)
         loss = loss * self.state.global_step / self.state.max_steps
         return (loss, outputs) if return_outputs else loss""",
+    "a loss that ignores the count": ACCUMULATE + """
+class Trainer(Trainer):
+    def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
+        return super().compute_loss(model, inputs, return_outputs)""",
+    "a loss that says so": ACCUMULATE + """
+class Trainer(Trainer):
+    loss_is_scaled_for_ga = False
+    def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
+        return super().compute_loss(model, inputs, return_outputs)""",
+    "a short last batch": CLASSIFIER + "rows = rows[:18] + rows[:3]\n" + ACCUMULATE,
+    "a frozen part in eval mode": CLASSIFIER + """
+network = build(); build = lambda: network
+network.bert.pooler.requires_grad_(False).eval()
+network.bert.pooler.register_forward_hook(lambda layer, _, x: x * (1 + layer.training))""",
+    "data that learns the epoch": """
+class Rows(list):
+    epoch = 0
+    def set_epoch(self, epoch):
+        self.epoch = epoch
+    def __getitem__(self, at):
+        return super().__getitem__(at if type(at) is slice else (at + 5 * self.epoch) % len(self))
+rows = Rows(rows)""",
+    "a subclass that gathers metrics, as TRL's do": ACCUMULATE + """
+import collections
+class Trainer(Trainer):
+    def __init__(self, *arguments, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.seen = collections.defaultdict(lambda: collections.defaultdict(list))
+    def training_step(self, *arguments):
+        return super().training_step(*arguments)
+    def compute_loss(self, model, inputs, *rest, **keywords):
+        self.seen[model.training]["first"].append(float(inputs["input_ids"][0, 0]))
+        return super().compute_loss(model, inputs, *rest, **keywords)
+    def log(self, logs, start_time=None):
+        if "eval_loss" in logs:
+            logs["eval_mean"] = sum(self.seen[True]["first"]) + 100 * len(self.seen[False].pop("first"))
+        super().log(logs, start_time)""",
+    "early stopping with a threshold": """
+arguments.update(eval_strategy="steps", eval_steps=2, metric_for_best_model="loss")
+parts["callbacks"] = [T.EarlyStoppingCallback(2, 9.0)]""",
     "own optimizer and scheduler": """
 network = build(); build = lambda: network
 sgd = torch.optim.SGD(network.parameters(), lr=0.1, momentum=0.9)
@@ -79,7 +123,8 @@ parts["optimizers"] = sgd, torch.optim.lr_scheduler.StepLR(sgd, 2, 0.5)""",
 
 @pytest.fixture(autouse=True)
 def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A Trainer makes its output_dir."""
+    """A Trainer makes its output_dir, and collects garbage for a quarter second."""
+    monkeypatch.setattr(gc, "collect", lambda *_: 0)
     monkeypatch.chdir(tmp_path)
 
 
@@ -92,10 +137,11 @@ def test_training_is_the_trainers(name: str) -> None:
     first = copy.deepcopy(own.model.state_dict())
     own.train()
     want = {n: x for n, x in own.evaluate().items() if n in ("eval_loss", "eval_mean")}
-    run = Run(source, validate=-1)
+    run = Run(source, validate=-1, restarts=(4,))
     run.compare(first, own.model.state_dict())
-    assert run.read_numbers() == pytest.approx(want, abs=1e-5)
-    assert list_notes(source, validate=-1) == ""
+    assert {name: run.numbers[name] for name in want} == pytest.approx(want, abs=1e-5)
+    assert run.steps == own.state.global_step
+    assert run.notes.count("trainer has") == run.notes.count("a shard has")
 
 
 def test_bfloat16_and_logged_values() -> None:
@@ -111,24 +157,19 @@ class Trainer(Trainer):
 
 
 def test_export_loads(tmp_path: Path) -> None:
-    run = Run(BASE)
-    run.lane.export({"step": 9, "directory": str(tmp_path)})
+    run = Run(BASE, export=str(tmp_path))
     loaded = transformers.AutoModelForCausalLM.from_pretrained(tmp_path).state_dict()
-    assert all(loaded[name].equal(weight) for name, weight in run.weights.items())
+    assert run.measure(loaded) == 0
 
 
 # The name that a job can waive, the program, and a part of the reason.
 WAIVABLE = [
-    ("training_step", "class Trainer(Trainer):\n def training_step(*_): 1 / 0", "a method"),
-    ("Own", "class Own(T.TrainerCallback): pass\nparts['callbacks'] = [Own]", "a callback"),
+    ("get_batch_samples", "Trainer.get_batch_samples = lambda *_: 1 / 0", "the job replaces"),
     (
-        "EarlyStoppingCallback",
-        "arguments.update(eval_strategy='steps', eval_steps=2, metric_for_best_model='f1')\n"
-        "parts['callbacks'] = [T.EarlyStoppingCallback(3)]",
-        "every: 2, and what.stop: {max: eval_f1, patience: 3}",
+        "load_best_model_at_end",
+        "arguments.update(load_best_model_at_end=True, eval_strategy='epoch', save_strategy='epoch')",
+        "how.checkpoint.best",
     ),
-    ("ReduceLROnPlateau", PLATEAU, "want what.validate.every: epoch"),
-    ("neftune_noise_alpha", "arguments.update(neftune_noise_alpha=5)", "does not follow"),
     ("fp16", "arguments.update(fp16=True)", "want bf16"),
     (
         "accelerator_config",
@@ -139,7 +180,7 @@ WAIVABLE = [
     ("num_train_epochs", "arguments.update(num_train_epochs=1.5)", "want what.steps: 5"),
     ("max_steps", "arguments.update(max_steps=6)", "want what.epochs: 2"),
     ("per_device_train_batch_size", "arguments.update(gradient_accumulation_steps=2)", "16"),
-    ("sampler", "arguments.update(train_sampling_strategy='group_by_length')", "LengthGrouped"),
+    ("sampler", "Trainer._get_train_sampler = lambda *_: range(22)", "a range"),
 ]
 
 
@@ -150,6 +191,17 @@ def test_refused_unless_waived(name: str, rest: str, reason: str) -> None:
     assert reason in text
     assert text.endswith(f"what.program.waive: [{name}]")
     Run(BASE + rest, waive=[name])
+
+
+def test_a_training_step_that_reads_the_gradient_is_named() -> None:
+    source = f"""{BASE}
+class Trainer(Trainer):
+    def training_step(self, model, *rest):
+        loss = super().training_step(model, *rest)
+        model.lm_head.weight.grad.zero_()
+        return loss"""
+    assert "training_step that uses a gradient" in read_refusal(source)
+    assert Run(source, waive=["training_step"]).digest == Run(BASE).digest
 
 
 @pytest.mark.parametrize("given", ["deepspeed={'zero_optimization': {'stage': 2}}", "fsdp=True"])

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import copy
+import os
+from pathlib import Path
 from typing import Any
 
 import pytest
-from trainerjobs import Run, list_notes, read_refusal
+from trainerjobs import Run, inspect_source, list_notes, read_refusal
 
-lightning = pytest.importorskip("lightning")
+PACKAGE = os.environ.get("LIGHTNING", "lightning.pytorch")
+lightning = pytest.importorskip(PACKAGE)
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
-BASE = """
-import lightning as L, torch, torchmetrics
-from lightning.pytorch import callbacks
+BASE = f"import {PACKAGE} as L\nfrom {PACKAGE} import callbacks" + """
+import time, torch, torchmetrics
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.optim import lr_scheduler as schedules
@@ -117,21 +119,199 @@ arguments.update(limit_val_batches=4)""",
 }
 
 
-@pytest.mark.parametrize("name", HONOURED)
-def test_training_is_lightnings(name: str) -> None:
-    source = BASE + HONOURED[name]
+def fit_program(source: str, limit: float = 1e-5, **plan: Any) -> tuple[Run, dict[str, float]]:
+    """Compares a job with fit. Returns the job, and the callback_metrics after fit."""
     program: dict[str, Any] = {}
     exec(source, program)
     module, *data, arguments = program["trainer"]({})
     first = copy.deepcopy(module.state_dict())
-    quiet = dict.fromkeys(("logger", "enable_checkpointing", "enable_progress_bar"), False)
-    own = lightning.Trainer(**arguments, **quiet, accelerator="cpu", num_sanity_val_steps=0)
+    quiet = "logger", "enable_checkpointing", "enable_progress_bar", "enable_model_summary"
+    own = lightning.Trainer(**dict.fromkeys(quiet, False) | arguments, accelerator="cpu")
     own.fit(module, *data)
-    run = Run(source, validate=-1)
-    run.compare({**module.state_dict(), **first}, module.state_dict())
-    want = {name: float(value) for name, value in own.callback_metrics.items()}
-    assert run.read_numbers() == pytest.approx(want, abs=1e-5)
-    assert list_notes(source, validate=-1) == ""
+    run = Run(source, restarts=(4,), **plan)
+    run.compare(first, module.state_dict(), limit)
+    return run, {name: float(value) for name, value in own.callback_metrics.items()}
+
+
+@pytest.mark.parametrize("name", HONOURED)
+def test_training_is_lightnings(name: str) -> None:
+    """None of these needs a state for its hooks, so its checkpoints are those of version 0.6."""
+    run, want = fit_program(BASE + HONOURED[name], validate=-1)
+    assert run.numbers == pytest.approx(want, abs=1e-5)
+    assert "trainer" not in run.tree
+
+
+THIRDS = "\narguments.update(accumulate_grad_batches=2); loading.update(batch_size=4)"
+RUNNING_METRICS = """
+    def training_step(self, batch, index):
+        self.right(self.net(batch[0]), batch[1])
+        self.log("right", self.right, on_step=False, on_epoch=True)
+        self.log("train_loss", loss := super().training_step(batch, index), on_epoch=True)
+        self.losses.append(loss.detach())
+        return {"loss": loss, "rows": len(batch[0])}
+    def on_train_batch_end(self, outputs, batch, index):
+        self.log("rows", float(outputs["rows"]), reduce_fx="sum", on_step=False, on_epoch=True)
+    def on_train_epoch_start(self):
+        self.losses = []
+    def on_train_epoch_end(self):
+        self.log("spread", torch.stack(self.losses).std())"""
+
+# Hooks with effects. Each shard is one of the trainer's batches, and the job has no validations.
+REMEMBERING = {
+    "a validation that steps its own scheduler": """
+    def schedule(self, sgd):
+        self.decay = schedules.ExponentialLR(sgd, 0.5)
+        return sgd
+    def on_validation_epoch_end(self):
+        self.decay.step()""",
+    "the best so far": """
+    def setup(self, stage):
+        self.best = torchmetrics.MaxMetric()
+    def on_validation_epoch_end(self):
+        self.best(0.9 - 0.3 * self.current_epoch)
+        self.log("best", self.best.compute())""",
+    "a value that a later validation assigns": """
+    scale = 1.0
+    def training_step(self, batch):
+        return self.scale * super().training_step(batch, 0)
+    def on_validation_start(self):
+        if self.current_epoch == 1:
+            self.scale = 0.25""",
+    "a validation that writes weights": """
+    def validation_step(self, batch):
+        self.net[0].weight.mul_(0.99)
+        self.log("val_loss", self.net[0].weight.sum())""",
+    "a stop after the least epochs": """
+    def on_validation_epoch_end(self):
+        self.trainer.should_stop = not self.trainer.sanity_checking
+arguments.update(min_epochs=2)""",
+    "early stopping with a threshold": """
+arguments['callbacks'] = callbacks.EarlyStopping('val_loss', min_delta=9, patience=1)""",
+    "a plateau": PLATEAU,
+    "metrics, lists and outputs of the training": RUNNING_METRICS,
+    "callback_metrics in a step": """
+    def training_step(self, batch):
+        return super().training_step(batch, 0) * self.trainer.callback_metrics.get("val_loss", 2)""",
+    "a layer's setting, and the data": """
+    def setup(self, stage):
+        self.net[1] = nn.LeakyReLU()
+    def on_train_epoch_start(self):
+        self.net[1].negative_slope = self.current_epoch / 3
+        self.trainer.train_dataloader.dataset.indices = list(range(22))[:: 1 - self.current_epoch % 2 * 2]
+data = Subset(data, list(range(22)))""",
+    "averaged weights in a callback": """
+class Average(callbacks.Callback):
+    def on_fit_start(self, trainer, module):
+        self.model = optim.swa_utils.AveragedModel(module.net)
+    def on_train_batch_end(self, trainer, module, *_):
+        self.model.update_parameters(module.net)
+    def on_train_end(self, trainer, module):
+        module.net.load_state_dict(self.model.module.state_dict())
+    def on_validation_end(self, trainer, module):
+        trainer.callback_metrics.pop("val_loss", None)
+arguments['callbacks'] = Average()""",
+    "finetuning": """
+    def setup(self, stage):
+        self.backbone = self.net[0]
+    def configure_optimizers(self):
+        return optim.SGD(self.net[3].parameters(), lr=0.3, momentum=0.9)
+    def state_dict(self, **options):
+        return {n: x for n, x in super().state_dict(**options).items() if "backbone" not in n}
+class Thaw(callbacks.BaseFinetuning):
+    def freeze_before_training(self, module):
+        self.freeze(module.net[0])
+    def finetune_function(self, module, epoch, optimizer):
+        if epoch == 1:
+            self.unfreeze_and_add_param_group(module.net[0], optimizer)
+del Module.setup, Module.state_dict
+arguments['callbacks'] = Thaw()""",
+}
+
+
+@pytest.mark.parametrize("name", REMEMBERING)
+def test_hooks_have_their_effects(name: str) -> None:
+    run, want = fit_program(BASE + REMEMBERING[name], shards=1, size=8)
+    assert {name: run.numbers[name] for name in want} == pytest.approx(want, abs=1e-5)
+
+
+def test_accumulated_batches_are_lightnings() -> None:
+    """Six batches, of which the last is short, make two steps of unequal size."""
+    source = BASE + RUNNING_METRICS + THIRDS.replace("batches=2", "batches=4")
+    run, want = fit_program(source, shards=4, size=4)
+    assert run.numbers == pytest.approx(want, abs=1e-5)
+    assert run.notes == ""
+
+
+def test_steps_see_and_set_the_learning_rate() -> None:
+    source = """
+    def schedule(self, sgd):
+        return [sgd], [schedules.ExponentialLR(sgd, 0.5)]
+    def training_step(self, batch, index):
+        group = self.optimizers().param_groups[0]
+        self.log("lr", group["lr"])
+        group["momentum"] = index / 3
+        return super().training_step(batch, index) * group["lr"] / self.lr_schedulers().get_last_lr()[0] ** 0.5"""
+    assert fit_program(BASE + source, shards=1, size=8)[0].sums == {"lr": 0.3 * 8}
+
+
+def test_no_clock_and_no_restart_changes_the_state() -> None:
+    source = f"""{BASE}{RUNNING_METRICS}
+class Watch(callbacks.Callback):
+    def on_train_epoch_start(self, *_):
+        self.began = time.perf_counter()
+    def on_train_epoch_end(self, *_):
+        self.took = round(time.perf_counter() - self.began, 6)
+        self.log("seconds", self.took)
+arguments['callbacks'] = Watch()"""
+    steady, restarted = Run(source, restarts=()), Run(source, restarts=tuple(range(9)))
+    assert steady.tree == restarted.tree
+    assert steady.digest == restarted.digest
+    assert 0 < steady.figures["seconds"] < 100
+
+
+def test_a_derived_job_has_the_samplers_order() -> None:
+    source = BASE + "loading.update(sampler=[*range(21, -1, -2)] * 2)\narguments.update(limit_train_batches=2)"
+    fit_program(source, shards=1, size=8, nproc=1)
+
+
+def test_export_loads_in_lightning(tmp_path: Path) -> None:
+    beside = """
+def evaluate(model, config): return {"mine": 7}
+def export(model, directory): open(f"{directory}/mine", "w").close()
+def loss(model, batch): pass"""
+    run, program = Run(BASE + beside, export=str(tmp_path)), dict[str, Any]()
+    exec(BASE, program)
+    assert run.measure(program["Module"].load_from_checkpoint(tmp_path / "model.ckpt").state_dict()) == 0
+    assert (tmp_path / "mine").exists()
+    assert list(run.numbers) == ["val_loss", "mine"]
+    assert "does not call loss" in run.notes
+
+
+def test_other_batches_get_a_note_or_an_error() -> None:
+    shuffled = BASE + "loading.update(shuffle=True)"
+    assert "averages its shards" not in list_notes(BASE)
+    assert "want what.shards: 1 and what.examples_per_shard: 8" in list_notes(BASE)
+    assert "a shard has 4" in read_refusal(BASE, nproc=1)
+    assert "what.program.shuffle: all" in list_notes(shuffled + THIRDS, shuffle="")
+    assert "what.program.nproc: 1" in list_notes(shuffled + THIRDS, shuffle="all")
+    assert list_notes(shuffled + THIRDS, shuffle="all", nproc=1) == ""
+
+
+def test_earlier_workers_get_only_what_they_train_alike() -> None:
+    plain = BASE + "arguments.update(limit_val_batches=0)\n"
+    assert not inspect_source(plain)["hooks"]
+    assert inspect_source(plain + "Module.on_train_end = lambda self: None")["hooks"]
+    assert inspect_source(plain + THIRDS)["revised"]
+
+
+def test_a_hook_that_reads_what_stays_in_the_shard_is_named() -> None:
+    source = """
+    def training_step(self, batch):
+        self.net.hidden = self.net(batch[0])
+        return F.cross_entropy(self.net.hidden, batch[1])
+    def on_train_batch_end(self, *_):
+        self.log("mean", getattr(self.net, "hidden", torch.zeros(1)).mean())"""
+    assert "on_train_batch_end of Module, which uses model.net.hidden" in list_notes(BASE + source)
 
 
 def test_logged_values_are_sums() -> None:
@@ -157,21 +337,10 @@ arguments.update(precision="bf16-mixed")"""
 
 # The name that a job can waive, the program, and a part of the reason.
 WAIVABLE = [
-    ("on_train_epoch_end", "    def on_train_epoch_end(self): 1 / 0", "a method of Module"),
-    ("optimizer_step", "    def optimizer_step(self, *_): 1 / 0", "a method of Module"),
-    ("backward", "Base.backward = lambda *_: 1 / 0", "a method of Module"),
-    (
-        "Own",
-        "class Own(callbacks.EarlyStopping): pass\narguments['callbacks'] = [Own('x')]",
-        "call",
-    ),
-    ("Timer", "    def configure_callbacks(self): return callbacks.Timer()", "a callback"),
-    ("ModelCheckpoint", "arguments['callbacks'] = callbacks.ModelCheckpoint(monitor='x')", "best"),
-    ("EarlyStopping", STOP, "every: epoch, and what.stop: {min: val_loss, patience: 4}"),
-    ("ReduceLROnPlateau", PLATEAU, "want what.validate.every: epoch"),
+    ("Timer", "    def configure_callbacks(self): return callbacks.Timer()", "the clock"),
     ("strategy", "arguments.update(strategy='deepspeed')", "deepspeed"),
     ("precision", "arguments.update(precision='16-mixed')", "bf16-mixed"),
-    ("limit_train_batches", "arguments.update(limit_train_batches=1)", "does not follow"),
+    ("limit_train_batches", "arguments.update(limit_train_batches=1)", "want what.program.nproc"),
     ("max_epoch", "arguments.update(max_epoch=3)", "no argument"),
     ("max_epochs", "arguments.update(max_epochs=4)", "want what.epochs: 4"),
     ("max_steps", "arguments.update(max_steps=7)", "want what.steps: 7"),
@@ -188,36 +357,33 @@ def test_refused_unless_waived(name: str, rest: str, reason: str) -> None:
     text = read_refusal(BASE + rest)
     assert f"{name} (" in text
     assert reason in text
+    assert "if it is waived" in text
     assert text.endswith(f"what.program.waive: [{name}]")
     Run(BASE + rest, waive=[name])
 
 
 @pytest.mark.parametrize(
-    "hook",
+    ("name", "rest"),
     [
-        "def on_validation_epoch_end(self): self.scale *= 0.5",
-        "def on_validation_start(self): self.scale = 1 + (self.current_epoch > 1)",
-        "def validation_step(self, batch): self.net[0].weight.mul_(0.9)",
+        ("on_train_epoch_end", "    def on_train_epoch_end(self): 1 / 0"),
+        ("optimizer_step", "    def optimizer_step(self, *_): 1 / 0"),
+        ("Own", "class Own(callbacks.Callback): setup = lambda *_: 1 / 0\narguments['callbacks'] = Own()"),
+        ("ReduceLROnPlateau", PLATEAU),
     ],
 )
-def test_validation_that_steers_the_training_is_refused(hook: str) -> None:
-    source = f"""{BASE}
-    scale = 1.0
-    def training_step(self, batch):
-        return self.scale * super().training_step(batch, 0)
-    {hook}"""
-    assert read_refusal(source).endswith("what.program.waive: [validation]")
-    assert list_notes(source, waive=["validation"]) == ""
+def test_waived_hook_stays_uncalled(name: str, rest: str) -> None:
+    assert Run(BASE + rest, waive=[name], epochs=3).digest == Run(BASE).digest
 
 
 def test_validation_may_remember_what_no_step_reads() -> None:
-    assert list_notes(BASE + "    def on_validation_epoch_end(self): self.best = 1") == ""
+    run = Run(BASE + "    def on_validation_epoch_end(self): self.last = self.current_epoch")
+    assert run.digest == Run(BASE).digest
+    assert "sets model.last in a validation" in run.notes
 
 
 def test_early_stopping_that_the_job_has() -> None:
     stop = {"min": "val_loss", "patience": 4}
-    assert list_notes(BASE + STOP, validate=3, stop=stop) == ""
-    assert "every: epoch" in read_refusal(BASE + STOP, validate=2, stop=stop)
+    assert "trainer" not in Run(BASE + STOP, validate=3, stop=stop).tree
 
 
 IMPOSSIBLE = {
@@ -225,7 +391,14 @@ IMPOSSIBLE = {
     "with manual optimization": "    def setup(self, stage): self.automatic_optimization = False",
     "takes dataloader_iter": "    def training_step(self, dataloader_iter): pass",
     "NoneType as its loss": "    def training_step(self, batch): pass",
-    "self.trainer.callback_metrics": "    def training_step(self, b): self.trainer.callback_metrics",
+    "on_train_batch_end of Module, which uses the batch": """
+    def on_train_batch_end(self, outputs, batch, index):
+        try: isinstance(batch, dict)
+        except Exception: pass""",
+    "changes the trainer's accumulate_grad_batches": """
+arguments['callbacks'] = callbacks.GradientAccumulationScheduler({1: 2})""",
+    "changes the layers": "    def on_train_epoch_end(self): self.net[1] = nn.ReLU()",
+    "leaves a gradient": "    def optimizer_zero_grad(self, *_): pass",
     "2 optimizers": "    def schedule(self, sgd): return [sgd, sgd]",
     "needs a closure": "    def schedule(self, sgd): return optim.LBFGS(self.parameters())",
     "IterableDataset": "data = ChainDataset([])",

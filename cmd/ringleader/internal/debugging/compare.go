@@ -13,6 +13,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program"
 )
 
 // A tensor differs if its distance is more than a share of its movement, and a multiple of what
@@ -65,12 +67,53 @@ func (s *Session) Compare(ctx context.Context) error {
 			return err
 		}
 	}
-	var rows []distances
-	for _, t := range last[1] {
-		rows = append(rows, distances{t.Name, measure(t, last[0]), measure(t, last[2]), measure(t, first)})
-	}
-	return printDistances(s.Out, slices.DeleteFunc(rows, func(d distances) bool { return d.apart == 0 && d.moved == 0 }))
+	return printDistances(s.Out, plainLoop, listDistances(last[1], last[0], last[2], first))
 }
+
+// CompareWithTrainer is Compare for a program with a trainer, whose own loop is the reference.
+func (s *Session) CompareWithTrainer(ctx context.Context) error {
+	var first, last []checkpoints.RawTensor
+	err := s.withTrainer(ctx, s.Job, s.Debug, func(t *trainer) (err error) {
+		if first, err = t.readWeights(); err == nil {
+			err = s.train(ctx, t, io.Discard)
+		}
+		if err == nil {
+			last, err = t.readWeights()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	o, debug := program.OptionsOf(s.Job), s.Debug
+	o.Environment, o.Device, o.Debug, o.OpenStore = s.Opener.Environment, s.Job.How.Device, &debug, s.Opener.OpenStore
+	if o.Secrets, err = job.ReadSecrets(s.Job.How.Secrets, o.Environment); err != nil {
+		return err
+	}
+	own, err := program.TrainReference(ctx, o, s.Steps)
+	if err != nil {
+		return fmt.Errorf("train with the program's own trainer: %w", err)
+	}
+	return printDistances(s.Out, ownTrainer, listDistances(own[0], last, own[1], first))
+}
+
+// listDistances measures the tensors of a reference that have moved or that differ.
+func listDistances(reference, ofJob, disturbed, first []checkpoints.RawTensor) (rows []distances) {
+	for _, t := range reference {
+		rows = append(rows, distances{t.Name, measure(t, ofJob), measure(t, disturbed), measure(t, first)})
+	}
+	return slices.DeleteFunc(rows, func(d distances) bool { return d.apart == 0 && d.moved == 0 })
+}
+
+// reference has the words for what a job is compared with.
+type reference struct{ name, columns, disturbance, advice string }
+
+var (
+	plainLoop = reference{"a plain loop's", "FROM ONE BATCH\tANOTHER ORDER", "another order of the examples",
+		"Look for a mean, a penalty or a statistic of the batch in the loss"}
+	ownTrainer = reference{"the trainer's own", "FROM TRAINER\tOTHER LAST BITS", "other last bits of the first weights",
+		"Look at the job's notes and waivers, and for batch normalization over several shards"}
+)
 
 // measure returns the distance between two tensors of one name. It returns 0 if one is missing.
 func measure(t checkpoints.RawTensor, others []checkpoints.RawTensor) float64 {
@@ -89,7 +132,7 @@ func measure(t checkpoints.RawTensor, others []checkpoints.RawTensor) float64 {
 	return math.Sqrt(sum)
 }
 
-func printDistances(w io.Writer, rows []distances) error {
+func printDistances(w io.Writer, r reference, rows []distances) error {
 	slices.SortStableFunc(rows, func(a, b distances) int {
 		if a.differs() != b.differs() {
 			return map[bool]int{true: -1, false: 1}[a.differs()]
@@ -97,7 +140,7 @@ func printDistances(w io.Writer, rows []distances) error {
 		return cmp.Compare(b.apart/b.moved, a.apart/a.moved)
 	})
 	t, differing, noisy := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0), 0, 0
-	fmt.Fprintln(t, "TENSOR\tFROM ONE BATCH\tANOTHER ORDER\tMOVED\t")
+	fmt.Fprintf(t, "TENSOR\t%s\tMOVED\t\n", r.columns)
 	for i, d := range rows {
 		mark := ""
 		if d.differs() {
@@ -111,13 +154,12 @@ func printDistances(w io.Writer, rows []distances) error {
 	}
 	switch {
 	case differing > 0:
-		fmt.Fprintf(t, "%d of %d tensors differ from a plain loop's. Look for a mean, a penalty or a statistic of the batch in the loss, "+
-			"and try --set what.reduction=exact64\n", differing, len(rows))
+		fmt.Fprintf(t, "%d of %d tensors differ from %s. %s, and try --set what.reduction=exact64\n", differing, len(rows), r.name, r.advice)
 	case noisy > 0:
-		fmt.Fprintf(t, "no tensor differs much more than with another order of the examples, but that moves %d of %d: "+
-			"random numbers such as dropout's, or amplified rounding, may hide a difference\n", noisy, len(rows))
+		fmt.Fprintf(t, "no tensor differs much more than with %s, but that moves %d of %d: "+
+			"random numbers such as dropout's, or amplified rounding, may hide a difference\n", r.disturbance, noisy, len(rows))
 	default:
-		fmt.Fprintf(t, "all %d tensors agree with a plain loop's\n", len(rows))
+		fmt.Fprintf(t, "all %d tensors agree with %s\n", len(rows), r.name)
 	}
 	return t.Flush()
 }

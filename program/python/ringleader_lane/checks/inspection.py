@@ -16,7 +16,6 @@ from ..runtime.messages import (
     Constant,
     Description,
     InspectRequest,
-    ShardRequest,
     Tensor,
 )
 from ..runtime.paths import list_read
@@ -24,11 +23,10 @@ from ..runtime.program import Program
 from ..state.keeper import read_state
 from ..state.keepers import open_keeper
 from ..state.tensorfile import TYPES, Stored
-from .fingerprint import checksum, fingerprint
+from .fingerprint import fingerprint
 from .gradients import Checked, check_encoder, check_gradients
 from .imports import hash_package
 from .notes import list_notes
-from .trial import Trials, probe_program
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -85,25 +83,16 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
     if request["advise"] or request["sample"]:
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
-    if request["advise"] and program.functions.has_trainer():
-        probe_validation(program, request["shards"][0])
+    if program.functions.has_trainer():
+        from ..trainers.probe import probe_hooks
+
+        adapter = program.functions.owner
+        answer["trainer"] = True
+        answer["revised"] |= adapter.is_corrected
+        answer["hooks"] = adapter.may_differ or adapter.is_corrected
+        if request["advise"]:
+            answer["notes"] += probe_hooks(program, request["shards"][0])
     return answer
-
-
-def probe_validation(program: Program, shard: ShardRequest) -> None:
-    """Refuses a trainer whose validation changes the next gradient. That spoils this process."""
-    adapter, step = program.functions.owner, program.functions.steps - 1
-    trials, objections = Trials(program, {**shard, "step": step}), adapter.make_objections()
-    if not adapter.has_validation_hooks():
-        return
-    with probe_program():
-        before = checksum(trials.compute([shard["indices"]]).gradients)
-        with trials.expose_faults(), cast("TorchRecipe", program.network).move_strays(trains=False):
-            adapter.validate_briefly(step)
-        if checksum(trials.compute([shard["indices"]]).gradients) != before:
-            reason = "it changes what the next steps compute; want values that follow from the step"
-            objections.add("validation", reason)
-    objections.refuse()
 
 
 def list_embeddings(program: Program) -> list[str]:

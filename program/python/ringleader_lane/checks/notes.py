@@ -80,7 +80,9 @@ def list_notes(
         notes.append(f"{find_function(file, function)}: {explain_rounding(rounded)}")
     is_mean_of_sum = difference and difference.is_mean and not program.functions.has_trainer()
     differing = difference.tensors if difference and not is_mean_of_sum else []
-    if difference and differing and program.shards > 1:
+    # A trainer averages whole batches too.
+    has_batches = program.functions.has_trainer() and not program.functions.owner.batches.is_cut()
+    if difference and differing and program.shards > 1 and not has_batches:
         at, text = explain_difference(program, difference)
         notes.append(f"{find_function(file, at)}: {text}")
     # encode is compared with one batch, and joint_loss is not.

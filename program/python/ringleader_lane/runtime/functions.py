@@ -44,6 +44,11 @@ class Functions:
         self.module = module
         self.owner: Any = module  # has the functions: the module, or the adapter of its trainer
         self.step, self.steps, self.seed = 0, 0, seed  # of the next call
+        self.shard, self.job_seed = 0, seed
+        self.is_script = False  # the program is a script that calls its trainer itself
+        self.report_progress: Callable[[], None] = lambda: None  # tells that a long call goes on
+        self.tell_note: Callable[[str], None] = lambda _: None  # for the job's history
+        self.restore_generators: Callable[[], None] = lambda: None  # as they were for dataset
         self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.outputs = ""  # the folder for the files of the next call of evaluate
         self.is_main = True  # that call is the one of its step that should log

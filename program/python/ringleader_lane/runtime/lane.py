@@ -144,6 +144,10 @@ class Lane:
         self.program.network.gradient.map_file(gradient)
         if shards[0]["settings"] is not None:
             self.recipe.follow_settings(shards[0]["settings"])
+        if view := shards[0].get("view"):
+            self.program.functions.owner.hooks.follow_view(view)
+            if view.get("attributes"):  # they may be globals
+                self.program.numbers.values = None
 
     def start(self, request: StartRequest, *files: int) -> Published:
         """Makes this process hold the state. files has the lanes' memory, and a state, if any."""
@@ -207,6 +211,7 @@ class Lane:
         finally:
             keeper.undo_modes()
         is_same = keeper.read_hashes() == keeper.hashes and keeper.hash_tables() == tables
+        is_same &= not keeper.is_spoiled()
         return {**answer, "spoiled": not is_same or keeper.survey_program().found != before}
 
     def export(self, request: ExportRequest) -> Empty:

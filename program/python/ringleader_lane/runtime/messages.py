@@ -32,6 +32,7 @@ class Notice(TypedDict, total=False):
     complete: list[tuple[int, int]]  # ranges of words: see training.Words.Complete
     compiling: bool
     reading: bool  # an example has arrived
+    note: str  # for the job's history
 
 
 # The process that opens the program.
@@ -48,6 +49,9 @@ class Plan(TypedDict):
     """What a trainer must agree with."""
 
     batch: int  # examples of a step
+    shards: int
+    nproc: int  # what.program.nproc
+    best: dict[str, str]  # how.checkpoint.best, or else the number of what.stop
     seed: int  # what.seed
     shuffle: str
     drop_last: bool
@@ -58,6 +62,8 @@ class Plan(TypedDict):
 
 class _OpenOptions(TypedDict, total=False):
     plan: Plan
+    script: bool  # what.program.script
+    scratch: str  # a folder for what a script writes; it may not exist yet
     stream: StreamRequest
     data: str  # the digest of a data set of Ringleader
     items: int  # the size of its catalogue
@@ -77,7 +83,24 @@ class OpenRequest(_OpenOptions):
     files: dict[str, str]  # see modules.Modules
 
 
+class ReferenceShard(TypedDict):
+    seed: int
+    indices: list[int]
+
+
+class ReferenceRequest(OpenRequest):
+    """See ReferenceRequest in pyproc/requests.go."""
+
+    examples: int
+    steps: int
+    steps_per_epoch: int
+    until: int
+    batches: list[list[ReferenceShard]]
+    epoch_end: list[ReferenceShard]
+
+
 class Opened(TypedDict):
+    sampled: str  # a hash of some examples of a script
     examples: int  # or parts
     joint: bool  # the program has encode and joint_loss
 
@@ -160,6 +183,7 @@ class ShardRequest(TypedDict):
     want: int | None
     owns_buffers: bool
     settings: Settings | None
+    view: dict[str, Any] | None  # see Published; the inspection's requests lack it
     joint: bool
     keep: bool
     attached: list[bytearray]  # the inspection's requests lack it
@@ -182,6 +206,7 @@ class ShardExtra(TypedDict, total=False):
     touched: str  # for each summed parameter, 1 if it has a gradient, else 0
     buffers: dict[str, str]  # new values, in base64
     sums: dict[str, int]  # bits of float64
+    trainer: Any  # see trainers/hookstate.py
     checksum: int  # of the encoded values, or of what the joint loss has attached
 
 
@@ -304,6 +329,8 @@ class Description(TypedDict, total=False):
     hashes: dict[str, str]
     plain: bool
     revised: bool
+    hooks: bool
+    trainer: bool
     compiles: bool
     versions: str
     gradient: str
@@ -421,6 +448,9 @@ class Published(TypedDict, total=False):
     norm: float  # of the tables' mean gradient
     proof: Proof
     restart: bool  # a fork has called optimizer twice, so a new process must take over
+    view: dict[str, Any]  # what a trainer's shards need beside the model
+    stopped: str  # why a trainer ends the job at this step
+    figures: dict[str, float]  # that its hooks have logged
 
 
 class DumpRequest(TypedDict):

@@ -16,6 +16,7 @@ from typing import NoReturn, cast
 from ..data.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
 from ..data.streamparts import find_parts
 from ..data.streams import Stream
+from ..trainers.opening import hash_examples, reach_trainer
 from .bytecode import Compilations
 from .channel import Channel
 from .copies import Heritage
@@ -42,8 +43,11 @@ from .messages import (
     Opened,
     OpenRequest,
     ProcessId,
+    ReferenceRequest,
 )
-from .program import Program
+from .modules import add_to_path
+from .program import Program, load_functions
+from .seeds import seed_imports
 
 SET_PARENT_DEATH_SIGNAL = 1  # of prctl
 
@@ -82,7 +86,22 @@ class Opener:
         # serve notices the end of the worker, but not before the program is open.
         end_with_parent(self.worker)
         self.program = Program(request, files)
-        return {"examples": len(self.program.data), "joint": self.program.is_joint}
+        program, is_script = self.program, self.program.functions.is_script
+        sampled = hash_examples(program.functions.owner.data) if is_script else ""
+        return {"examples": len(program.data), "joint": program.is_joint, "sampled": sampled}
+
+    def reference(self, request: ReferenceRequest, *files: int) -> Empty:
+        """Trains with the program's own trainer instead of opening it."""
+        self.file = request["file"]
+        end_with_parent(self.worker)
+        add_to_path(self.file, request["project"])
+        with seed_imports(request["seed"]):
+            functions = load_functions(request)
+            parts = reach_trainer(functions, request)
+        from ..trainers.reference import write_references
+
+        write_references(request, functions, parts, files)
+        return {}
 
     def model(self, request: ModelRequest) -> LeftOpen:
         self.program.open_network(request)

@@ -88,13 +88,17 @@ class Program:
         add_to_path(self.file, request["project"])
         self.modules = Modules(self.file, request["files"])
         with seed_imports(self.seed), watch_paths():
-            self.module = run_file(self.file, request["source"])
-            self.functions = Functions(self.module, self.seed)
-            if self.functions.has("trainer") and not self.functions.has("dataset"):
+            self.functions = load_functions(request)
+            if self.functions.is_script or (self.functions.has("trainer") and not self.functions.has("dataset")):
                 self.functions.owner = open_trainer(self.functions, request)
+            elif "plan" in request and request["plan"]["nproc"]:
+                raise Refused("has no function trainer; want one, or no what.program.nproc")
+            self.module = self.functions.module
             self.is_joint = self.functions.has_joint_loss()
             self.check_functions("stream" in request)
-            self.restore_generators = save_generators(self.seed)
+            self.functions.tell_note = lambda text: self.tell({"note": text})
+            self.functions.report_progress = self.report_example
+            self.functions.restore_generators = save_generators(self.seed)
             self.data = self.open_data(request.get("stream"))
         self.numbers = GlobalNumbers(self.module)
 
@@ -159,6 +163,8 @@ class Program:
     def begin_call(self, step: int, seed: int) -> None:
         """Sets what the next functions get as step and key, and their random numbers."""
         self.functions.step, self.functions.seed = step, seed
+        if self.functions.has_trainer():  # its data may read the epoch too
+            self.functions.owner.set_step(step)
         seed_libraries(seed)
 
     def first_values(self) -> dict[str, Any]:
@@ -238,6 +244,7 @@ class Program:
     def call_batch(self, request: ShardRequest, value: Any) -> tuple[Loss, Any]:
         """Returns the loss of a batch, and the gradients of a program that computes them itself."""
         self.begin_call(request["step"], request["seed"])
+        self.functions.shard = request["shard"]
         return self.network.call(value)
 
     def call_network(self, request: ShardRequest) -> tuple[Loss, Any]:
@@ -329,7 +336,7 @@ class Program:
         self.begin_call(step, self.seed)
         self.functions.outputs, self.functions.is_main = outputs, is_main
         # With other numbers than dataset had, a random split would hold out trained examples.
-        self.restore_generators()
+        self.functions.restore_generators()
         values = read_metrics(self.network.evaluate(self.config))
         return {"numbers": [{"name": n, "bits": float_bits(v)} for n, v in values.items()]}
 
@@ -345,6 +352,10 @@ def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]
     from ..torch.program import TorchProgram
     from ..torch.recipe import TorchRecipe
 
+    if program.functions.has_trainer():
+        from ..trainers.keeper import TrainerRecipe
+
+        return TrainerRecipe
     if program.is_joint:
         return TorchJoint
     return TorchRecipe if program.has_recipe else TorchProgram
@@ -360,6 +371,14 @@ def read_sequences(file: int) -> Sequences:
     from ..data.sequences import Sequences
 
     return Sequences(map_memory(file, writable=False))
+
+
+def load_functions(request: OpenRequest) -> Functions:
+    """Runs the program's file. A script runs later, when its trainer is opened."""
+    is_script = request.get("script", False)
+    functions = Functions(run_file(request["file"], "" if is_script else request["source"]), request["seed"])
+    functions.is_script = is_script
+    return functions
 
 
 def run_file(file: str, source: str) -> types.ModuleType:

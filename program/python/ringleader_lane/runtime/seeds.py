@@ -34,10 +34,10 @@ def seed_libraries(seed: int) -> None:
             seed_library(library, seed)
 
 
-def save_generators(seed: int) -> Callable[[], None]:
+def save_generators(seed: int | None) -> Callable[[], None]:
     """Returns a function that gives the generators their present states again.
 
-    Libraries that are imported later get the seed.
+    Libraries that are imported later get the seed, if there is one.
     """
     states: list[tuple[Callable[[Any], None], Any]] = [(random.setstate, random.getstate())]
     if numpy := sys.modules.get("numpy"):
@@ -46,11 +46,22 @@ def save_generators(seed: int) -> Callable[[], None]:
         states.append((torch.set_rng_state, torch.get_rng_state()))
 
     def restore() -> None:
-        seed_libraries(seed)
+        if seed is not None:
+            seed_libraries(seed)
         for set_state, state in states:
             set_state(state)
 
     return restore
+
+
+@contextmanager
+def keep_generators() -> Iterator[None]:
+    """Undoes what a block draws on the host."""
+    restore = save_generators(None)
+    try:
+        yield
+    finally:
+        restore()
 
 
 @contextmanager

@@ -38,6 +38,7 @@ class Tree(TypedDict, total=False):
     parts: Any  # of Keeper.describe_optimizer
     first: Any  # the optimizer's state before step 0, encoded, without its arrays
     optimizer: Any  # its present state, encoded
+    trainer: Any  # what the hooks of a trainer remember; see trainers/hookstate.py
 
 
 class State(NamedTuple):
@@ -155,6 +156,10 @@ class Keeper(abc.ABC):
 
     def undo_modes(self) -> None:  # noqa: B027  only PyTorch has modes
         """Ends the eval mode of a model that was evaluated in this process."""
+
+    def is_spoiled(self) -> bool:
+        """Tells whether an evaluation has changed a part of the state that no survey covers."""
+        return False
 
     def probe_updates(self) -> list[tuple[str, str]]:
         """Returns notes, each with its function. It makes calls that no step makes."""

@@ -23,4 +23,8 @@ def open_keeper(
     from ..torch.rowkeeper import RowKeeper
 
     gathers = recipe.rows or recipe.functions.has_joint_loss()
+    if recipe.functions.has_trainer():
+        from ..trainers.keeper import TrainerKeeper, TrainerRowKeeper
+
+        return (TrainerRowKeeper if gathers else TrainerKeeper)(recipe, options, memory, state)
     return (RowKeeper if gathers else TorchKeeper)(recipe, options, memory, state)

@@ -3,122 +3,289 @@
 from __future__ import annotations
 
 import abc
-from collections.abc import Mapping
-from typing import Any
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
 
 import torch
 
+from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
-from ..runtime.functions import Functions
+from ..runtime.functions import Functions, fetch_numbers
 from ..runtime.messages import Plan
+from ..runtime.seeds import keep_generators
 from ..torch.intervals import Interval
+from ..torch.moving import move_batch
+from .batches import Batches, EpochData, name_order
+from .clocks import mark_clocks
+from .companions import Companions
+from .deferred import defer_gpu, replace_attributes
+from .hookstate import HookState, Report
+from .memory import DATA, GLOBALS, HOOKS, LAYER, Key
 from .objections import Objections
+
+Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
+
+
+class Computed(NamedTuple):
+    """What the trainer makes of a shard."""
+
+    mean: torch.Tensor
+    divisor: int | None  # the count; None: the examples
+    weight: float  # see Batches.weigh_shard
+    logged: Mapping[str, Any]
 
 
 class Adapter(abc.ABC):
     """The job calls dataset, collate, model, loss, optimizer, update, evaluate and export.
 
-    An adapter has no state: all that it sets follows from the step.
+    The opening does all that the trainer does before its first batch. A shard computes the loss of
+    one batch. The update does all that lies between the batches of two steps, validations too.
     """
 
     network: Any  # a torch.nn.Module
     loader: Any  # the DataLoader of the training
+    batches: Batches
     keeps_modes: bool  # the trainer does not call train() on the network
+    shard_hooks: list[str]  # the user's methods that run in a shard
+    parts: Parts  # Only a scheduler that follows the job's validations has a monitor.
 
     def __init__(self, functions: Functions, plan: Plan) -> None:
-        self.functions, self.plan = functions, plan
+        self.functions, self.plan, self.objections = functions, plan, Objections(plan)
+        self.hooks = HookState(self, is_full=bool(plan["nproc"]))
+        self.steps = 0  # of the schedules; 0 until the model is open
+        self.is_corrected = False  # version 0.6 computes other gradients
+        self.may_differ = False  # its workers may train the job otherwise
+        self.has_first_parts = False  # the parts are those that the hooks of the start have seen
+        self.limit: int | None = None  # the examples of an epoch, if the trainer has fewer
+        self.companions = Companions(functions)
 
     @abc.abstractmethod
-    def check_trainer(self, objections: Objections) -> None:
-        """Adds all that the job would not honour."""
+    def check_trainer(self) -> None:
+        """Adds objections to all that the job would not honour."""
+
+    @abc.abstractmethod
+    def describe_job(self) -> dict[str, Any]:
+        """Returns the trainer's epochs or steps, period, stop, best and seed. See deriving.py."""
 
     @abc.abstractmethod
     def begin_training(self) -> None:
-        """Does to the network what the trainer does before its first step."""
+        """Does all that the trainer does before its first batch. Sets parts."""
+
+    @abc.abstractmethod
+    def add_owners(self) -> None:
+        """Tells hooks.memory of the objects that have hooks."""
 
     @abc.abstractmethod
     def set_step(self, step: int) -> None:
         """Lets the user's code see a number of completed steps."""
 
     @abc.abstractmethod
-    def compute_loss(self, batch: Any) -> tuple[torch.Tensor, int | None, Mapping[str, Any]]:
-        """Returns the mean loss, its count unless that is the examples, and the logged values."""
+    def compute_loss(self, batch: Any, report: Report) -> Computed:
+        """report gets what the update needs of this shard."""
 
     @abc.abstractmethod
-    def make_optimizer(self, objections: Objections) -> tuple[Any, list[dict[str, Any]]]:
-        """Returns the optimizer, and for each scheduler a dict as Lightning has it.
-
-        Only a scheduler that steps after validations has a monitor.
-        """
+    def make_parts(self) -> Parts:
+        """Makes a new optimizer and new schedulers, and gives them to the trainer."""
 
     @abc.abstractmethod
-    def step_optimizer(self, optimizer: Any) -> None:
-        """Clips the gradient, applies it, and counts the step."""
+    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+        """Applies the gradient, between the hooks. rounds has the reports of the shards."""
+
+    @abc.abstractmethod
+    def step_optimizer(self) -> None:
+        """Clips the gradient, applies it, and counts the step, without hooks."""
+
+    @abc.abstractmethod
+    def read_library(self, for_shards: bool) -> dict[str, Any]:
+        """Returns what the library's own objects have gathered, such as logged values."""
+
+    @abc.abstractmethod
+    def write_library(self, state: dict[str, Any]) -> None:
+        """Undoes read_library."""
+
+    @abc.abstractmethod
+    def has_validation(self) -> bool: ...
+
+    @abc.abstractmethod
+    def validate(self, step: int) -> dict[str, Any]:
+        """Runs the trainer's validation apart from its loop."""
+
+    @abc.abstractmethod
+    def save_model(self, directory: str) -> None: ...
+
+    @abc.abstractmethod
+    def wishes_stop(self) -> bool:
+        """Tells whether a hook has asked the trainer to stop."""
+
+    @abc.abstractmethod
+    def wish_stop(self, wished: bool) -> None: ...
+
+    @abc.abstractmethod
+    def hold_progress(self) -> contextlib.AbstractContextManager[None]:
+        """Lets a block compute a loss in the middle of an update."""
+
+    def begin_fork(self) -> None:
+        """Follows a state of another job, which may have ended."""
+        self.hooks.stopped = ""
+        self.wish_stop(False)
+
+    def list_step_reads(self, step: int) -> set[Key]:
+        """Returns the attributes that a training step reads. It computes the loss of a shard."""
+        from ..torch.trial import lend_model  # it sets up PyTorch for a job, and not for a script
+
+        size = min(self.plan["batch"] // self.plan["shards"], len(self.data))
+        examples = IndexedData(self.data, lambda: None).read_examples(list(range(size)))
+        batch = self.collate(examples)
+        if (device := self.find_device()).type != "cpu":
+            batch = move_batch(batch, device)
+        with (
+            keep_generators(),
+            self.hold_progress(),
+            lend_model(self.network),
+            replace_attributes(self.functions, step=step, shard=0),
+            self.hooks.memory.watch_reads() as reads,
+            torch.enable_grad(),
+        ):
+            self.loss(self.network, batch, step)
+        self.hooks.has_computed = True
+        return reads
 
     def step_scheduler(self, scheduler: Any, metric: float | None) -> None:
         scheduler.step(*(() if metric is None else (metric,)))
-
-    def has_validation_hooks(self) -> bool:
-        """Tells whether a validation runs code of the network's own class."""
-        return False
-
-    def validate_briefly(self, step: int) -> None:
-        """Calls these hooks, with few batches."""
-        raise NotImplementedError
-
-    def make_objections(self) -> Objections:
-        return Objections(self.plan, self.functions.steps, self.functions.steps_per_epoch)
 
     def find_device(self) -> torch.device:
         device: torch.device = next(self.network.parameters()).device
         return device
 
+    def follows_sampler(self) -> bool:
+        """Tells whether an epoch has the order of the trainer's own sampler."""
+        is_usual = bool(name_order(self.loader)) and self.limit is None
+        is_waived = self.objections.is_waived("sampler") and self.limit is None
+        has_sampler = type(self.loader.batch_sampler) is torch.utils.data.BatchSampler
+        return bool(self.plan["nproc"]) and has_sampler and not is_usual and not is_waived
+
+    def wrap_dataset(self) -> EpochData | None:
+        if not self.follows_sampler():
+            return None
+        data = EpochData(self.loader.dataset, self.functions)
+        data.sampler = self.loader.batch_sampler.sampler
+        data.length = min(len(data.sampler), self.limit or len(data.sampler))
+        return data
+
     def dataset(self, config: Any) -> Any:
-        if isinstance(self.loader.dataset, torch.utils.data.IterableDataset):
-            raise Refused(
-                "trainer has an IterableDataset, whose place a job cannot store; want a data set "
-                "with len(data) and data[i], or a program with a stream",
-                "trainer",
-            )
-        return self.loader.dataset
+        if self.has_validation() or self.companions.has("evaluate"):
+            self.evaluate = self.report_numbers
+        self.data = data = self.wrap_dataset() or self.loader.dataset
+        self.batches.examples = len(data) if hasattr(data, "__len__") else 0
+        self.batches.drops_last = getattr(self.loader.batch_sampler, "drop_last", False)
+        return data
 
     def collate(self, examples: list[Any]) -> tuple[int, Any]:
         return len(examples), self.loader.collate_fn(examples)
 
+    @contextlib.contextmanager
+    def run_hooks(self) -> Iterator[None]:
+        with mark_clocks(vars(self.functions.module)):
+            yield
+
     def model(self, config: Any) -> Any:
-        objections = self.make_objections()
-        self.check_trainer(objections)
-        objections.refuse()
-        self.set_step(0)
-        self.begin_training()
+        self.check_job()
+        self.begin_job()
         return self.network
+
+    def check_job(self) -> None:
+        objections = self.objections
+        objections.steps = self.steps = self.functions.steps
+        objections.steps_per_epoch = self.batches.steps_per_epoch = self.functions.steps_per_epoch
+        objections.check_loader(self.loader, self.follows_sampler())
+        self.check_trainer()
+        objections.refuse()
+
+    def begin_job(self) -> None:
+        objections, memory = self.objections, self.hooks.memory
+        with defer_gpu(), self.run_hooks():
+            self.begin_training()
+        objections.refuse()
+        objections.notes += self.companions.list_notes(self.loader.collate_fn)
+        memory.known.update(map(id, (*self.network.parameters(), *self.network.buffers())))
+        memory.known.update(map(id, (self.loader, self.parts[0], *self.list_schedulers())))
+        memory.add_owner("dataset", self.loader.dataset, DATA)
+        memory.add_owner("collate_fn", self.loader.collate_fn, DATA)
+        self.add_owners()
+        for name, layer in self.network.named_modules(prefix="model"):
+            memory.add_owner(name, layer, LAYER)
+        memory.add_owner("the global variable ", self.functions.module, GLOBALS)
+        self.hooks.begin()
+
+    def list_schedulers(self) -> list[Any]:
+        return [config["scheduler"] for config in self.parts[1]]
 
     def loss(self, model: Any, batch: tuple[int, Any], step: int) -> dict[str, Any]:
         self.set_step(step)
-        mean, count, logged = self.compute_loss(batch[1])
+        with self.hooks.watch_shard(batch[0]) as report:
+            mean, count, weight, logged = self.compute_loss(batch[1], report)
         count = batch[0] if count is None else count
-        sums = {name_curve(name): float(value) * count for name, value in logged.items()}
-        return {**sums, "loss": mean * count, "count": count}
+        values = zip(logged, fetch_numbers(list(logged.values())), strict=True)
+        sums = {name_curve(name): float(value) * count for name, value in values}
+        total = mean * count
+        if weight != 1:  # only for the gradient: the curve has the plain mean
+            total = total.detach() + (total - total.detach()) * weight
+        return {**sums, "loss": total, "count": count}
 
-    def optimizer(self, model: Any, config: Any, steps: int) -> tuple[Any, list[dict[str, Any]]]:
+    def optimizer(self, model: Any, config: Any, steps: int) -> Parts:
+        """Makes the parts again, for the job's device and first weights, unless hooks know them."""
+        is_same, self.steps = steps == self.steps, steps
         self.set_step(0)
-        objections = self.make_objections()
-        parts = self.make_optimizer(objections)
-        objections.refuse()
-        return parts
+        if self.has_first_parts and is_same:
+            if self.parts[0].state and self.find_device().type != "cpu":
+                self.parts[0].load_state_dict(self.parts[0].state_dict())  # moves the state
+        else:
+            scalars = self.hooks.memory.read_scalars(HOOKS)  # the opening has made the same call
+            self.parts = self.make_parts()
+            for key, value in scalars.items():
+                self.hooks.memory.write_value(key, value)
+            self.hooks.memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
+        self.has_first_parts = False
+        return self.parts
 
-    def update(self, model: Any, parts: Any, step: int, steps_per_epoch: int) -> None:
-        optimizer, schedulers = parts
+    def update(self, model: Any, parts: Parts, step: int, steps_per_epoch: int) -> None:
         metrics = self.functions.metrics  # of a validation after the step before
         self.set_step(step)
-        for config in schedulers:
+        for config in parts[1]:
             if "monitor" in config and metrics:
                 self.step_scheduler(config["scheduler"], metrics[config["monitor"]])
-        self.step_optimizer(optimizer)
-        for config in schedulers:
+        if self.hooks.reports is not None:
+            with self.run_hooks(), self.hooks.watch_update(step) as rounds:
+                self.run_step(step, rounds)
+            return
+        self.step_optimizer()  # a fork only wants to see the learning rates
+        for config in parts[1]:
             interval = Interval(config["interval"] == "epoch", config["frequency"])
-            if "monitor" not in config and interval.is_due(step, steps_per_epoch):
+            if not config.get("reduce_on_plateau") and interval.is_due(step, steps_per_epoch):
                 self.step_scheduler(config["scheduler"], None)
+
+    def report_numbers(self, model: Any, config: Any, step: int) -> dict[str, Any]:
+        """Is evaluate. It validates only if the step's update has not."""
+        numbers = self.hooks.find_numbers(step)
+        if numbers is None and self.has_validation():
+            with self.run_hooks():
+                numbers = self.hooks.run_validation(step, lambda: self.validate(step))
+            self.hooks.is_spoiled = self.hooks.is_full
+        return {**(numbers or {}), **self.companions.evaluate(model, config)}
+
+    def export(self, model: Any, directory: str) -> None:
+        self.save_model(directory)
+        self.companions.export(model, directory)
+
+
+def refuse_iterable(loader: Any) -> None:
+    if isinstance(loader.dataset, torch.utils.data.IterableDataset):
+        raise Refused(
+            "trainer has an IterableDataset, whose place a job cannot store; want a data set "
+            "with len(data) and data[i], or a program with a stream",
+            "trainer",
+        )
 
 
 def name_curve(logged: str) -> str:

@@ -3,90 +3,105 @@
 from __future__ import annotations
 
 import dataclasses
-import math
 from typing import Any
 
 import transformers
-from transformers.integrations.integration_utils import get_reporting_integration_callbacks
 from transformers.trainer_pt_utils import AcceleratorConfig
 
-from .objections import ADVISE_BEST, Objections
+from .objections import Objections
 
-# The adapter calls these methods, or the Trainer does for it.
-CALLED = (
+# Overrides of these methods need no state of their own, and no job can waive them.
+EVALUATING = ("evaluate", "evaluation_loop", "prediction_step")
+STATELESS = (
     *("compute_loss", "compute_loss_context_manager", "autocast_smart_context_manager"),
     *("_prepare_input", "_prepare_inputs", "_get_num_items_in_batch"),
     *("create_optimizer", "create_scheduler", "get_optimizer_cls_and_kwargs"),
     *("get_decay_parameter_names", "get_train_dataloader", "_get_dataloader", "_get_train_sampler"),
     *("_set_signature_columns_if_needed", "_remove_unused_columns"),
-    *("evaluate", "evaluation_loop", "prediction_step", "get_eval_dataloader", "_get_eval_sampler"),
-    *("save_model", "_save"),
+    *(*EVALUATING, "get_eval_dataloader", "_get_eval_sampler", "save_model", "_save"),
+    *("predict", "get_test_dataloader", "create_model_card", "push_to_hub"),
 )
 
-# Trainer.train does not call these methods either.
-UNUSED = ("predict", "get_test_dataloader", "create_model_card", "push_to_hub")
+# The job takes the place of these methods.
+REPLACED = (
+    *("train", "_inner_training_loop", "_run_epoch", "_finalize_training", "get_batch_samples"),
+    *("set_initial_training_values", "_wrap_model"),
+)
 
-# The methods above read these arguments, or the adapter follows them or compares them with the job.
+# The Trainer's own methods read these arguments, or the adapter compares them with the job.
 FOLLOWED = (
-    *(
-        "per_device_train_batch_size",
-        "gradient_accumulation_steps",
-        "num_train_epochs",
-        "max_steps",
-    ),
-    *("learning_rate", "lr_scheduler_type", "lr_scheduler_kwargs", "warmup_steps", "warmup_ratio"),
-    *("optim", "optim_args", "weight_decay", "adam_beta1", "adam_beta2", "adam_epsilon"),
-    *("max_grad_norm", "label_smoothing_factor", "label_names", "remove_unused_columns", "bf16"),
-    *("gradient_checkpointing", "gradient_checkpointing_kwargs", "use_cache", "seed", "data_seed"),
-    *("dataloader_drop_last", "train_sampling_strategy", "length_column_name"),
-    *("eval_strategy", "eval_steps", "per_device_eval_batch_size", "prediction_loss_only"),
-    *("eval_do_concat_batches", "eval_accumulation_steps", "include_for_metrics"),
-    *("batch_eval_metrics", "metric_for_best_model", "greater_is_better"),
+    *("per_device_train_batch_size", "gradient_accumulation_steps", "num_train_epochs"),
+    *("max_steps", "learning_rate", "lr_scheduler_type", "lr_scheduler_kwargs", "optim"),
+    *("optim_args", "weight_decay", "max_grad_norm", "label_smoothing_factor", "label_names"),
+    *("remove_unused_columns", "bf16", "use_cache", "seed", "data_seed", "length_column_name"),
+    *("train_sampling_strategy", "group_by_length", "per_device_eval_batch_size", "adafactor"),
+    *("prediction_loss_only", "batch_eval_metrics", "metric_for_best_model", "greater_is_better"),
+    *("average_tokens_across_devices", "load_best_model_at_end", "report_to", "torch_compile"),
 )
+FOLLOWED_PREFIXES = (
+    *("warmup_", "adam_", "eval_", "include_", "gradient_checkpointing", "activation_checkpointing"),
+)
+# The same, but workers of version 0.6 refuse them or, if they are waived, leave them out.
+WAIVABLE = ("neftune_noise_alpha", "use_liger_kernel", "liger_kernel_config", "tf32", "eval_delay")
 
 # These arguments change no weight. The job has its own hardware, logs and checkpoints.
 HARMLESS = (
-    *("output_dir", "use_cpu", "local_rank", "do_train", "do_eval", "do_predict", "eval_on_start"),
+    *("output_dir", "use_cpu", "no_cuda", "local_rank", "do_train", "do_eval", "do_predict"),
     *("disable_tqdm", "run_name", "project", "skip_memory_metrics", "full_determinism"),
-    *("torch_empty_cache_steps", "include_num_input_tokens_seen", "eval_use_gather_object"),
+    *("torch_empty_cache_steps", "overwrite_output_dir", "ignore_data_skip", "_n_gpu"),
+    *("restore_callback_states_from_checkpoint", "enable_jit_checkpoint", "fsdp_config"),
+    *("resume_from_checkpoint",),  # only scripts read it, and pass it to train()
 )
-HARMLESS_PREFIXES = ("log_", "logging_", "save_", "dataloader_", "ddp_", "hub_", "trackio_")
+HARMLESS_PREFIXES = (
+    *("log_", "logging_", "save_", "dataloader_", "ddp_", "hub_", "trackio_", "push_to_hub"),
+    "torch_compile_",
+)
 
 # These optimizers need nothing but step().
 OPTIMIZERS = ("adamw_torch", "adamw_torch_fused", "adafactor", "sgd", "adagrad", "rmsprop")
 
+# The reason, and what a waiver does.
 REASONS = {
-    "load_best_model_at_end": ADVISE_BEST,
-    "fp16": "a job skips no step; want bf16",
-    "report_to": "logged values become curves",
-    "resume_from_checkpoint": "a job resumes from its own checkpoints",
+    "fp16": ("a job skips no step; want bf16", "the job computes in float32"),
+    "auto_find_batch_size": ("no machine decides a job's batch", "the batch stays as it is"),
 }
 
-# Each Trainer has some of these callbacks. They only decide when it logs, evaluates and saves.
-SHOWING = ("DefaultFlowCallback", "ProgressCallback", "PrinterCallback")
+# Each Trainer has one of these callbacks. They only show its progress.
+SHOWING = ("ProgressCallback", "PrinterCallback", "NotebookProgressCallback", "JITCheckpointCallback")
 
 
-def check_arguments(objections: Objections, arguments: Any) -> None:
-    """A field of a subclass of TrainingArguments is read only by methods, which are checked."""
+def check_arguments(objections: Objections, arguments: Any) -> dict[str, Any]:
+    """Returns the defaults of the arguments that the Trainer must not see.
+
+    A field of a subclass of TrainingArguments is read only by methods, which the job calls.
+    """
+    defaults = {}
     for field in dataclasses.fields(transformers.TrainingArguments):
         name = field.name
-        if name in FOLLOWED or name in HARMLESS or name.startswith(HARMLESS_PREFIXES):
+        is_followed = name in FOLLOWED or name.startswith(FOLLOWED_PREFIXES)
+        if is_followed or name in HARMLESS or name.startswith(HARMLESS_PREFIXES):
             continue
-        if not is_default(getattr(arguments, name), field):
-            objections.add(name, REASONS.get(name, "an argument that the job does not follow"))
+        if is_default(getattr(arguments, name), field):
+            continue
+        if name not in WAIVABLE:
+            objections.add(name, *REASONS.get(name, ("an argument that the job does not follow",)))
+        if objections.is_waived(name) and field.default is not dataclasses.MISSING:
+            defaults[name] = field.default
     if arguments.optim not in OPTIMIZERS:
-        objections.add("optim", f"the job only calls step(); want one of {', '.join(OPTIMIZERS)}")
-    seeds = {"seed": transformers.TrainingArguments.seed, "data_seed": None}
-    for name, default in seeds.items():
+        want = f"the job only calls step(); want one of {', '.join(OPTIMIZERS)}"
+        objections.add("optim", want, "the job does so")
+    if arguments.torch_compile:
+        objections.notes.append("trainer has torch_compile, and the job runs the model uncompiled")
+    if not objections.plan["nproc"]:
+        check_seeds(objections, arguments)
+    return {name: x for name, x in defaults.items() if name != "accelerator_config"}
+
+
+def check_seeds(objections: Objections, arguments: Any) -> None:
+    for name, default in ("seed", transformers.TrainingArguments.seed), ("data_seed", None):
         if (seed := getattr(arguments, name)) not in (default, objections.plan["seed"]):
-            objections.add(name, f"the job draws the order and the dropout; want what.seed: {seed}")
-    batch = arguments.per_device_train_batch_size * arguments.gradient_accumulation_steps
-    objections.check_batch("per_device_train_batch_size", batch)
-    if arguments.max_steps > 0:
-        objections.check_steps("max_steps", arguments.max_steps)
-    else:
-        steps = math.ceil(arguments.num_train_epochs * objections.steps_per_epoch)
-        objections.check_steps("num_train_epochs", steps)
+            reason = f"the job draws the order and the dropout; want what.seed: {seed}"
+            objections.add(name, reason, "it has its own seed")
 
 
 def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:
@@ -98,18 +113,22 @@ def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:
     return bool(value == field.default)
 
 
-def check_callbacks(objections: Objections, trainer: Any, period: int | None) -> None:
-    """period has the steps between two evaluations."""
-    reporting = get_reporting_integration_callbacks(trainer.args.report_to)
-    showing = [*reporting, *(getattr(transformers, name) for name in SHOWING)]
-    for callback in trainer.callback_handler.callbacks:
-        kind = type(callback)
-        if kind is transformers.EarlyStoppingCallback and not callback.early_stopping_threshold:
-            mode = "max" if trainer.args.greater_is_better else "min"
-            stop = {mode: name_metric(trainer.args), "patience": callback.early_stopping_patience}
-            objections.check_stop(kind.__name__, stop, period)
-        elif kind not in showing:
-            objections.add(kind.__name__, "a callback that the job does not call")
+def is_tracker(callback: Any) -> bool:
+    """Tells whether a callback only reports, to a terminal or to a service."""
+    modules = [kind.__module__ for kind in type(callback).__mro__]
+    is_integration = any(name.startswith("transformers.integrations") for name in modules)
+    return is_integration or type(callback).__name__ in SHOWING
+
+
+def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:
+    """Returns what.stop for a callback, if that does the same."""
+    if type(callback) is not transformers.EarlyStoppingCallback or callback.early_stopping_threshold:
+        return None
+    return {**describe_best(arguments), "patience": callback.early_stopping_patience}
+
+
+def describe_best(arguments: Any) -> dict[str, str]:
+    return {"max" if arguments.greater_is_better else "min": name_metric(arguments)}
 
 
 def name_metric(arguments: Any) -> str:

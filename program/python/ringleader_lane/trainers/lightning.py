@@ -1,13 +1,12 @@
-"""Trains a LightningModule. The hooks are called in the order of Lightning's Trainer.fit."""
+"""Trains a LightningModule with a Trainer of Lightning, whose loop the job turns step by step."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
-import importlib
 import inspect
-import itertools
 import math
+import os
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -16,18 +15,37 @@ import torch
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import Plan
-from .adapter import Adapter
-from .attached import AttachedTrainer, Logged
+from ..runtime.seeds import keep_generators
+from .adapter import Adapter, Computed, Parts, refuse_iterable
+from .batches import Batches
+from .effects import describe_model, describe_training
+from .hookstate import Report
 from .lightningchecks import (
     BFLOAT16,
-    check_arguments,
-    check_callback,
-    check_hooks,
+    choose_arguments,
+    choose_callbacks,
+    describe_stop,
     has_hook,
-    is_all,
+    list_hooks,
     list_values,
 )
-from .objections import Objections
+from .lightninglogs import Logged, list_calls, read_results, write_results
+from .lightningloop import LightningLoop
+from .lightningtrainer import GATHERED, find_name, hide_advice, make_trainer
+from .memory import HOOKS
+from .objections import list_overridden
+from .placeholders import name_hook
+from .writes import list_metrics
+
+IN_SHARDS = (
+    *("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer"),
+    *("training_step", "log", "log_dict"),
+)
+# Attributes that Lightning sets while it trains.
+OF_MODULE = ("_trainer", "_current_fx_name", "_metric_attributes", "_device", "_dtype")
+# Those of the Trainer that it adds later, and those that hooks may set.
+CLOCKED = ("_last_val_time", "_train_start_time")
+SETTINGS = ("gradient_clip_val", "log_every_n_steps", "check_val_every_n_epoch", "val_check_batch")
 
 
 class LightningAdapter(Adapter):
@@ -37,30 +55,29 @@ class LightningAdapter(Adapter):
         """library is lightning.pytorch or pytorch_lightning. parts are what trainer returns."""
         super().__init__(functions, plan)
         self.library, self.network = library, parts[0]
-        self.arguments: dict[str, Any] = dict(parts.pop()) if isinstance(parts[-1], dict) else {}
-        data = parts[1:]
-        is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
-        self.datamodule = data.pop() if is_module else None
+        self.arguments, data, self.datamodule = split_parts(library, parts)
         self.check_form(data)
-        self.hooks = Objections(plan, 0, 0)  # found before the adapter replaces log
-        check_hooks(self.hooks, self.network, library.LightningModule)
+        self.processes = plan["nproc"] or count_devices(self.arguments)
+        self.has_bfloat16 = self.arguments.get("precision") in BFLOAT16
+        self.logged: Logged | None = None  # of the present shard or validation
+        self.history: list[tuple[int, dict[str, float]]] = []  # what loggers would have got
+        self.fixed: dict[str, Any] = {}  # see watch_hook
+        overridden = set(list_overridden(self.network, library.LightningModule))
+        self.watched = overridden & {"configure_gradient_clipping", "lr_scheduler_step"}
+        self.shard_hooks = sorted(overridden.intersection(IN_SHARDS))
+        self.own_hooks = list_hooks(self.objections, self.network, library.LightningModule)
         if self.datamodule is not None:
-            check_hooks(self.hooks, self.datamodule, library.LightningDataModule)
-        self.metric_class = self.find("core.module", "Metric")
-        self.logged = Logged(self.metric_class)
-        self.trainer: Any = self.attach_trainer()
-        for hook, arguments in ("prepare_data", {}), ("setup", {"stage": "fit"}):
-            for owner in self.datamodule, self.network:
-                if owner is not None:
-                    getattr(owner, hook)(**arguments)
-        self.network.configure_model()
+            self.own_hooks += list_hooks(self.objections, self.datamodule, library.LightningDataModule)
+        chosen = choose_arguments(self.objections, library, self.arguments)
+        with keep_generators(), hide_advice():
+            self.trainer = make_trainer(self, chosen, self.arguments.get("logger") is not False)
+        self.loop = LightningLoop(self)
+        self.set_up(data)
         self.check_form(data)  # a hook may have chosen manual optimization
-        self.attach_layers()
-        self.open_loaders(data)
+        self.open_loaders()
 
     def find(self, module: str, name: str) -> Any:
-        """Returns a class or a function from a module of Lightning."""
-        return getattr(importlib.import_module(f"{self.library.__name__}.{module}"), name)
+        return find_name(self.library, module, name)
 
     def check_form(self, data: list[Any]) -> None:
         """Refuses what no job can waive."""
@@ -80,174 +97,251 @@ class LightningAdapter(Adapter):
         if problem:
             raise Refused(f"trainer has {problem}", "trainer")
 
-    def attach_trainer(self) -> AttachedTrainer:
-        given, trainer = self.arguments, AttachedTrainer()
-        devices = given.get("devices")
-        if isinstance(devices, str) and devices.isdigit():
-            devices = int(devices)
-        devices = len(devices) if isinstance(devices, (list, tuple)) else devices
-        devices = devices if isinstance(devices, int) and devices > 0 else 1
-        logger = (
-            None if given.get("logger") is False else self.find("loggers.logger", "DummyLogger")()
-        )
-        clipping = self.find("utilities.enums", "GradClipAlgorithmType")
-        algorithm = given.get("gradient_clip_algorithm")
-        vars(trainer).update(
-            accumulate_grad_batches=given.get("accumulate_grad_batches", 1),
-            num_devices=devices,
-            num_nodes=given.get("num_nodes", 1),
-            world_size=devices * given.get("num_nodes", 1),
-            global_rank=0,
-            local_rank=0,
-            is_global_zero=True,
-            global_step=0,
-            current_epoch=0,
-            max_steps=given.get("max_steps", -1),
-            model=self.network,
-            lightning_module=self.network,
-            datamodule=self.datamodule,
-            logger=logger,
-            loggers=[] if logger is None else [logger],
-            progress_bar_callback=None,
-            precision_plugin=self.library.plugins.Precision(),
-            gradient_clip_val=given.get("gradient_clip_val"),
-            gradient_clip_algorithm=algorithm and clipping(algorithm.lower()),
-            training=True,
-            validating=False,
-            sanity_checking=False,
-            testing=False,
-            predicting=False,
-        )
-        if given.get("max_epochs") is not None:
-            vars(trainer).update(max_epochs=given["max_epochs"])
-        for owner in self.network, self.datamodule:
-            if owner is not None:
-                owner.trainer = trainer
-        return trainer
-
-    def attach_layers(self) -> None:
-        """Gives the module, and those inside it, the trainer and a log that the adapter reads."""
-        names = list(inspect.signature(self.library.LightningModule.log).parameters)[3:]
-
-        # A copy of the module shares a function, and would copy the object of a method.
-        def log(name: str, value: Any, *arguments: Any, **options: Any) -> None:
-            self.logged.add(name, value, {**dict(zip(names, arguments, strict=False)), **options})
-
-        for layer in self.network.modules():
+    def set_up(self, data: list[Any]) -> None:
+        """Does what Trainer.fit does up to configure_model."""
+        trainer, network = self.trainer, self.network
+        trainer.state.fn = self.find("trainer.states", "TrainerFn").FITTING
+        trainer.state.status = self.find("trainer.states", "TrainerStatus").RUNNING
+        trainer.training = True
+        trainer.strategy.connect(network)
+        loaders = dict(zip(("train_dataloaders", "val_dataloaders"), data, strict=False))
+        trainer._data_connector.attach_data(network, **loaders, datamodule=self.datamodule)
+        trainer.callbacks = list_values(self.arguments.get("callbacks"))
+        trainer._callback_connector._attach_model_callbacks()
+        self.given_callbacks = trainer._callback_connector._reorder_callbacks(trainer.callbacks)
+        self.stops = {id(c): describe_stop(self.library, c) for c in self.given_callbacks}
+        trainer.callbacks = choose_callbacks(self.objections, self.given_callbacks, self.library.Callback)
+        trainer._callback_connector._attach_model_logging_functions()
+        trainer._data_connector.prepare_data()
+        self.find("trainer.call", "_call_setup_hook")(trainer)
+        self.find("trainer.call", "_call_configure_model")(trainer)
+        for layer in network.modules():
             if isinstance(layer, self.library.LightningModule):
-                layer.trainer, layer.log = self.trainer, log
-        self.metrics = [x for x in self.network.modules() if isinstance(x, self.metric_class)]
+                layer.trainer = trainer
 
-    def find_hook(self, name: str) -> Any:
-        """Returns the data module's hook, or else the module's, or None if neither has one."""
-        if has_hook(self.datamodule, self.library.LightningDataModule, name):
-            return getattr(self.datamodule, name)
-        is_own = has_hook(self.network, self.library.LightningModule, name)
-        return getattr(self.network, name) if is_own else None
-
-    def open_loaders(self, data: list[Any]) -> None:
-        def open_loader(at: int, name: str) -> Any:
-            given, hook = data[at] if at < len(data) else None, self.find_hook(name)
-            return hook() if given is None and hook else given
-
-        self.loader = self.trainer.train_dataloader = open_loader(0, "train_dataloader")
+    def open_loaders(self) -> None:
+        trainer, base = self.trainer, self.library.LightningModule
+        source = trainer.fit_loop._data_source
+        self.loader = source.dataloader() if source.is_defined() else None
         if not isinstance(self.loader, torch.utils.data.DataLoader):
             raise Refused(
                 f"trainer has a {type(self.loader).__name__} as its training data; "
                 "want one DataLoader",
                 "trainer",
             )
+        refuse_iterable(self.loader)
         if self.loader.batch_sampler is None:
             raise Refused("trainer has a DataLoader with batch_size=None; want a size", "trainer")
-        self.transfers = [
-            hook
-            for name in ("on_before_batch_transfer", "on_after_batch_transfer")
-            if (hook := self.find_hook(name))
-        ]
-        validates = has_hook(self.network, self.library.LightningModule, "validation_step")
-        validates &= self.arguments.get("limit_val_batches") != 0
-        loaders = open_loader(1, "val_dataloader") if validates else None
-        self.val_loaders = (
-            list(loaders.values()) if isinstance(loaders, dict) else list_values(loaders)
-        )
-        if self.val_loaders:
-            self.evaluate = self.validate
+        # Lightning may add a function that seeds the loader's workers.
+        source.instance, own = self.loader, self.loader.worker_init_fn if self.loader.num_workers else None
+        with keep_generators(), hide_advice():
+            trainer.fit_loop.setup_data()
+        self.loader, rounds = trainer.train_dataloader, trainer.num_training_batches
+        self.loader.worker_init_fn = own
+        size = getattr(self.loader.batch_sampler, "batch_size", None) or 1
+        self.batches = Batches(self.plan, size, trainer.accumulate_grad_batches, self.processes)
+        if rounds < len(self.loader):
+            is_count = isinstance(trainer.limit_train_batches, int)
+            self.limit = rounds * size * (self.processes if is_count else 1)
+        self.validates = trainer.enable_validation and has_hook(self.network, base, "validation_step")
+        if self.validates:
+            trainer.validating = True
+            self.loop.validation.setup_data()
+            trainer.training = True
+            self.validates = not self.loop.validation.skip
+
+    def has_validation(self) -> bool:
+        return bool(self.validates or (self.plan["nproc"] and self.find_best()))
+
+    def find_interval(self) -> int:
+        """Returns the rounds between two validations."""
+        interval = self.trainer.val_check_interval
+        rounds = self.batches.count_epoch_rounds()
+        return interval if isinstance(interval, int) else max(1, int(rounds * interval))
 
     def find_period(self) -> int | None:
         """Returns the steps between two validations of Lightning, or None if they vary."""
-        per_epoch = self.functions.steps_per_epoch
-        epochs = self.arguments.get("check_val_every_n_epoch", 1)
-        batches = self.arguments.get("val_check_interval")
-        if not self.val_loaders:
-            return None
-        if is_all(batches):
-            return epochs and int(epochs * per_epoch)
-        if not isinstance(batches, int) or batches % self.trainer.accumulate_grad_batches:
-            return None
-        steps: int = batches // self.trainer.accumulate_grad_batches
-        return steps if epochs is None or (epochs == 1 and per_epoch % steps == 0) else None
+        per_epoch, epochs = self.batches.steps_per_epoch, self.trainer.check_val_every_n_epoch
+        interval, rounds = self.find_interval(), self.batches.count_epoch_rounds()
+        if not self.validates:
+            return per_epoch if self.has_validation() else None
+        if interval == rounds:
+            return per_epoch * (epochs or 1)
+        steps, rest = divmod(interval, self.batches.accumulated)
+        if epochs is None:
+            return None if rest or rounds % self.batches.accumulated else steps
+        return steps if epochs == 1 and not rest and rounds % interval == 0 else None
 
-    def check_trainer(self, objections: Objections) -> None:
-        objections.found.update(self.hooks.found)
-        check_arguments(objections, self.library, self.arguments)
-        callbacks = self.arguments.get("callbacks"), self.network.configure_callbacks()
-        for callback in itertools.chain(*map(list_values, callbacks)):
-            check_callback(objections, self.library, callback, self.find_period())
-        objections.check_methods(self.loader, torch.utils.data.DataLoader, ())
-        if type(self.loader).__iter__ is not torch.utils.data.DataLoader.__iter__:
-            objections.add("__iter__", f"the job does not iterate a {type(self.loader).__name__}")
-        objections.check_loader(self.loader)
-        if size := getattr(self.loader.batch_sampler, "batch_size", None):
-            batches = self.trainer.accumulate_grad_batches * self.trainer.world_size
-            objections.check_batch("batch_size", size * batches)
+    def find_best(self) -> dict[str, str] | None:
+        """Returns how.checkpoint.best for the first ModelCheckpoint that has a monitor."""
+        kind = self.library.callbacks.ModelCheckpoint
+        for c in self.given_callbacks:
+            if isinstance(c, kind) and c.monitor and not self.objections.is_waived(type(c).__name__):
+                return {c.mode: c.monitor}
+        return None
+
+    def list_stoppers(self) -> list[Any]:
+        """Returns the callbacks for which what.stop can stand."""
+        trainer = self.trainer
+        is_delayed = (trainer.min_epochs or 0) > 1 or trainer.min_steps or not self.validates
+        return [] if is_delayed else [c for c in trainer.callbacks if self.stops[id(c)]]
+
+    def list_limits(self) -> list[tuple[int, str]]:
+        """Returns the steps at which the trainer ends, each with its argument."""
+        limits = (
+            (self.trainer.max_epochs, self.batches.steps_per_epoch, "max_epochs"),
+            (self.trainer.max_steps, 1, "max_steps"),
+        )
+        return [(n * unit, name) for n, unit, name in limits if n not in (None, -1)]
+
+    def describe_job(self) -> dict[str, Any]:
+        has_default = self.trainer.max_epochs is None and not self.list_limits()
+        ends = [(1000 * self.batches.steps_per_epoch, "")] if has_default else self.list_limits()
+        stops = [self.stops[id(callback)] for callback in self.list_stoppers()]
+        return {
+            "steps": min(ends)[0] if ends else 0,
+            "period": self.find_period(),
+            "stop": stops[0] if stops else None,
+            "best": self.find_best(),
+            "seed": int(os.environ.get("PL_GLOBAL_SEED", "1")),
+        }
+
+    def check_trainer(self) -> None:
+        objections, trainer = self.objections, self.trainer
+        if limits := self.list_limits():
+            steps, name = min(limits)
+            objections.check_steps(name, steps)
+        if type(self.loader.batch_sampler) is torch.utils.data.BatchSampler:
+            objections.check_batches("batch_size", self.batches)
+        if (best := self.find_best()) and best != self.plan["best"]:
+            objections.notes.append(
+                f"trainer has a ModelCheckpoint with a monitor; to keep the best checkpoint, want "
+                f"what.validate.every, how.checkpoint.keep_best, and how.checkpoint.best: {best}"
+            )
+        if "on_save_checkpoint" in self.own_hooks:
+            objections.notes.append("trainer has on_save_checkpoint, which only an export calls")
+        if not self.hooks.is_full and objections.validates_every(self.find_period()):
+            same = [c for c in self.list_stoppers() if self.stops[id(c)] == self.plan["stop"]]
+            trainer.callbacks = [c for c in trainer.callbacks if c not in same]
+        owners = [(c, self.library.Callback) for c in trainer.callbacks]
+        owners.append((self.network, self.library.LightningModule))
+        if not self.functions.is_script and any(has_hook(*pair, "teardown") for pair in owners):
+            objections.notes.append("trainer has teardown, which the job does not call")
+        for callback in trainer.callbacks:
+            self.own_hooks += list_overridden(callback, self.library.Callback)
+        if self.own_hooks or trainer.callbacks or trainer.min_steps or trainer.min_epochs:
+            self.hooks.become_full()
 
     def begin_training(self) -> None:
-        steps, per_epoch = self.functions.steps, self.functions.steps_per_epoch
-        self.trainer.estimated_stepping_batches = steps
-        self.trainer.num_training_batches = math.ceil(len(self.loader) / self.trainer.world_size)
-        # With max_steps alone, Lightning has no limit of epochs.
-        epochs = math.ceil(steps / per_epoch) if self.trainer.max_steps == -1 else -1
-        vars(self.trainer).setdefault("max_epochs", epochs)
-        self.network.on_fit_start()
-        self.network.on_train_start()
+        trainer, batches = self.trainer, self.batches
+        if trainer.max_epochs is None:  # with max_steps alone, Lightning has no limit of epochs
+            epochs = math.ceil(self.steps / batches.steps_per_epoch)
+            trainer.fit_loop.max_epochs = epochs if trainer.max_steps == -1 else -1
+        trainer.fit_loop.max_batches = batches.count_own_rounds()
+        trainer.val_check_batch = self.find_interval()
+        self.begin_with_parts()
+        for layer in self.network.modules() if self.hooks.is_full else ():
+            if hasattr(layer, "_enable_compute_groups"):  # it would share states among metrics
+                vars(layer).update(_enable_compute_groups=False, _groups_checked=False, _groups={})
+        self.is_corrected = batches.has_trainers_sizes() and batches.accumulated > 1
+        self.is_corrected &= not batches.is_even()
+        self.may_differ = self.hooks.is_full or self.has_first_parts or self.validates
+        self.may_differ |= batches.accumulated > 1 or bool(self.watched)
 
-    def set_step(self, step: int) -> None:
-        self.trainer.global_step = step
-        self.trainer.current_epoch = step // self.functions.steps_per_epoch
-        self.logged = Logged(self.metric_class)
+    def begin_with_parts(self) -> None:
+        """Calls configure_optimizers and the hooks of the start."""
+        flags, weights = {p: p.requires_grad for p in self.network.parameters()}, describe_model(self.network)[0]
+        with keep_generators():
+            self.parts = self.make_parts()
+        flags = {p: flag for p, flag in flags.items() if p.requires_grad != flag}
+        model, *before = describe_training(self)
+        self.fixed = self.read_fixed()
+        self.loop.begin_fit()
+        is_touched = model[0] != weights or list(describe_training(self)[1:]) != before
+        self.has_first_parts = self.hooks.is_full or is_touched
+        # The next call freezes them again. The first values of a job must not tell when it did.
+        for p, flag in () if self.has_first_parts else flags.items():
+            p.requires_grad_(flag)
+
+    def add_owners(self) -> None:
+        memory, trainer = self.hooks.memory, self.trainer
+        memory.known.update(map(id, self.given_callbacks))
+        memory.add_owner("trainer", trainer, HOOKS, {*vars(trainer), *CLOCKED} - set(SETTINGS))
+        memory.known -= set(map(id, trainer.callbacks))
+        for name, layer in self.network.named_modules(prefix="model"):
+            if isinstance(layer, self.library.LightningModule):
+                memory.add_owner(name, layer, HOOKS, OF_MODULE)
+        memory.add_owner("datamodule", self.datamodule, HOOKS)
+        for callback in trainer.callbacks:
+            self.hooks.add_callback(callback, ("log", "log_dict"))
+
+    def read_fixed(self) -> dict[str, Any]:
+        """Returns what follows from the job."""
+        trainer = self.trainer
+        names = "accumulate_grad_batches", "max_epochs", "max_steps", "num_training_batches"
+        return {
+            **{name: getattr(trainer, name) for name in (*names, "limit_val_batches")},
+            "optimizers": list(map(id, trainer.optimizers)),
+            "schedulers": [id(config.scheduler) for config in trainer.lr_scheduler_configs],
+        }
 
     @contextlib.contextmanager
-    def measure(self) -> Iterator[None]:
-        """Surrounds a shard or a validation. A metric keeps nothing for the next one."""
-        try:
+    def watch_hook(self, hook: str) -> Iterator[None]:
+        is_watched = hook.partition(" ")[0] in self.watched
+        with name_hook(hook), self.hooks.notice_changes() if is_watched else contextlib.nullcontext():
             yield
+        for name, value in self.read_fixed().items() if self.fixed else ():
+            if value != self.fixed[name]:
+                raise Refused(
+                    f"trainer has {hook}, which changes the trainer's {name}, and a job fixes that; "
+                    "want the hook or its callback in what.program.waive, which leaves it uncalled",
+                    "trainer",
+                )
+
+    def set_step(self, step: int) -> None:
+        self.loop.set_progress(step)
+
+    @contextlib.contextmanager
+    def hold_progress(self) -> Iterator[None]:
+        with contextlib.ExitStack() as block:
+            for part in self.trainer.state, *self.loop.list_counters():
+                block.callback(vars(part).update, dict(vars(part)))
+            block.callback(setattr, self.loop.epoch, "_batches_that_stepped", self.loop.epoch._batches_that_stepped)
+            self.trainer.training = True
+            yield
+
+    def wishes_stop(self) -> bool:
+        return bool(self.trainer.should_stop)
+
+    def wish_stop(self, wished: bool) -> None:
+        self.trainer.should_stop = wished
+
+    def take_log(self, name: str, value: Any, options: dict[str, Any]) -> bool:
+        """Gets each call of self.log. Returns whether Lightning gets it too."""
+        if self.logged is not None:
+            self.logged.add(name, value, options)
+        elif isinstance(value, (int, float, torch.Tensor)) and not self.loop.is_repeating:
+            self.hooks.figures[name] = float(value)
+        return self.hooks.report is None
+
+    def record_metrics(self, metrics: dict[str, Any], step: int | None) -> None:
+        """Gets what a logger would, apart from the values of single batches of a validation."""
+        is_batch = self.trainer.validating and self.trainer._logger_connector._first_loop_iter is not None
+        if self.hooks.report is None and not is_batch:
+            numbers = {n: x if isinstance(x, (int, float)) else float(x) for n, x in metrics.items()}
+            self.history.append((self.trainer.global_step if step is None else step, numbers))
+
+    def compute_loss(self, batch: Any, report: Report) -> Computed:
+        trainer, step, shard = self.trainer, self.functions.step, self.functions.shard
+        index = self.batches.find_first(step) + self.batches.find_round(step, shard)
+        self.loop.set_round(index)
+        self.logged = logged = Logged(self.find("core.module", "Metric"))
+        try:
+            batch = trainer.strategy.batch_to_device(self.network._on_before_batch_transfer(batch))
+            arguments = trainer.fit_loop.epoch_loop._build_kwargs({}, batch, index)
+            output = trainer.strategy.training_step(*arguments.values())
         finally:
-            for metric in self.metrics:
-                metric.reset()
-
-    def call_step(self, step: Any, batch: Any, *indices: int) -> Any:
-        """Calls training_step or validation_step, which need not take the indices."""
-        parameters = inspect.signature(step).parameters.values()
-        if all(p.kind is not p.VAR_POSITIONAL for p in parameters):
-            indices = indices[: sum(p.kind <= p.POSITIONAL_OR_KEYWORD for p in parameters) - 1]
-        if self.arguments.get("precision") not in BFLOAT16:
-            return step(batch, *indices)
-        with torch.autocast(self.find_device().type, torch.bfloat16, cache_enabled=False):
-            return step(batch, *indices)
-
-    def transfer_batch(self, batch: Any, loader: int) -> Any:
-        for hook in self.transfers:
-            batch = hook(batch, loader)
-        return batch
-
-    def compute_loss(self, batch: Any) -> tuple[torch.Tensor, None, Mapping[str, Any]]:
-        place = self.trainer.global_step % self.functions.steps_per_epoch
-        index = place * self.trainer.accumulate_grad_batches
-        with self.measure():
-            output = self.call_step(
-                self.network.training_step, self.transfer_batch(batch, 0), index
-            )
-            logged = self.logged.reduce()
+            self.logged = None
         loss = output.get("loss") if isinstance(output, Mapping) else output
         if not isinstance(loss, torch.Tensor):
             raise Refused(
@@ -255,10 +349,17 @@ class LightningAdapter(Adapter):
                 "a job skips no batch",
                 "trainer",
             )
-        return loss, None, logged
+        if self.hooks.is_full or "full" in report or self.wishes_stop():
+            named = output if isinstance(output, Mapping) else {"loss": loss}
+            report["outputs"] = {n: x if is_number(x) else None for n, x in named.items()}
+            report["logs"] = list_calls(logged, self.network)
+            metrics = list_metrics(self.hooks.memory).items()
+            report["computed"] = [name for name, m in metrics if m._computed is not None]
+        weight = self.batches.weigh_shard(step, shard, self.batches.accumulated)
+        return Computed(loss, None, weight, logged.reduce())
 
-    def make_optimizer(self, objections: Objections) -> tuple[Any, list[dict[str, Any]]]:
-        read = functools.partial(self.find, "core.optimizer")
+    def make_parts(self) -> Parts:
+        read, fixed, self.fixed = functools.partial(self.find, "core.optimizer"), self.fixed, {}
         returned = self.network.configure_optimizers()
         optimizers, schedulers, monitor = read("_configure_optimizers")(returned or [])
         if len(optimizers) != 1:
@@ -272,73 +373,92 @@ class LightningAdapter(Adapter):
                 "closure; want an optimizer that takes one gradient a step",
                 "trainer",
             )
-        configs = []
-        for given in read("_configure_schedulers_automatic_opt")(schedulers, monitor):
-            config = {key: getattr(given, key) for key in ("scheduler", "interval", "frequency")}
-            if given.reduce_on_plateau:
-                name = type(given.scheduler).__name__
-                if name in self.plan["waive"]:
-                    continue
-                unit = self.functions.steps_per_epoch if given.interval == "epoch" else 1
-                objections.check_validation(
-                    name, given.frequency * unit if self.val_loaders else None
-                )
-                config.update(monitor=given.monitor, reduce_on_plateau=True)
-            configs.append(config)
+        given = [
+            config
+            for config in read("_configure_schedulers_automatic_opt")(schedulers, monitor)
+            if not (config.reduce_on_plateau and self.objections.is_waived(type(config.scheduler).__name__))
+        ]
+        self.trainer.strategy.optimizers = optimizers
+        self.trainer.strategy.lr_scheduler_configs = given
+        configs = [{k: getattr(c, k) for k in ("scheduler", "interval", "frequency")} for c in given]
+        plateaus = [(c, config) for c, config in zip(given, configs, strict=True) if c.reduce_on_plateau]
+        if not fixed:
+            periods = (c.frequency * (self.batches.steps_per_epoch if c.interval == "epoch" else 1) for c, _ in plateaus)
+            self.loop.defers_plateaus = not self.hooks.is_full and all(
+                self.validates and self.objections.validates_every(period) for period in periods
+            )
+            if not self.loop.defers_plateaus:
+                self.hooks.become_full()
+        for c, config in plateaus:
+            config.update({"monitor": c.monitor} if self.loop.defers_plateaus else {}, reduce_on_plateau=True)
+        self.fixed = fixed and self.read_fixed()
         return optimizers[0], configs
 
-    def step_optimizer(self, optimizer: Any) -> None:
+    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+        self.loop.run_step(step, rounds)
+
+    def step_optimizer(self) -> None:
         self.network.configure_gradient_clipping(
-            optimizer,
+            self.parts[0],
             gradient_clip_val=self.trainer.gradient_clip_val,
             gradient_clip_algorithm=self.trainer.gradient_clip_algorithm,
         )
-        optimizer.step()
-        self.trainer.global_step += 1
+        self.parts[0].step()
+        self.loop.optimization.optim_progress.optimizer.step.increment_completed()
 
     def step_scheduler(self, scheduler: Any, metric: float | None) -> None:
         self.network.lr_scheduler_step(scheduler, metric)
 
-    def validate(self, model: Any, config: Any, step: int) -> dict[str, float]:
-        """Is evaluate for a module that has a validation."""
-        self.set_step(step)
-        # Lightning validates before it counts the epoch.
-        self.trainer.current_epoch = max(step - 1, 0) // self.functions.steps_per_epoch
-        self.trainer.training, self.trainer.validating = False, True
+    def read_library(self, for_shards: bool) -> dict[str, Any]:
+        connector = self.trainer._logger_connector
+        state = {name: vars(connector)[f"_{name}"] for name in GATHERED}
+        own: dict[str, Any] = {"should_stop": bool(self.trainer.should_stop)}
+        if not for_shards:
+            own["results"] = read_results(self.trainer.fit_loop.epoch_loop._results)
+            own["loop"] = connector._first_loop_iter, connector._current_fx
+            own["history"] = self.history
+        return state | own
+
+    def write_library(self, state: dict[str, Any]) -> None:
+        connector, results = self.trainer._logger_connector, self.trainer.fit_loop.epoch_loop._results
+        vars(connector).update({f"_{name}": state[name] for name in GATHERED})
+        self.trainer.should_stop, self.history = state["should_stop"], state.get("history", [])
+        write_results(results, state.get("results", []), self.network)
+        connector._first_loop_iter, connector._current_fx = state.get("loop", (False, None))
+
+    def validate(self, step: int) -> dict[str, Any]:
+        self.loop.set_progress(step, has_ended=True)
+        if not self.validates:
+            return self.loop.read_numbers({})
+        self.trainer.validating = True
         try:
-            with self.measure():
-                self.network.on_validation_start()
-                self.network.on_validation_epoch_start()
-                for number in range(len(self.val_loaders)):
-                    self.validate_loader(number)
-                self.logged.suffix, self.logged.count_batch = "", lambda: 1
-                self.network.on_validation_epoch_end()
-                numbers = self.logged.reduce()
-                self.network.on_validation_end()
-                return numbers
+            return self.loop.validate()
         finally:
-            self.trainer.training, self.trainer.validating = True, False
+            self.trainer.training = True
 
-    def has_validation_hooks(self) -> bool:
-        return bool(self.val_loaders)
+    def save_model(self, directory: str) -> None:
+        self.loop.set_progress(self.functions.step)
+        file = os.path.join(directory, "model.ckpt")
+        self.library.Trainer.save_checkpoint(self.trainer, file, weights_only=True)
 
-    def validate_briefly(self, step: int) -> None:
-        self.arguments["limit_val_batches"] = 2  # as in Lightning's sanity check
-        with torch.no_grad():
-            self.validate(self.network, None, step)
 
-    def validate_loader(self, number: int) -> None:
-        loader, device = self.val_loaders[number], self.find_device()
-        which = [number] if len(self.val_loaders) > 1 else []
-        self.logged.suffix = f"/dataloader_idx_{number}" if which else ""
-        limit = self.arguments.get("limit_val_batches")
-        if isinstance(limit, float):
-            limit = None if is_all(limit) else int(len(loader) * limit)
-        count = self.find("utilities.data", "extract_batch_size")
-        move = self.library.utilities.move_data_to_device
-        for index, read in enumerate(itertools.islice(loader, limit)):
-            batch = self.transfer_batch(move(read, device), number)
-            self.logged.count_batch = functools.partial(count, batch)
-            self.network.on_validation_batch_start(batch, index, *which)
-            output = self.call_step(self.network.validation_step, batch, index, *which)
-            self.network.on_validation_batch_end(output, batch, index, *which)
+def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
+    """Returns the arguments, the loaders and the data module of what trainer returns."""
+    arguments, data = (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
+    is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
+    return (arguments, [], data[0]) if is_module else (arguments, data, None)
+
+
+def count_devices(arguments: dict[str, Any]) -> int:
+    """Returns the processes that the arguments name. The machine has no say, so "auto" is one."""
+    devices = arguments.get("devices")
+    if isinstance(devices, str) and (devices.isdigit() or "," in devices):
+        devices = int(devices) if devices.isdigit() else devices.strip(",").split(",")
+    if not isinstance(devices, (int, str, type(None))):
+        devices = len(devices)
+    nodes: int = arguments.get("num_nodes", 1)
+    return nodes * (devices if isinstance(devices, int) and devices > 0 else 1)
+
+
+def is_number(value: Any) -> bool:
+    return value.numel() == 1 if isinstance(value, torch.Tensor) else type(value) in (int, float)

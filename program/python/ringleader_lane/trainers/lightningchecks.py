@@ -7,103 +7,140 @@ from typing import Any
 
 import torch
 
-from .objections import ADVISE_BEST, Objections, list_overridden
+from .objections import Objections, list_overridden
 
-# The adapter calls these hooks.
-CALLED = (
+# These hooks run before the training, in a shard, or in a validation. They need no state of their
+# own unless they are seen to have an effect, and no job can waive them.
+STATELESS = (
     *("prepare_data", "setup", "configure_model", "on_fit_start", "on_train_start"),
     *("train_dataloader", "on_before_batch_transfer", "on_after_batch_transfer", "training_step"),
     *("configure_optimizers", "configure_gradient_clipping", "lr_scheduler_step"),
     *("configure_callbacks", "val_dataloader", "validation_step"),
     *("on_validation_start", "on_validation_epoch_start", "on_validation_batch_start"),
     *("on_validation_batch_end", "on_validation_epoch_end", "on_validation_end"),
-)
-
-# Trainer.fit does not call these methods either, or only to free what the end of a process frees.
-UNUSED = (
     *("test_step", "test_dataloader", "predict_step", "predict_dataloader", "teardown"),
     *("freeze", "unfreeze", "load_from_checkpoint", "to_onnx", "to_torchscript", "from_datasets"),
 )
 
-# The adapter follows these arguments of the Trainer, or compares them with the job.
+# The job's Trainer gets these arguments.
 FOLLOWED = (
-    *("max_epochs", "max_steps", "accumulate_grad_batches", "devices", "num_nodes", "callbacks"),
-    *("gradient_clip_val", "gradient_clip_algorithm", "limit_val_batches", "logger"),
-    *("check_val_every_n_epoch", "val_check_interval"),
+    *("max_epochs", "max_steps", "min_epochs", "min_steps", "accumulate_grad_batches"),
+    *("gradient_clip_val", "gradient_clip_algorithm", "limit_val_batches", "log_every_n_steps"),
+    *("check_val_every_n_epoch", "val_check_interval", "num_sanity_val_steps", "default_root_dir"),
 )
+# These shorten an epoch, which only a job with what.program.nproc can.
+LIMITS = ("limit_train_batches", "overfit_batches", "fast_dev_run")
 
 # These arguments change no weight. The job has its own hardware, logs and checkpoints.
 HARMLESS = (
-    *("accelerator", "default_root_dir", "log_every_n_steps", "num_sanity_val_steps", "benchmark"),
-    *("enable_checkpointing", "enable_progress_bar", "enable_model_summary", "deterministic"),
-    *("enable_autolog_hparams", "inference_mode", "limit_test_batches", "limit_predict_batches"),
+    *("accelerator", "devices", "num_nodes", "callbacks", "logger", "benchmark", "deterministic"),
+    *("enable_checkpointing", "enable_progress_bar", "enable_model_summary", "inference_mode"),
+    *("enable_autolog_hparams", "limit_test_batches", "limit_predict_batches", "profiler"),
+    *("detect_anomaly", "barebones", "model_registry", "suggest_integrations"),
 )
 
 BFLOAT16 = ("bf16-mixed", "bf16")
+PRECISIONS = (32, "32", "32-true", *BFLOAT16)
 
-# Values of other arguments that a job honours, beside the default.
-VALUES: dict[str, tuple[Any, ...]] = {
-    "precision": (32, "32", "32-true", *BFLOAT16),
-    "strategy": ("ddp", "ddp_spawn", "ddp_find_unused_parameters_true"),
-}
-
-# These callbacks only show what the job's curves and pages show.
+# These callbacks only show or store what the job's curves, pages and checkpoints have.
 SHOWING = (
-    *("TQDMProgressBar", "RichProgressBar", "ModelSummary", "RichModelSummary"),
-    *("LearningRateMonitor", "DeviceStatsMonitor"),
+    *("ProgressBar", "ModelSummary", "LearningRateMonitor", "DeviceStatsMonitor", "Checkpoint"),
+    *("ThroughputMonitor", "SaveConfigCallback"),
 )
+# These decide by the clock, or train by themselves.
+UNFIT = ("Timer", "BatchSizeFinder", "LearningRateFinder", "SpikeDetection")
 
 
-def check_hooks(objections: Objections, owner: Any, base: type) -> None:
-    """owner is a LightningModule or a LightningDataModule, and base is that class."""
+def list_hooks(objections: Objections, owner: Any, base: type) -> list[str]:
+    """Mutes the waived hooks of a module or a data module, and returns those of the training."""
     for_others = [name for name in dir(base) if name.startswith(("on_test_", "on_predict_"))]
     of_torch = dir(torch.nn.Module) if isinstance(owner, torch.nn.Module) else []
-    objections.check_methods(owner, base, {*CALLED, *UNUSED, *for_others, *of_torch})
+    stateless = {*STATELESS, *for_others, *of_torch}
+    return [name for name in objections.mute_waived(owner, base, stateless) if name not in stateless]
 
 
 def has_hook(owner: Any, base: type, name: str) -> bool:
     return owner is not None and name in list_overridden(owner, base)
 
 
-def check_arguments(objections: Objections, library: Any, arguments: dict[str, Any]) -> None:
-    parameters = inspect.signature(library.Trainer).parameters
-    for name, value in arguments.items():
+def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]) -> dict[str, Any]:
+    """Returns the arguments for the job's Trainer, and objects to those that it must lack."""
+    parameters, chosen = inspect.signature(library.Trainer).parameters, {}
+    for name, value in given.items():
         if name not in parameters:
             objections.add(name, "no argument of Lightning's Trainer")
-        elif name in FOLLOWED or name in HARMLESS or value == parameters[name].default:
+        elif name in HARMLESS or is_default(name, value, parameters[name].default):
             continue
-        elif name in VALUES and value not in VALUES[name]:
-            objections.add(name, f"{value}; want one of {', '.join(map(repr, VALUES[name]))}")
-        elif name not in VALUES and not (name == "limit_train_batches" and is_all(value)):
-            objections.add(name, "an argument that the job does not follow")
-    for logger in list_values(arguments.get("logger")):
-        if type(logger) not in (bool, library.loggers.CSVLogger, library.loggers.TensorBoardLogger):
-            objections.add("logger", f"a {type(logger).__name__}; logged values become curves")
-    limits = {
-        "max_epochs": (arguments.get("max_epochs"), objections.steps_per_epoch),
-        "max_steps": (arguments.get("max_steps"), 1),
-    }
-    ends = [(n * unit, name) for name, (n, unit) in limits.items() if n not in (None, -1)]
-    if ends:
-        steps, name = min(ends)
-        objections.check_steps(name, steps)
-
-
-def check_callback(objections: Objections, library: Any, callback: Any, period: int | None) -> None:
-    """period has the steps between two validations."""
-    known, kind = library.callbacks, type(callback)
-    if kind is known.EarlyStopping:
-        limits = callback.stopping_threshold, callback.divergence_threshold
-        if callback.min_delta or limits != (None, None) or callback._check_on_train_epoch_end:
-            objections.add(kind.__name__, "what.stop has only a number of validations and patience")
+        elif name == "val_check_interval" and not isinstance(value, (int, float)):
+            objections.add(name, "a time, and no clock decides a job's result", "each epoch has one")
+        elif name in FOLLOWED or (name in LIMITS and objections.plan["nproc"]):
+            if name in ("max_epochs", "max_steps") or not objections.is_waived(name):
+                chosen[name] = value
+        elif name in LIMITS:
+            objections.add(name, "want what.program.nproc", "each epoch has all examples")
         else:
-            stop = {callback.mode: callback.monitor, "patience": max(callback.patience, 1)}
-            objections.check_stop(kind.__name__, stop, period)
-    elif kind is known.ModelCheckpoint:
-        if callback.monitor is not None:
-            objections.add(kind.__name__, ADVISE_BEST)
-    elif not any(kind is getattr(known, name) for name in SHOWING):
-        objections.add(kind.__name__, "a callback that the job does not call")
+            check_argument(objections, library, name, value)
+    return chosen
+
+
+def is_default(name: str, value: Any, default: Any) -> bool:
+    if name == "limit_train_batches":
+        return is_all(value)
+    return bool(value == default) or (name == "plugins" and not value)
+
+
+def check_argument(objections: Objections, library: Any, name: str, value: Any) -> None:
+    if name == "precision":
+        if value not in PRECISIONS:
+            want = f"{value}; want one of {', '.join(map(repr, PRECISIONS))}"
+            objections.add(name, want, "the job computes in float32")
+    elif name == "strategy":
+        kinds = library.strategies.DDPStrategy, library.strategies.SingleDeviceStrategy
+        is_plain = type(value) in kinds and getattr(value, "_ddp_comm_hook", None) is None
+        if not is_plain and not (isinstance(value, str) and value.startswith("ddp")):
+            shown = value if isinstance(value, str) else type(value).__name__
+            objections.add(name, f"{shown}; want ddp", "each worker holds the whole model")
+    elif name == "plugins":
+        environment = library.plugins.ClusterEnvironment
+        if not all(isinstance(plugin, environment) for plugin in list_values(value)):
+            objections.add(name, "the job has its own precision and checkpoints")
+    elif name == "sync_batchnorm":
+        if objections.plan["shards"] > 1:
+            objections.add(name, "a shard sees no other", "each shard has its own statistics")
+    else:
+        objections.add(name, "an argument that the job does not follow")
+
+
+def choose_callbacks(objections: Objections, callbacks: list[Any], base: type) -> list[Any]:
+    """Returns the callbacks that the job calls."""
+    chosen = []
+    for callback in callbacks:
+        kind = type(callback)
+        names = {c.__name__ for c in kind.__mro__ if "lightning" in c.__module__.partition(".")[0]}
+        if objections.is_waived(kind.__name__):
+            continue
+        if names.intersection(UNFIT):
+            reason = "a callback that decides by the clock or by other steps than the job's"
+            objections.add(kind.__name__, reason, "it is not called")
+        elif not names.intersection(SHOWING):
+            objections.mute_waived(callback, base, ())
+            chosen.append(callback)
+        elif kind.__name__ not in names:
+            objections.notes.append(
+                f"trainer has a {kind.__name__}, which the job does not call: it has its own "
+                "checkpoints and shows its own progress"
+            )
+    return chosen
+
+
+def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:
+    """Returns what.stop for a callback, if that does the same."""
+    if type(callback) is not library.callbacks.EarlyStopping:
+        return None
+    limits = callback.stopping_threshold, callback.divergence_threshold
+    if callback.min_delta or limits != (None, None) or callback._check_on_train_epoch_end:
+        return None
+    return {callback.mode: callback.monitor, "patience": max(callback.patience, 1)}
 
 
 def is_all(limit: Any) -> bool:
@@ -113,6 +150,6 @@ def is_all(limit: Any) -> bool:
 
 def list_values(value: Any) -> list[Any]:
     """Reads an argument that may be None, one object or several."""
-    if isinstance(value, (list, tuple)):
+    if hasattr(value, "__iter__") and hasattr(value, "__len__") and not isinstance(value, str):
         return list(value)
     return [] if value is None else [value]

@@ -6,9 +6,12 @@ import sys
 import traceback
 from typing import TYPE_CHECKING, Any
 
+from ..checks.fingerprint import fingerprint
+from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions
-from ..runtime.messages import OpenRequest
+from ..runtime.messages import OpenRequest, Plan
+from ..runtime.seeds import keep_generators
 
 if TYPE_CHECKING:
     from .adapter import Adapter
@@ -24,16 +27,47 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
         )
     if "stream" in request or "data" in request:
         raise Refused("trainer has its own data; want no what.data and no stream", "trainer")
+    from .deferred import defer_gpu
+
+    parts = reach_trainer(functions, request)
+    with defer_gpu():
+        return choose_adapter(functions, request["plan"], parts)
+
+
+def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
+    """Returns the values of the function trainer, or the same from a script's call."""
+    if not functions.is_script:
+        return call_trainer(functions, request["config"])
+    from ..scripts.capture import capture_call
+
+    parts = capture_call(request["file"], request["source"], request["config"], request["scratch"])
+    functions.module = sys.modules["__main__"]
+    return parts
+
+
+def call_trainer(functions: Functions, config: Any) -> list[Any]:
+    from .deferred import defer_gpu
+
     try:
-        returned = functions.call("trainer", request["config"])
+        with defer_gpu():
+            returned = functions.call("trainer", config)
     except Exception as error:
         refuse_sharding(error)
         raise
-    parts = list(returned) if isinstance(returned, tuple) and returned else [returned]
+    return list(returned) if isinstance(returned, tuple) and returned else [returned]
+
+
+def hash_examples(data: Any) -> str:
+    """Tells whether a script has the same training data in two processes."""
+    with keep_generators():
+        return fingerprint([len(data), IndexedData(data, lambda: None).hash_some()])
+
+
+def choose_adapter(functions: Functions, plan: Plan, parts: list[Any]) -> Adapter:
     if len(parts) == 1 and is_instance(parts[0], "transformers.trainer", "Trainer"):
         from .huggingface import HuggingFaceAdapter
 
-        return HuggingFaceAdapter(functions, request["plan"], parts[0])
+        return HuggingFaceAdapter(functions, plan, parts[0])
     for package in LIGHTNING:
         if any(is_instance(part, package, "Trainer") for part in parts):
             raise Refused(
@@ -44,7 +78,7 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
         if is_instance(parts[0], package, "LightningModule"):
             from .lightning import LightningAdapter
 
-            return LightningAdapter(functions, request["plan"], sys.modules[package], parts)
+            return LightningAdapter(functions, plan, sys.modules[package], parts)
     raise Refused(
         f"trainer returned a {type(parts[0]).__name__}; want a transformers.Trainer, or a "
         "LightningModule, its data and a dict of the arguments of Lightning's Trainer",
@@ -70,7 +104,7 @@ def is_instance(value: Any, module: str, name: str) -> bool:
     return isinstance(value, getattr(sys.modules.get(module), name, ()))
 
 
-def refuse_sharding(error: Exception) -> None:
+def refuse_sharding(error: BaseException) -> None:
     """Names DeepSpeed or FSDP if transformers has failed with them, and would advise a launcher."""
     for frame, _ in traceback.walk_tb(error.__traceback__):
         owner = frame.f_locals.get("self")
@@ -78,8 +112,12 @@ def refuse_sharding(error: Exception) -> None:
         if is_instance(arguments, "transformers.training_args", "TrainingArguments"):
             for name in ("deepspeed", "fsdp"):
                 if getattr(arguments, name, None):
-                    raise Refused(
-                        f"trainer has the argument {name}, and each worker of a job holds the whole "
-                        f"model; want no {name}",
-                        "trainer",
-                    ) from error
+                    raise refuse_argument(name) from error
+
+
+def refuse_argument(name: str) -> Refused:
+    return Refused(
+        f"trainer has the argument {name}, and each worker of a job holds the whole model; "
+        f"want no {name}",
+        "trainer",
+    )

@@ -1,0 +1,178 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/job"
+	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
+)
+
+// DriverOptions say how to run a file with a trainer of Lightning or Hugging Face.
+type DriverOptions struct {
+	// Program has the file and its text. With Processes 0, the trainer's arguments decide.
+	Program     job.Program
+	Python      string   // empty: python3
+	Environment []string // NAME=VALUE
+	Resumes     bool     // the job has a checkpoint, so the script's own wish to resume is met
+	Input       *os.File
+	Output      *os.File
+	Errors      *os.File
+}
+
+// Driver is the user's file, which runs on the terminal and waits in its call of fit or train.
+// scripts/driver.py is the other side.
+type Driver struct {
+	cmd      *exec.Cmd
+	file     string
+	requests *os.File
+	answers  *os.File
+	decoder  *json.Decoder
+	states   [2]*os.File // the last and the best one
+}
+
+// Derived is what a trainer says about its job.
+type Derived struct {
+	Job      json.RawMessage // a job file without the place and the config of its program
+	Examples string          // see Description.Sampled
+}
+
+// ScriptError says that the user's file has failed by itself, and has printed why.
+type ScriptError struct {
+	File string
+	Code int // of its exit; 128 and more for a signal
+}
+
+func (e *ScriptError) Error() string {
+	return fmt.Sprintf("%s has ended with exit code %d", e.File, e.Code)
+}
+
+// endLimit is how long a script may take to end after a signal.
+const endLimit = 10 * time.Second
+
+// StartDriver starts the file. The end of ctx sends it SIGTERM. The caller closes the driver.
+func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
+	d := &Driver{file: filepath.Base(o.Program.File)}
+	var given [3]*os.File // the archive, and the other ends of the pipes
+	defer func() {
+		for _, f := range given {
+			f.Close()
+		}
+		if err != nil {
+			d.Close()
+		}
+	}()
+	archive, err := pythonArchive()
+	if err != nil {
+		return nil, err
+	}
+	var errs [6]error
+	given[0], errs[0] = pyproc.MemoryFile("ringleader.zip")
+	given[1], d.requests, errs[1] = os.Pipe()
+	d.answers, given[2], errs[2] = os.Pipe()
+	d.states[0], errs[3] = pyproc.MemoryFile("last state")
+	d.states[1], errs[4] = pyproc.MemoryFile("best state")
+	_, errs[5] = given[0].Write(archive)
+	if err := cmp.Or(errs[:]...); err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, cmp.Or(o.Python, "python3"), "/proc/self/fd/3", "drive")
+	cmd.ExtraFiles, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(given[:], d.states[:]...), o.Input, o.Output, o.Errors
+	// As in the workers, sets have one order, and a question about the GPU does not start CUDA.
+	cmd.Env = append(withoutLauncher(o.Environment), "PYTHONHASHSEED=0", "PYTORCH_NVML_BASED_CUDA_CHECK=1")
+	cmd.Env, cmd.Dir = append(cmd.Env, o.Program.Env.Entries()...), o.Program.Project
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, endLimit
+	if err := cmd.Start(); err != nil {
+		return nil, fmt.Errorf("how.python: %w; want the interpreter that has the script's packages", err)
+	}
+	d.cmd, d.decoder = cmd, json.NewDecoder(d.answers)
+	p := &o.Program
+	return d, json.NewEncoder(d.requests).Encode(map[string]any{
+		"file": p.File, "source": p.Source, "config": p.Config, "script": p.Script, "project": p.Project,
+		"nproc": p.Processes, "waive": append([]string{}, p.Waive.List()...), "resumes": o.Resumes,
+	})
+}
+
+// receive reads the next message. If the process has ended instead, the error says how.
+func (d *Driver) receive() (m Derived, err error) {
+	var message struct {
+		Derived
+		Error string
+	}
+	if err := d.decoder.Decode(&message); err != nil {
+		return m, cmp.Or(d.wait(), io.EOF)
+	}
+	if message.Error != "" {
+		return m, &Error{Text: message.Error}
+	}
+	return message.Derived, nil
+}
+
+func (d *Driver) wait() error {
+	err := d.cmd.Wait()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		if status, _ := exit.Sys().(syscall.WaitStatus); status.Signaled() {
+			return &ScriptError{d.file, 128 + int(status.Signal())}
+		}
+		return &ScriptError{d.file, exit.ExitCode()}
+	}
+	return err
+}
+
+// Derive waits until the file has reached its trainer. A refusal is an *Error.
+func (d *Driver) Derive() (Derived, error) {
+	derived, err := d.receive()
+	if errors.Is(err, io.EOF) {
+		err = &Error{Text: d.file + " has ended before its call of fit or train"}
+	}
+	return derived, err
+}
+
+// Finish gives the script the states of its job, and waits for its end. best may be nil.
+func (d *Driver) Finish(last, best *checkpoints.State) error {
+	steps := map[string]any{"best": 0}
+	for i, st := range []*checkpoints.State{last, best} {
+		if st == nil {
+			continue
+		}
+		packed, err := st.Own.Pack()
+		if err == nil {
+			_, err = io.Copy(io.NewOffsetWriter(d.states[i], 0), io.NewSectionReader(packed, 0, packed.Size()))
+		}
+		if err != nil {
+			return fmt.Errorf("copy the state for %s: %w", d.file, err)
+		}
+		steps[[]string{"last", "best"}[i]] = st.Step
+	}
+	_ = json.NewEncoder(d.requests).Encode(steps) // receive says how a process has ended
+	for {
+		if _, err := d.receive(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// Close ends a script that still waits, without running more of it.
+func (d *Driver) Close() {
+	d.requests.Close()
+	if d.cmd != nil && d.cmd.ProcessState == nil {
+		kill := time.AfterFunc(endLimit, func() { _ = d.cmd.Process.Kill() })
+		_ = d.cmd.Wait() // the caller has its own result
+		kill.Stop()
+	}
+	for _, f := range append(d.states[:], d.answers) {
+		f.Close()
+	}
+}

@@ -1,0 +1,1 @@
+"""Unchanged scripts, whose call of fit or train becomes a job."""

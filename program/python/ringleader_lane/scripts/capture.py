@@ -1,0 +1,91 @@
+"""Runs a script in a worker, up to its call of fit or train.
+
+The script has a thread of its own, which never returns from that call. An exception would run its
+finally blocks, which may remove its data, or save a model that is not trained.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import queue
+import signal
+import sys
+import threading
+from typing import Any
+
+from ..runtime.errors import Refused
+from ..trainers.deferred import answer_for_gpu, stay_on_host
+from ..trainers.opening import LIGHTNING, refuse_sharding
+from .intercepting import NO_CALL, Call, Interception, prepare_script
+
+# Variables that switch trackers off.
+OFFLINE = {"WANDB_MODE": "disabled", "COMET_MODE": "disabled", "NEPTUNE_MODE": "debug"}
+STACK_BYTES = 64 << 20
+
+
+def keep_quiet(interception: Interception, scratch: str) -> None:
+    """Keeps a worker's copy of the script from its trackers and from its folder of outputs."""
+    os.environ.update(OFFLINE, MLFLOW_TRACKING_URI=f"file:{scratch}/mlflow")
+
+    def patch_arguments(module: Any) -> None:
+        plain = module.TrainingArguments.__post_init__
+
+        @functools.wraps(plain)
+        def post_init(arguments: Any) -> None:
+            vars(arguments).update(output_dir=scratch, report_to="none", push_to_hub=False)
+            plain(arguments)
+
+        interception.change(module.TrainingArguments, __post_init__=post_init)
+
+    def patch_hydra(module: Any) -> None:
+        plain = module.Hydra.run
+
+        def run(hydra: Any, *arguments: Any, overrides: list[str], **keywords: Any) -> Any:
+            own = [word for word in overrides if not word.startswith("hydra.run.dir=")]
+            return plain(hydra, *arguments, overrides=[*own, f"hydra.run.dir='{scratch}'"], **keywords)
+
+        interception.change(module.Hydra, run=run)
+
+    def patch_lightning(module: Any) -> None:
+        interception.patch_lightning(module)
+        sys.modules["lightning_utilities.core.rank_zero"].rank_zero_only.rank = 1
+
+    interception.patches["transformers.training_args"] = patch_arguments
+    interception.patches["hydra._internal.hydra"] = patch_hydra
+    interception.patches |= {f"{name}.trainer.trainer": patch_lightning for name in LIGHTNING}
+
+
+def capture_call(file: str, source: str, config: dict[str, Any], scratch: str) -> list[Any]:
+    """Returns what a function trainer would. The script's globals are then those of __main__."""
+    outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
+
+    def park(call: Call) -> None:
+        outcome.put(call)
+        threading.Event().wait()
+
+    def run_thread() -> None:
+        try:
+            with stay_on_host():
+                run_script()
+            outcome.put(Refused(NO_CALL))
+        except BaseException as error:
+            outcome.put(error)
+
+    os.makedirs(scratch, exist_ok=True)
+    run_script, interception = prepare_script(file, source, config), Interception(park, False)
+    keep_quiet(interception, scratch)
+    with interception.changes, answer_for_gpu():
+        interception.install()
+        # Only the main thread may set handlers, and the worker decides about signals anyway.
+        interception.change(signal, signal=lambda number, _: signal.getsignal(number))
+        usual = threading.stack_size(STACK_BYTES)
+        threading.Thread(target=run_thread, name="script", daemon=True).start()
+        threading.stack_size(usual)
+        found = outcome.get()
+    if isinstance(found, BaseException):
+        refuse_sharding(found)
+        raise found
+    if isinstance(found.parts[-1], dict):
+        found.parts[-1]["default_root_dir"] = scratch
+    return found.parts

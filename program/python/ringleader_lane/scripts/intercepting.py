@@ -1,0 +1,184 @@
+"""Runs a script as __main__, and takes its call of Trainer.fit or Trainer.train."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib.abc
+import importlib.machinery
+import inspect
+import linecache
+import os
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from types import ModuleType
+from typing import Any, NamedTuple
+
+from ..runtime.errors import Refused
+from ..runtime.seeds import seed_libraries
+from ..trainers.deferred import has_gpu, replace_attributes
+from ..trainers.lightningchecks import list_values
+from ..trainers.opening import LIGHTNING
+
+# A script may change these attributes of Lightning's Trainer after it has made it.
+ASSIGNABLE = (
+    *("max_epochs", "max_steps", "min_epochs", "min_steps", "accumulate_grad_batches"),
+    *("gradient_clip_val", "limit_train_batches", "limit_val_batches", "val_check_interval"),
+    *("check_val_every_n_epoch", "num_sanity_val_steps"),
+)
+
+NO_CALL = (
+    "has ended without a call of Trainer.fit (Lightning) or Trainer.train (transformers); want the "
+    "arguments with which it trains, or for a function trainer, job init --from-trainer"
+)
+
+
+class Call(NamedTuple):
+    """A script's call of its trainer."""
+
+    trainer: Any
+    parts: list[Any]  # what a function trainer would return
+    checkpoint: Any  # from which the script wants to resume
+    wants_gpu: bool
+
+
+Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets
+
+
+class AfterImport(importlib.abc.MetaPathFinder):
+    """Patches a module when the script imports it, so that no other library is loaded."""
+
+    def __init__(self, patches: Patches) -> None:
+        self.patches = patches
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> importlib.machinery.ModuleSpec | None:
+        spec = importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
+        if spec and spec.loader:
+            load = spec.loader.exec_module
+
+            def load_and_patch(module: ModuleType) -> None:
+                load(module)
+                self.patches[name](module)
+
+            vars(spec.loader)["exec_module"] = load_and_patch
+        return spec
+
+
+class Interception:
+    def __init__(self, on_call: Callable[[Call], Any], may_use_gpu: bool) -> None:
+        """What on_call returns is the result of the script's call."""
+        self.on_call, self.may_use_gpu = on_call, may_use_gpu
+        self.changes = contextlib.ExitStack()  # of the libraries
+        self.patches: Patches = {"transformers.trainer": self.patch_transformers}
+        self.patches |= {f"{name}.trainer.trainer": self.patch_lightning for name in LIGHTNING}
+        self.is_suspended = False  # the adapter uses the libraries as they are
+
+    def change(self, owner: Any, **values: Any) -> None:
+        self.changes.enter_context(replace_attributes(owner, **values))
+
+    def install(self) -> None:
+        finder = AfterImport(self.patches)
+        sys.meta_path.insert(0, finder)
+        self.changes.callback(sys.meta_path.remove, finder)
+        for name in self.patches.keys() & sys.modules.keys():
+            self.patches[name](sys.modules[name])
+
+    @contextlib.contextmanager
+    def suspend(self) -> Iterator[None]:
+        with replace_attributes(self, is_suspended=True):
+            yield
+
+    def patch_transformers(self, module: Any) -> None:
+        plain = module.Trainer.train
+
+        @functools.wraps(plain)
+        def train(trainer: Any, *arguments: Any, **keywords: Any) -> Any:
+            if self.is_suspended:
+                return plain(trainer, *arguments, **keywords)
+            given = inspect.signature(plain).bind(trainer, *arguments, **keywords).arguments
+            vars(trainer)["ignore_keys_for_eval"] = given.get("ignore_keys_for_eval")
+            checkpoint, wants_gpu = given.get("resume_from_checkpoint"), trainer.args.device.type == "cuda"
+            if checkpoint is True:  # the newest one, if there is any
+                checkpoint = module.get_last_checkpoint(trainer.args.output_dir)
+            return self.on_call(Call(trainer, [trainer], checkpoint, wants_gpu))
+
+        self.change(module.Trainer, train=train)
+
+    def patch_lightning(self, module: Any) -> None:
+        kind = module.Trainer
+        plain_init, plain_fit = kind.__init__, kind.fit
+
+        @functools.wraps(plain_init)
+        def init(trainer: Any, **given: Any) -> None:
+            if self.is_suspended:
+                plain_init(trainer, **given)
+                return
+            plain_init(trainer, **self.place_alone(module, given))
+            trainer.ringleader_given = given, {n: getattr(trainer, n) for n in ASSIGNABLE}
+
+        @functools.wraps(plain_fit)
+        def fit(trainer: Any, *arguments: Any, **keywords: Any) -> Any:
+            if self.is_suspended:
+                return plain_fit(trainer, *arguments, **keywords)
+            bound = inspect.signature(plain_fit).bind(trainer, *arguments, **keywords).arguments
+            return self.on_call(describe_fit(trainer, bound))
+
+        self.change(kind, __init__=init, fit=fit)
+
+    def place_alone(self, module: Any, given: dict[str, Any]) -> dict[str, Any]:
+        """Returns arguments for one process. The script's Trainer only validates and tests."""
+        package = module.__name__.removesuffix(".trainer.trainer")
+        environments = importlib.import_module(f"{package}.plugins.environments")
+        plugins = list_values(given.get("plugins"))
+        plugins = [p for p in plugins if not isinstance(p, environments.ClusterEnvironment)]
+        return {
+            **given,
+            "accelerator": "cuda" if self.may_use_gpu and wants_gpu(given) and has_gpu() else "cpu",
+            **{"devices": 1, "num_nodes": 1, "strategy": "auto", "sync_batchnorm": False},
+            "plugins": [*plugins, environments.LightningEnvironment()],
+            "callbacks": list_values(given.get("callbacks")),
+        }
+
+
+def wants_gpu(arguments: dict[str, Any]) -> bool:
+    accelerator = arguments.get("accelerator", "auto")
+    if accelerator in ("auto", None):
+        return has_gpu()
+    return accelerator in ("gpu", "cuda") or type(accelerator).__name__ == "CUDAAccelerator"
+
+
+def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
+    given, first = trainer.ringleader_given
+    assigned = {n: getattr(trainer, n) for n in ASSIGNABLE if getattr(trainer, n) != first[n]}
+    arguments = {**given, **assigned, "callbacks": list(trainer.callbacks)}
+    arguments |= {"default_root_dir": trainer.default_root_dir, "logger": bool(trainer.loggers)}
+    data = [bound.get("train_dataloaders"), bound.get("val_dataloaders")]
+    if bound.get("datamodule") is not None:
+        data = [bound["datamodule"]]
+    while data and data[-1] is None:
+        data.pop()
+    model = getattr(bound["model"], "_orig_mod", bound["model"])  # torch.compile wraps it
+    checkpoint = None if bound.get("ckpt_path") == "last" else bound.get("ckpt_path")
+    return Call(trainer, [model, *data, arguments], checkpoint, wants_gpu(given))
+
+
+def prepare_script(file: str, source: str, config: dict[str, Any]) -> Callable[[], None]:
+    """Makes a new module __main__, and returns a function that runs the script in it."""
+    arguments = config.get("args", [])
+    if not isinstance(arguments, list) or not all(isinstance(word, str) for word in arguments):
+        raise Refused(f'gets what.program.config.args {arguments!r}; want a list of texts, as in ["--lr", "0.1"]')
+    module = sys.modules["__main__"] = ModuleType("__main__")
+    module.__file__, sys.argv = file, [file, *arguments]
+    sys.path.insert(0, os.path.dirname(file))
+    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
+
+    def run_script() -> None:
+        import numpy  # noqa: F401  for its seed
+
+        # The same in each process: a random split must hold out the same examples in all.
+        seed_libraries(config.get("seed", 0))
+        exec(compile(source, file, "exec"), vars(module))
+
+    return run_script

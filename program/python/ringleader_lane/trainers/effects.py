@@ -1,0 +1,111 @@
+"""Observes what hooks do to the model and the optimizer."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import torch
+
+from ..torch.tensors import hash_tensors, list_tensors
+from .memory import LAYER
+from .values import describe_value
+
+if TYPE_CHECKING:
+    from .adapter import Adapter, Parts
+
+
+def is_setting(value: Any) -> bool:
+    parts = value if type(value) in (list, tuple) else [value]
+    return all(isinstance(part, (int, float)) for part in parts)
+
+
+def read_rates(parts: Parts) -> dict[str, Any]:
+    """Returns the numbers in the optimizer's groups and in the schedulers."""
+
+    def pick(values: dict[str, Any]) -> dict[str, Any]:
+        names = (n for n in values if n in ("_last_lr", "last_epoch") or "params" in values)
+        return {n: values[n] for n in names if n != "params" and is_setting(values[n])}
+
+    groups, schedulers = parts[0].param_groups, [vars(c["scheduler"]) for c in parts[1]]
+    return {"groups": list(map(pick, groups)), "schedulers": list(map(pick, schedulers))}
+
+
+def write_rates(parts: Parts, rates: dict[str, Any]) -> None:
+    groups = parts[0].param_groups
+    groups += [{"params": []} for _ in rates["groups"][len(groups) :]]
+    for group, values in zip(groups, rates["groups"], strict=False):
+        group.update(values)
+    for config, values in zip(parts[1], rates["schedulers"], strict=False):
+        vars(config["scheduler"]).update(values)
+
+
+def describe_model(network: torch.nn.Module) -> Any:
+    """Returns what changes with anything that a forward pass reads from the tensors and modes."""
+    tensors = list(list_tensors(network)[0].values())
+    hashes = hash_tensors(tensors, next(network.parameters()).device)
+    return hashes, [t.requires_grad for t in tensors], [m.training for m in network.modules()]
+
+
+def describe_training(adapter: Adapter) -> Any:
+    parts = adapter.parts[0].state_dict(), [s.state_dict() for s in adapter.list_schedulers()]
+    rates = read_rates(adapter.parts)
+    return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
+
+
+def describe_structure(network: torch.nn.Module) -> dict[str, Any]:
+    """Returns by layer what the state of a job cannot have."""
+    return {
+        name: (
+            id(layer),
+            [len(x) for x in (layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks)],
+            [describe_value(layer._buffers.get(n), ()) for n in layer._non_persistent_buffers_set],
+        )
+        for name, layer in network.named_modules(prefix="model")
+    }
+
+
+class EarlyChanges:
+    """Finds changes by hooks that the trainer calls before the last backward pass of a step.
+
+    The job calls them after it, so the gradient of that step does not follow such a change.
+    """
+
+    def __init__(self, adapter: Adapter, hooks: list[str]) -> None:
+        self.adapter, self.hooks = adapter, hooks
+        if hooks and adapter.hooks.step_reads is None:
+            adapter.hooks.step_reads = adapter.list_step_reads(adapter.functions.step)
+            adapter.hooks.memory.scan()
+        self.before = self.describe() if hooks else None
+
+    def describe(self) -> Any:
+        state = self.adapter.hooks
+        memory = state.memory
+        values = (memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written))
+        described = [describe_value(value, memory.known) for value in values]
+        settings = memory.read_scalars(LAYER)
+        return describe_model(self.adapter.network), described, settings
+
+    def check(self) -> None:
+        if self.hooks and self.describe() != self.before:
+            self.note("the model")
+
+    def note(self, what: str) -> None:
+        self.adapter.hooks.add_note(
+            f"trainer changes {what} in {' or '.join(self.hooks)}, before the last backward pass of "
+            "a step; the job makes the change after it, so gradients differ from the trainer's"
+        )
+
+    @contextlib.contextmanager
+    def watch_gradient(self) -> Iterator[None]:
+        """Surrounds the hooks of a round that the step accumulates."""
+
+        def describe() -> list[int]:
+            found = [p.grad for p in self.adapter.network.parameters() if p.grad is not None]
+            return hash_tensors(found, self.adapter.find_device()) if self.hooks else []
+
+        before = describe()
+        yield
+        if describe() != before:
+            self.note("the gradient")

@@ -1,0 +1,336 @@
+"""What a trainer's hooks remember, and how it travels between shards, updates and checkpoints.
+
+A job starts without such a state if its trainer has no hooks in the training. Its checkpoints then
+have only model and optimizer. The state becomes full at the first effect that needs it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from ..runtime.errors import Refused
+from ..runtime.seeds import seed_libraries
+from ..state.keeper import ArrayTable
+from .effects import describe_structure, describe_training, read_rates, write_rates
+from .memory import DATA, HOOKS, PREFIX, Key, Memory, is_metric, name_key
+from .placeholders import Placeholder, name_hook
+from .values import MISSING, SCALARS, Codec, Unstorable, revive_value, simplify_value
+from .writes import (
+    apply_write,
+    lend_metrics,
+    list_metrics,
+    list_updates,
+    merge_metric,
+    read_metric,
+    record_writes,
+)
+
+if TYPE_CHECKING:
+    from .adapter import Adapter
+
+Report = dict[str, Any]  # what a shard tells the update
+KEEP_ALL = "what.program.nproc keeps all from the start"
+
+
+class HookState:
+    def __init__(self, adapter: Adapter, is_full: bool) -> None:
+        self.adapter, self.memory, self.is_full = adapter, Memory(), is_full
+        self.callbacks: dict[str, Any] = {}  # those with state_dict, by their names as owners
+        self.stopped = ""  # why the training ends early
+        self.validated: tuple[int, dict[str, Any]] | None = None  # a step and its numbers
+        self.notes: list[str] = []  # that the job's history lacks
+        self.figures: dict[str, float] = {}  # that the hooks of the last update have logged
+        self.report: Report | None = None  # of the present shard
+        self.last_report: Any = None  # of the last shard, as JSON; None: the update needs none
+        self.reports: list[Any] | None = None  # for the coming update
+        self.step_reads: set[Key] | None = None  # see EarlyChanges
+        self.written: set[Key] = set()  # by the shards of the present update
+        self.counters: set[Key] = set()  # that note_counters has named
+        self.is_spoiled = False  # an evaluation has changed the state of this process
+        self.has_computed = False  # shards have run in this process since the last scan
+        self.hidden: dict[Key, Any] = {}  # see probe.py; only the batches of a validation get these
+        self.first_library: dict[str, Any] = {}
+        self.structure: Any = None
+
+    def add_note(self, text: str) -> None:
+        if text not in self.notes:
+            self.notes.append(text)
+
+    def add_callback(self, callback: Any, skipped: tuple[str, ...] = ()) -> None:
+        self.memory.add_owner(type(callback).__name__, callback, HOOKS, skipped)
+        names = [n for n, owner in self.memory.owners.items() if owner.value is callback]
+        if names and hasattr(callback, "state_dict") and hasattr(callback, "load_state_dict"):
+            self.callbacks[names[0]] = callback
+
+    def begin(self) -> None:
+        self.memory.begin()
+        self.first_library = copy.deepcopy(self.adapter.read_library(for_shards=False))
+
+    def become_full(self, reason: str = "") -> None:
+        """reason names a value of earlier steps that the user's code reads."""
+        if self.report is not None:
+            self.report["full"] = reason
+        elif not self.is_full:
+            if reason and self.memory.owners and self.adapter.functions.step:
+                self.add_note(f"trainer reads {reason}, which lacks the earlier steps; {KEEP_ALL}")
+            self.is_full = True
+
+    def make_codec(self, table: ArrayTable | None = None) -> Codec:
+        return Codec(self.adapter.find_device(), table)
+
+    @contextlib.contextmanager
+    def watch_shard(self, examples: int) -> Iterator[Report]:
+        adapter, metrics = self.adapter, list_metrics(self.memory)
+        report: Report = {"shard": adapter.functions.shard, "examples": examples}
+        rates, wished, self.has_computed = read_rates(adapter.parts), adapter.wishes_stop(), True
+        with contextlib.ExitStack() as block:
+            block.enter_context(lend_metrics(metrics))
+            if self.is_full:
+                reads = block.enter_context(self.memory.watch_reads())
+                report["writes"] = block.enter_context(record_writes(self.memory, reads))
+            else:
+                block.callback(self.note_counters, self.memory.read_scalars(HOOKS))
+            self.report = report
+            block.callback(setattr, self, "report", None)
+            with name_hook("a training step"):
+                yield report
+            report["metrics"] = list_updates(metrics)
+        if (now := read_rates(adapter.parts)) != rates:
+            if now["schedulers"] != rates["schedulers"]:
+                raise Refused(
+                    "trainer steps a scheduler in a training step, and so once in each shard; "
+                    "want that in a hook at the end of the batch",
+                    "trainer",
+                )
+            report["rates"] = now
+            write_rates(adapter.parts, rates)
+        if adapter.wishes_stop() != wished:
+            report["stop"] = True
+            adapter.wish_stop(wished)
+        is_needed = self.is_full or report.keys() & {"full", "rates", "stop"}
+        self.last_report = self.encode(report, self.make_codec()) if is_needed else None
+
+    def note_counters(self, before: dict[Key, Any]) -> None:
+        """Names the numbers that a shard without a state has changed, and that stay in its process."""
+        for key, value in self.memory.read_scalars(HOOKS).items():
+            if before.get(key) != value and key not in self.counters:
+                self.counters.add(key)
+                self.adapter.functions.tell_note(
+                    f"trainer changes {name_key(key)} in {' or '.join(self.adapter.shard_hooks)}, "
+                    f"and no other shard, hook or validation sees that; {KEEP_ALL}"
+                )
+
+    @contextlib.contextmanager
+    def notice_changes(self) -> Iterator[None]:
+        """Makes the state full if a hook changes an attribute."""
+        is_watched = not self.is_full
+        if is_watched:
+            self.memory.scan()
+        yield
+        if is_watched:
+            self.memory.collect_changes()
+            self.is_full = bool(self.memory.pending)
+
+    def encode(self, value: Any, codec: Codec) -> Any:
+        try:
+            return codec.encode(simplify_value(value, ()), PREFIX)
+        except Unstorable as error:
+            raise Refused(
+                "trainer has a callback or a metric with a state that a checkpoint cannot store; "
+                "want tensors, numbers and texts, and lists and dicts of them",
+                "trainer",
+            ) from error
+
+    @contextlib.contextmanager
+    def watch_update(self, step: int) -> Iterator[list[list[Report]]]:
+        """Yields the reports of each round."""
+        adapter, memory = self.adapter, self.memory
+        reports = [self.make_codec().decode(tree) for tree in self.reports or () if tree]
+        self.reports, self.figures = None, {}
+        self.written = {w[1][:2] for report in reports for w in report.get("writes", ())}
+        if not self.is_full:
+            adapter.write_library(copy.deepcopy(self.first_library))
+        for report in reports:
+            if report.keys() & {"full", "stop"}:
+                self.become_full(report.get("full", ""))
+        if self.is_full and self.has_computed:
+            memory.scan()  # what shards have left are caches
+        self.has_computed = False
+        self.structure = describe_structure(adapter.network) if self.is_full else None
+        rounds: list[list[Report]] = [[] for _ in range(adapter.batches.count_rounds(step))]
+        for report in reports:
+            rounds[adapter.batches.find_round(step, report["shard"])].append(report)
+        yield rounds
+        if self.is_full:
+            self.check_structure()
+            memory.collect_changes()
+            self.check_data()
+            memory.keep_changes()
+
+    def check_structure(self) -> None:
+        now = describe_structure(self.adapter.network)
+        for name in (name for name in now if self.structure and now[name] != self.structure.get(name)):
+            raise Refused(
+                f"trainer has a hook that changes the layers, the hooks or an unstored buffer of "
+                f"{name}, which other processes would lack; want that before the first step",
+                "trainer",
+            )
+
+    def check_data(self) -> None:
+        for key in sorted(self.memory.pending) if self.adapter.find_device().type != "cpu" else ():
+            if self.memory.owners[key[0]].kind == DATA:
+                raise Refused(
+                    f"trainer has a hook that changes {name_key(key)}, and a job on GPUs reads its "
+                    "batches ahead; want a data set that reads the trainer's epoch",
+                    "trainer",
+                )
+
+    def merge_round(self, reports: list[Report]) -> None:
+        """Does to this process what the shards of a round have done to theirs."""
+        adapter, metrics = self.adapter, list_metrics(self.memory)
+        for place, report in enumerate(reports):
+            for write in report.get("writes", ()):
+                if write[0] == "add" and adapter.plan["shards"] > 1:
+                    self.add_note(
+                        f"trainer changes {name_key(write[1][:2])} in each training step; all shards "
+                        "of a step begin with the same value, and the job adds up the changes of the "
+                        "first shard of each accumulated batch"
+                    )
+                if place == 0 or write[0] == "extend":
+                    apply_write(self.memory, write)
+            for name, states in report["metrics"].items():
+                if not merge_metric(metrics[name], states):
+                    self.add_note(f"trainer has the metric {name}, whose shards cannot be merged")
+            for name in report.get("computed", ()):
+                self.add_note(f"trainer computes {name} in a training step, and gets that of the shard")
+            if "rates" in report and place == 0:
+                write_rates(adapter.parts, {**report["rates"], "schedulers": []})
+            if report.get("stop"):
+                adapter.wish_stop(True)
+
+    def begin_batches(self) -> None:
+        """Comes before the batches of a validation, and end_batches after them."""
+        if self.memory.owners:
+            self.memory.collect_changes()
+            self.check_structure()
+            self.swap_hidden()
+
+    def swap_hidden(self) -> None:
+        for key, value in self.hidden.items():
+            self.hidden[key] = self.memory.read_value(key)
+            self.memory.write_value(key, value)
+
+    def end_batches(self) -> None:
+        if self.memory.owners:
+            self.swap_hidden()
+            self.memory.forget_caches()
+            self.structure = self.structure and describe_structure(self.adapter.network)
+
+    def run_validation(self, step: int, validate: Callable[[], dict[str, Any]]) -> dict[str, Any]:
+        """Returns the numbers of a validation. Each one has the same random numbers."""
+        functions = self.adapter.functions
+        functions.restore_generators()
+        numbers = validate() if self.is_full else self.watch_validation(step, validate)
+        seed_libraries(functions.seed ^ 2)
+        self.validated = step, numbers
+        return numbers
+
+    def watch_validation(self, step: int, validate: Callable[[], dict[str, Any]]) -> dict[str, Any]:
+        """Makes the state full if a validation leaves something that later code would notice."""
+        adapter, memory = self.adapter, self.memory
+        memory.scan()
+        owners = memory.list_owners(HOOKS)
+        values = {n: read_metric(o.value) if is_metric(o.value) else dict(vars(o.value)) for n, o in owners.items()}
+        before, self.structure = describe_training(adapter), describe_structure(adapter.network)
+        with memory.watch_reads() as reads:
+            numbers = validate()
+        self.check_structure()
+        memory.collect_changes()
+        computed = {n for n, m in list_metrics(memory).items() if m._computed is not None}
+        for name in computed:
+            if not owners[name].value._update_count:
+                self.become_full(name)
+        is_noticed = (
+            key in reads or key[0] in computed or key[0] not in owners for key in memory.pending
+        )
+        if any(is_noticed) or describe_training(adapter) != before:
+            self.become_full()
+        assigned = {key for key in memory.pending if not is_metric(memory.owners[key[0]].value)}
+        if assigned and not self.is_full and step < adapter.steps:
+            if assigned & adapter.list_step_reads(step):
+                self.become_full()
+            memory.scan()
+        for key in () if self.is_full else sorted(memory.pending):
+            if type(memory.read_value(key)) in SCALARS and not is_metric(owners[key[0]].value):
+                self.add_note(
+                    f"trainer sets {name_key(key)} in a validation, and the job drops that, since "
+                    f"the next step does not read it; {KEEP_ALL}"
+                )
+            memory.write_value(key, values[key[0]].get(key[1], MISSING))
+        if not self.is_full:
+            memory.pending = set()
+        return numbers
+
+    def find_numbers(self, step: int) -> dict[str, Any] | None:
+        return self.validated[1] if self.validated and self.validated[0] == step else None
+
+    def read_view(self) -> dict[str, Any]:
+        """Returns JSON with what shards need beside the model."""
+        codec = self.make_codec()
+        view = {"rates": self.encode(read_rates(self.adapter.parts), codec)}
+        if self.is_full:
+            view["library"] = self.encode(self.adapter.read_library(for_shards=True), codec)
+            view["attributes"] = self.memory.read_kept(codec, for_shards=True)
+        return view
+
+    def follow_view(self, view: dict[str, Any]) -> None:
+        codec, optimizer = self.make_codec(), self.adapter.parts[0]
+        write_rates(self.adapter.parts, codec.decode(view["rates"]))
+        vars(optimizer)["state"] = Placeholder(
+            "the state of the optimizer, which only the update has; want that in a hook"
+        )
+        if "library" in view:
+            self.is_full = True
+            self.adapter.write_library(revive_value(codec.decode(view["library"]), None, "trainer"))
+            self.memory.write_kept(view["attributes"], codec)
+
+    def read_state(self, table: ArrayTable, whole: bool) -> dict[str, Any]:
+        """Returns JSON for a checkpoint, or unless it is whole, for an evaluation."""
+        codec, state = self.make_codec(table), {}
+        if self.validated and (self.is_full or not whole):
+            state["validated"] = self.encode(self.validated, codec)
+        if self.is_full:
+            own = {name: callback.state_dict() for name, callback in self.callbacks.items()}
+            state["callbacks"] = self.encode({n: x for n, x in own.items() if x}, codec)
+            state["library"] = self.encode(self.adapter.read_library(for_shards=False), codec)
+            state["attributes"], state["stopped"] = self.memory.read_kept(codec), self.stopped
+            state["waive"] = sorted(self.adapter.plan["waive"])
+        return state
+
+    def check_waivers(self, state: dict[str, Any]) -> None:
+        """Refuses a checkpoint for which other hooks were called. The job's digest may not tell."""
+        own = sorted(self.adapter.plan["waive"])
+        if state.get("waive", None if self.is_full else own) != own:
+            raise Refused(
+                "trainer has other hooks than the checkpoint's job has called; want that job's "
+                "what.program.waive, or --start-from",
+                "trainer",
+            )
+
+    def write_state(self, state: dict[str, Any], table: ArrayTable) -> None:
+        codec = self.make_codec(table)
+
+        def decode(name: str) -> Any:
+            return revive_value(codec.decode(state[name]), None, "trainer")
+
+        self.validated = decode("validated") if "validated" in state else None
+        if "library" in state:
+            self.is_full, self.stopped, own = True, state["stopped"], decode("callbacks")
+            for name in sorted(own.keys() & self.callbacks.keys()):
+                self.callbacks[name].load_state_dict(own[name])
+            self.adapter.write_library(decode("library"))
+            self.memory.write_kept(state["attributes"], codec, restored=own)
+        self.memory.scan()

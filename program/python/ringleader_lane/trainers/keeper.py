@@ -1,0 +1,123 @@
+"""The lanes and the optimizer process of a program with a trainer, whose hooks have a state."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from types import FunctionType
+from typing import Any
+
+from ..checks.fingerprint import fingerprint
+from ..checks.hidden import Survey
+from ..fork.carryover import Fork
+
+from ..runtime.errors import Refused
+from ..runtime.functions import Functions, Loss
+from ..runtime.messages import Proof, Published, ShardExtra, UpdateRequest
+from ..state.keeper import State, Tree
+from ..state.tensorfile import Stored
+from ..torch.keeper import TorchKeeper
+from ..torch.parts import TensorTable
+from ..torch.recipe import TorchRecipe
+from ..torch.rowkeeper import RowKeeper
+from .adapter import Adapter, name_curve
+
+
+class TrainerRecipe(TorchRecipe):
+    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+        super().__init__(functions, config, device)
+        self.adapter: Adapter = functions.owner
+        self.notes += [("trainer", text) for text in self.adapter.objections.notes]
+
+    def add_gradient(
+        self, loss: Loss, graph: Any, early: bool, again: Callable[[], Any]
+    ) -> ShardExtra:
+        report = self.adapter.hooks.last_report
+        extra = super().add_gradient(loss, graph, early, again)
+        return extra if report is None else {**extra, "trainer": report}
+
+    def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
+        hooks = " or ".join(self.adapter.shard_hooks)
+        text = text.replace("loss", hooks).replace("only update", "only a hook between batches")
+        return super().refuse_change(text.replace("in update", "in a hook between batches"), name, again)
+
+    def load_model(self, state: State) -> None:
+        super().load_model(state)
+        table = TensorTable(self.device, state.tensors)
+        self.adapter.hooks.write_state(state.tree.get("trainer", {}), table)
+
+
+class TrainerKeeper(TorchKeeper):
+    def begin(self, state: State) -> None:
+        self.hooks = self.functions.owner.hooks
+        self.told: set[str] = set()  # notes
+        self.hooks.memory.begin()  # the optimizer may be new, and the model has moved
+        super().begin(state)
+        self.view = self.hooks.read_view()
+
+    def restore(self, state: State) -> None:
+        super().restore(state)
+        self.hooks.check_waivers(state.tree.get("trainer", {}))
+        self.hooks.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
+
+    def carry_over(self, state: State, fork: Fork) -> None:
+        super().carry_over(state, fork)
+        self.hooks.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
+        self.functions.owner.begin_fork()
+
+    def collect_state(self, whole: bool) -> tuple[dict[str, Stored], Tree]:
+        tensors, tree = super().collect_state(whole)
+        table = self.make_table()
+        if own := self.hooks.read_state(table, whole):
+            tree["trainer"] = own
+        return {**tensors, **table.stored}, tree
+
+    def take_gradient(self, shards: list[ShardExtra]) -> None:
+        super().take_gradient(shards)
+        self.hooks.reports = [shard.get("trainer") for shard in shards]
+
+    def apply_gradient(self) -> float | None:
+        rate = super().apply_gradient()
+        self.view = self.hooks.read_view()
+        return rate
+
+    def describe(self) -> Published:
+        return {**super().describe(), "view": self.view, "stopped": self.hooks.stopped}
+
+    def update(self, request: UpdateRequest) -> Published:
+        answer, hooks = super().update(request), self.hooks
+        self.notes += [text for text in hooks.notes if text not in self.told]
+        self.told.update(hooks.notes)
+        figures = {name_curve(n): x for n, x in hooks.figures.items() if abs(x) < float("inf")}
+        return {**answer, "view": self.view, "stopped": hooks.stopped, "figures": figures}
+
+    def combine(self, hashes: dict[str, int]) -> int:
+        """Members also compare what their shards get from the hooks."""
+        combined = super().combine(hashes)
+        return combined ^ hash_text(json.dumps(self.view)) if "library" in self.view else combined
+
+    def is_spoiled(self) -> bool:
+        return bool(self.hooks.is_spoiled)
+
+    def survey_program(self) -> Survey:
+        """Looks at classes and functions. The state has the attributes of other objects."""
+        survey = Survey(self.file, [owner.value for owner in self.hooks.memory.owners.values()])
+        survey.seen |= self.hooks.memory.known
+        variables = vars(self.functions.module).items()
+        code = {n: value for n, value in variables if type(value) in (type, FunctionType)}
+        survey.add_all("the global variable ", code)
+        return survey
+
+    def make_proof(self, before: dict[str, str]) -> Proof:
+        proof = super().make_proof(before)
+        for owner, name, tree in self.view.get("attributes", ()):
+            proof["state"] = {f"{owner}.{name}": str(hash_text(json.dumps(tree))), **proof["state"]}
+        return proof
+
+
+class TrainerRowKeeper(TrainerKeeper, RowKeeper):
+    """Is for a trainer whose job has what.program.sparse."""
+
+
+def hash_text(text: str) -> int:
+    return int(fingerprint(text)[:16], 16)
