@@ -127,10 +127,19 @@ test-draws: deps ## compare the sums of drawn programs with plain autograd, on t
 
 # checks/versions.py and docs/guides/trainer/programs.md name the same ends.
 .PHONY: test-versions
-test-versions: deps ## test programs with the oldest and the newest Python, PyTorch and NumPy; downloads two environments once
+test-versions: deps ## test programs with the oldest and the newest Python, PyTorch, NumPy, Lightning and transformers; downloads two environments once
 	@for end in oldest newest; do python=$$(PACKAGES=scripts/program-packages-$$end.txt scripts/program-python.sh) && \
 		$$python -m pytest -q $(DIFFERENTIAL) program/python/tests/test_preflight.py program/python/tests/test_step.py program/python/tests/test_batches.py && \
-		RINGLEADER_TORCH=$$python go test -vet=off -count=1 ./program -run 'TestTorchRecipes/^base$$' || exit 1; done
+		RINGLEADER_TORCH=$$python go test -vet=off -count=1 ./program -run 'TestTorchRecipes/^base$$' && \
+		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
+		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done
+
+TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py)
+
+.PHONY: test-trainers
+test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 12 minutes
+	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py && \
+		$(binary) go test -vet=off -count=1 -timeout 30m ./e2e -run 'TestScript|TestDerivedJob' -scripts
 
 .PHONY: test-client
 test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook

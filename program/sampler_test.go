@@ -143,3 +143,32 @@ func indicesOf(t *testing.T, s *Sampler, step ringleader.Step, shard ringleader.
 	}
 	return indices
 }
+
+// TestBatchesOfATrainer: with what.program.nproc all batches are full, but those at an epoch's end.
+func TestBatchesOfATrainer(t *testing.T) {
+	for _, c := range []struct {
+		processes int
+		dropLast  bool
+		want      []int // the sizes of the shards in an epoch of 23 examples
+	}{
+		{1, false, []int{4, 4, 4, 4, 4, 3, 0, 0}},
+		{1, true, []int{4, 4, 4, 4, 4, 0, 0, 0}},
+		{2, false, []int{4, 4, 4, 4, 4, 3, 0, 0}},
+		{2, true, []int{4, 4, 4, 4}},
+		{4, false, []int{4, 4, 4, 4, 2, 2, 2, 1}},
+	} {
+		p := job.Program{Shuffle: job.ShuffleAll, Processes: c.processes, DropLast: c.dropLast}
+		s := NewSampler(job.What{Shards: 4, UsersPerShard: 4, Epochs: 1, Program: p}, 23)
+		var sizes, all []int
+		for place := range 4 * int(s.Steps()) {
+			indices, err := s.drawIndices(t.Context(), ringleader.Step(place/4), ringleader.Shard(place%4))
+			if err != nil {
+				t.Fatal(err)
+			}
+			sizes, all = append(sizes, len(indices)), append(all, indices...)
+		}
+		if slices.Sort(all); !slices.Equal(sizes, c.want) || len(slices.Compact(slices.Clone(all))) != len(all) {
+			t.Errorf("%+v: sizes %v, examples %v", c, sizes, all)
+		}
+	}
+}

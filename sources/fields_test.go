@@ -26,6 +26,9 @@ var shownElsewhere = map[string]string{
 
 	"what.program.source":      "e2e TestProgramOverHTTP",
 	"what.program.waive":       "e2e TestTorchPrograms",
+	"what.program.nproc":       "e2e TestRunScript",
+	"what.program.script":      "e2e TestRunScript",
+	"what.program.directory":   "e2e TestScriptKeepsItsDigest",
 	"what.program.sparse":      "e2e TestTowers",
 	"what.program.project":     "e2e TestResearcherWithAToken",
 	"what.program.include":     "e2e TestResearcherWithAToken",

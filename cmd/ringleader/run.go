@@ -197,7 +197,16 @@ func (r *runFlags) loadStates(cmd *cobra.Command, checkpointURL string) (last, b
 	if how.Checkpoint.Best == (job.Best{}) {
 		return c.State, nil, nil
 	}
-	b, err := opener.LoadCheckpoint(cmd.Context(), backends.JoinURL(cmp.Or(how.Store, r.local.Dir), "step-best"), cmd.ErrOrStderr())
+	store, _, err := opener.OpenRun(cmd.Context(), cmp.Or(how.Store, r.local.Dir))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer store.Close()
+	dir, notes, err := backends.FindBest(cmd.Context(), store)
+	if printNotes(cmd.ErrOrStderr(), notes); err != nil {
+		return nil, nil, err
+	}
+	b, err := opener.LoadCheckpoint(cmd.Context(), backends.JoinURL(store.URL(), dir), cmd.ErrOrStderr())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,3 +9,11 @@ func TestEscape(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialsAmongArguments(t *testing.T) {
+	text := `{"args":["--hub_token","a1","--token=a2","+logger.api_key=a3","--token","a4","--pad_token","<p>","--lr","1e3"]}`
+	want := `{"args":["--hub_token","****","--token=****","+logger.api_key=****","--token","****","--pad_token","<p>","--lr","1e3"]}`
+	if got := HideInJSON(text); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}

@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var allRequests = []Request{
-	DebugRequest{}, OpenRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
+	DebugRequest{}, OpenRequest{}, ReferenceRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},

@@ -1,7 +1,7 @@
 """The table of hooks: each hook of the installed libraries, with each effect, against fit or train.
 
 A job agrees with the library's own trainer, or names the hook. By default the test takes one effect
-for each hook. HOOKS=all takes all (make test-hooks), and HOOKS=TEXT the rows whose names have it.
+for each hook. HOOKS=all takes all (make test-trainers), and HOOKS=TEXT the rows whose names have it.
 """
 
 from __future__ import annotations
@@ -157,8 +157,16 @@ def list_hooks(family: str) -> list[str]:
     if family == "TrainerCallback":
         kinds = [pytest.importorskip("transformers").TrainerCallback]
     else:
-        library, hooks = pytest.importorskip(PACKAGE), importlib.import_module(f"{PACKAGE}.core.hooks")
-        of_module = hooks.ModelHooks, hooks.DataHooks, hooks.CheckpointHooks, library.LightningModule
+        library, hooks = (
+            pytest.importorskip(PACKAGE),
+            importlib.import_module(f"{PACKAGE}.core.hooks"),
+        )
+        of_module = (
+            hooks.ModelHooks,
+            hooks.DataHooks,
+            hooks.CheckpointHooks,
+            library.LightningModule,
+        )
         kinds = [library.Callback] if family == "Callback" else of_module
     members = (pair for kind in kinds for pair in vars(kind).items())
     names = [name for name, x in members if inspect.isfunction(x) and not name.startswith("_")]
@@ -191,8 +199,8 @@ def train_by_library(source: str) -> tuple[dict[str, Any], dict[str, Any], dict[
         return program, made[0].state_dict(), {n: float(x) for n, x in own.callback_metrics.items()}
     made.remove_callback(program["T"].PrinterCallback)
     made.train()
-    last = [e for e in made.state.log_history if "eval_loss" in e][-1:]
-    numbers = {"eval_loss": e["eval_loss"] for e in last if e["step"] == made.state.global_step}
+    last = (e for e in made.state.log_history if e["step"] == made.state.global_step)
+    numbers = {name: x for entry in last for name, x in entry.items() if name == "eval_loss"}
     numbers["logs"] = sum("loss" in entry for entry in made.state.log_history)
     return program, made.model.state_dict(), numbers
 
@@ -214,7 +222,9 @@ def judge_program(source: str, name: str, plan: dict[str, Any]) -> tuple[str, st
         if "seen" in numbers:  # it may be later than the last validation
             run.numbers.setdefault("seen", run.figures.get("seen", numbers["seen"]))
     # A job without a state for hooks has the values of the training only in its curves.
-    numbers = {n: x for n, x in numbers.items() if n.startswith(("val", "eval")) or n in run.numbers}
+    numbers = {
+        n: x for n, x in numbers.items() if n.startswith(("val", "eval")) or n in run.numbers
+    }
     own = {n: run.numbers.get(n) for n in numbers}
     if run.measure(weights) < 1e-5 and own == pytest.approx(numbers, abs=1e-5):
         return "agree", ""
@@ -306,7 +316,12 @@ def test_arguments_agree_or_are_named() -> None:
         (
             f"TrainingArguments.{name}",
             False,
-            functools.partial(judge_program, f"{base}arguments[{name!r}] = {value!r}", name.removeprefix("dataloader_"), plan),
+            functools.partial(
+                judge_program,
+                f"{base}arguments[{name!r}] = {value!r}",
+                name.removeprefix("dataloader_"),
+                plan,
+            ),
         )
         for name, value in list(list_arguments())[:: 1 if CHOSEN else 4]
     )

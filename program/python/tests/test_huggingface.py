@@ -74,17 +74,20 @@ class Trainer(Trainer):
         loss, outputs = super().compute_loss(model, inputs, True, num_items_in_batch)
         loss = loss * self.state.global_step / self.state.max_steps
         return (loss, outputs) if return_outputs else loss""",
-    "a loss that ignores the count": ACCUMULATE + """
+    "a loss that ignores the count": ACCUMULATE
+    + """
 class Trainer(Trainer):
     def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
         return super().compute_loss(model, inputs, return_outputs)""",
-    "a loss that says so": ACCUMULATE + """
+    "a loss that says so": ACCUMULATE
+    + """
 class Trainer(Trainer):
     loss_is_scaled_for_ga = False
     def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
         return super().compute_loss(model, inputs, return_outputs)""",
     "a short last batch": CLASSIFIER + "rows = rows[:18] + rows[:3]\n" + ACCUMULATE,
-    "a frozen part in eval mode": CLASSIFIER + """
+    "a frozen part in eval mode": CLASSIFIER
+    + """
 network = build(); build = lambda: network
 network.bert.pooler.requires_grad_(False).eval()
 network.bert.pooler.register_forward_hook(lambda layer, _, x: x * (1 + layer.training))""",
@@ -96,7 +99,8 @@ class Rows(list):
     def __getitem__(self, at):
         return super().__getitem__(at if type(at) is slice else (at + 5 * self.epoch) % len(self))
 rows = Rows(rows)""",
-    "a subclass that gathers metrics, as TRL's do": ACCUMULATE + """
+    "a subclass that gathers metrics, as TRL's do": ACCUMULATE
+    + """
 import collections
 class Trainer(Trainer):
     def __init__(self, *arguments, **keywords):

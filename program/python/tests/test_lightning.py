@@ -15,7 +15,9 @@ lightning = pytest.importorskip(PACKAGE)
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
-BASE = f"import {PACKAGE} as L\nfrom {PACKAGE} import callbacks" + """
+BASE = (
+    f"import {PACKAGE} as L\nfrom {PACKAGE} import callbacks"
+    + """
 import time, torch, torchmetrics
 from torch import nn, optim
 from torch.nn import functional as F
@@ -49,6 +51,7 @@ def trainer(config):
 class Module(Base):
     pass
 """
+)
 
 PLATEAU = """
     def schedule(self, sgd):
@@ -211,19 +214,14 @@ class Average(callbacks.Callback):
         trainer.callback_metrics.pop("val_loss", None)
 arguments['callbacks'] = Average()""",
     "finetuning": """
-    def setup(self, stage):
-        self.backbone = self.net[0]
     def configure_optimizers(self):
         return optim.SGD(self.net[3].parameters(), lr=0.3, momentum=0.9)
-    def state_dict(self, **options):
-        return {n: x for n, x in super().state_dict(**options).items() if "backbone" not in n}
 class Thaw(callbacks.BaseFinetuning):
     def freeze_before_training(self, module):
         self.freeze(module.net[0])
     def finetune_function(self, module, epoch, optimizer):
         if epoch == 1:
             self.unfreeze_and_add_param_group(module.net[0], optimizer)
-del Module.setup, Module.state_dict
 arguments['callbacks'] = Thaw()""",
 }
 
@@ -240,6 +238,12 @@ def test_accumulated_batches_are_lightnings() -> None:
     run, want = fit_program(source, shards=4, size=4)
     assert run.numbers == pytest.approx(want, abs=1e-5)
     assert run.notes == ""
+
+
+def test_running_statistics_follow_accumulated_batches() -> None:
+    source = BASE + "    def __init__(self): super().__init__(); self.net[1] = nn.BatchNorm1d(6)"
+    run, want = fit_program(source + THIRDS, 1e-4)
+    assert run.numbers == pytest.approx(want, abs=1e-4)
 
 
 def test_steps_see_and_set_the_learning_rate() -> None:
@@ -270,7 +274,10 @@ arguments['callbacks'] = Watch()"""
 
 
 def test_a_derived_job_has_the_samplers_order() -> None:
-    source = BASE + "loading.update(sampler=[*range(21, -1, -2)] * 2)\narguments.update(limit_train_batches=2)"
+    source = (
+        BASE
+        + "loading.update(sampler=[*range(21, -1, -2)] * 2)\narguments.update(limit_train_batches=2)"
+    )
     fit_program(source, shards=1, size=8, nproc=1)
 
 
@@ -281,7 +288,10 @@ def export(model, directory): open(f"{directory}/mine", "w").close()
 def loss(model, batch): pass"""
     run, program = Run(BASE + beside, export=str(tmp_path)), dict[str, Any]()
     exec(BASE, program)
-    assert run.measure(program["Module"].load_from_checkpoint(tmp_path / "model.ckpt").state_dict()) == 0
+    assert (
+        run.measure(program["Module"].load_from_checkpoint(tmp_path / "model.ckpt").state_dict())
+        == 0
+    )
     assert (tmp_path / "mine").exists()
     assert list(run.numbers) == ["val_loss", "mine"]
     assert "does not call loss" in run.notes
@@ -367,7 +377,10 @@ def test_refused_unless_waived(name: str, rest: str, reason: str) -> None:
     [
         ("on_train_epoch_end", "    def on_train_epoch_end(self): 1 / 0"),
         ("optimizer_step", "    def optimizer_step(self, *_): 1 / 0"),
-        ("Own", "class Own(callbacks.Callback): setup = lambda *_: 1 / 0\narguments['callbacks'] = Own()"),
+        (
+            "Own",
+            "class Own(callbacks.Callback): setup = lambda *_: 1 / 0\narguments['callbacks'] = Own()",
+        ),
         ("ReduceLROnPlateau", PLATEAU),
     ],
 )

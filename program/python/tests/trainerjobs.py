@@ -166,7 +166,9 @@ class Job:
         self.program.functions.tell_note = lambda text: print(text, file=told)
         self.model, self.sums = tempfile.TemporaryFile(), {}  # noqa: SIM115
         published, lane, notes, figures, step = self.start_keeper(), self.fork(), [], {}, 0
-        lane.call("bind", {"extras": True, "hash_instead_of_mprotect": True, "spans": None}, self.model)
+        lane.call(
+            "bind", {"extras": True, "hash_instead_of_mprotect": True, "spans": None}, self.model
+        )
         while step < self.steps and not published["stopped"]:
             published |= self.make_step(step, lane, published)
             step, figures = step + 1, figures | published["figures"]
@@ -182,7 +184,9 @@ class Job:
         tensors = {name: load_array(t).copy() for name, t in state.tensors.items()}
         return {
             "weights": {n: x for n, x in tensors.items() if not n.startswith(OPTIMIZER)},
-            "numbers": read_bits(self.evaluate(step)) if self.program.functions.has("evaluate") else {},
+            "numbers": read_bits(self.evaluate(step))
+            if self.program.functions.has("evaluate")
+            else {},
             "digest": self.keeper.call("hash_state", {})["hash"],
             "notes": "\n".join([text for _, text in self.program.network.notes] + notes).strip(),
             **{"tree": state.tree, "steps": step, "sums": self.sums, "figures": figures},
@@ -228,7 +232,9 @@ class Run:
     steps: int
     digest: int
 
-    def __init__(self, source: str, export: str = "", restarts: tuple[int, ...] = (), **plan: Any) -> None:
+    def __init__(
+        self, source: str, export: str = "", restarts: tuple[int, ...] = (), **plan: Any
+    ) -> None:
         with contextlib.closing(start_job()) as job:
             job.call("open", (source, plan))
             vars(self).update(job.call("train", restarts))

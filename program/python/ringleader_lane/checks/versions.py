@@ -13,19 +13,28 @@ TESTED = {
 }
 
 
+OF_TRAINERS = {
+    "transformers": ("transformers", "4.57", "5.27"),
+    "lightning": ("Lightning", "2.2", "2.6"),
+    "pytorch_lightning": ("Lightning", "2.2", "2.6"),
+}
+
+
 def read_minor(version: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
 
 
-def note_untested() -> list[str]:
+def note_untested(of_trainers: bool = False) -> list[str]:
     """Returns a note for each library of the program whose version lies outside of the range."""
-    notes = []
-    for module, (name, oldest, newest) in TESTED.items():
+    notes, advice = [], "the job still compares its gradients with those of plain autograd"
+    if of_trainers:
+        advice = "debug --compare checks the job against the trainer"
+    for module, (name, oldest, newest) in (OF_TRAINERS if of_trainers else TESTED).items():
         found = getattr(sys.modules.get(module), "__version__", "")
         version = sys.version.split()[0] if module == "sys" else str(found)
         if version and not read_minor(oldest) <= read_minor(version) <= read_minor(newest):
             notes.append(
                 f"how.python has {name} {version}, and Ringleader is tested with {oldest} to {newest}; "
-                "the job still compares its gradients with those of plain autograd"
+                f"{advice}"
             )
     return notes

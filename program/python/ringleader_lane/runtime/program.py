@@ -89,7 +89,9 @@ class Program:
         self.modules = Modules(self.file, request["files"])
         with seed_imports(self.seed), watch_paths():
             self.functions = load_functions(request)
-            if self.functions.is_script or (self.functions.has("trainer") and not self.functions.has("dataset")):
+            if self.functions.is_script or (
+                self.functions.has("trainer") and not self.functions.has("dataset")
+            ):
                 self.functions.owner = open_trainer(self.functions, request)
             elif "plan" in request and request["plan"]["nproc"]:
                 raise Refused("has no function trainer; want one, or no what.program.nproc")
@@ -376,7 +378,9 @@ def read_sequences(file: int) -> Sequences:
 def load_functions(request: OpenRequest) -> Functions:
     """Runs the program's file. A script runs later, when its trainer is opened."""
     is_script = request.get("script", False)
-    functions = Functions(run_file(request["file"], "" if is_script else request["source"]), request["seed"])
+    functions = Functions(
+        run_file(request["file"], "" if is_script else request["source"]), request["seed"]
+    )
     functions.is_script = is_script
     return functions
 

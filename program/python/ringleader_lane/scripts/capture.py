@@ -43,7 +43,9 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
 
         def run(hydra: Any, *arguments: Any, overrides: list[str], **keywords: Any) -> Any:
             own = [word for word in overrides if not word.startswith("hydra.run.dir=")]
-            return plain(hydra, *arguments, overrides=[*own, f"hydra.run.dir='{scratch}'"], **keywords)
+            return plain(
+                hydra, *arguments, overrides=[*own, f"hydra.run.dir='{scratch}'"], **keywords
+            )
 
         interception.change(module.Hydra, run=run)
 

@@ -13,13 +13,18 @@ from ..trainers.lightning import count_devices
 from ..trainers.opening import choose_adapter
 
 
-
 def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list[str]) -> Adapter:
     """Returns an adapter whose plan is that of the trainer. With nproc 0 the trainer decides."""
     processes = nproc or (count_devices(parts[-1]) if isinstance(parts[-1], dict) else 1)
     plan: Plan = {
         **{"nproc": processes, "shards": processes, "batch": 0, "seed": 1, "waive": waive},  # type: ignore[typeddict-item]
-        **{"shuffle": "all", "drop_last": False, "validate": 0, "stop": {"patience": 0}, "best": {}},
+        **{
+            "shuffle": "all",
+            "drop_last": False,
+            "validate": 0,
+            "stop": {"patience": 0},
+            "best": {},
+        },
     }
     adapter = choose_adapter(functions, plan, parts)
     functions.owner, batches = adapter, adapter.batches
@@ -51,7 +56,11 @@ def describe_fields(adapter: Adapter, wants_gpu: bool) -> dict[str, Any]:
     """Returns a job file without the place and the config of its program."""
     plan, per_epoch, steps = adapter.plan, adapter.batches.steps_per_epoch, adapter.functions.steps
     program = {"nproc": plan["nproc"], "shuffle": plan["shuffle"], "drop_last": plan["drop_last"]}
-    what: dict[str, Any] = {"program": program, "optimizer": {"name": "program"}, "seed": plan["seed"]}
+    what: dict[str, Any] = {
+        "program": program,
+        "optimizer": {"name": "program"},
+        "seed": plan["seed"],
+    }
     what |= {"steps": steps} if steps % per_epoch else {"epochs": steps // per_epoch}
     what |= {"shards": plan["shards"], "examples_per_shard": adapter.batches.size}
     how: dict[str, Any] = {"device": "cuda"} if wants_gpu else {}

@@ -25,7 +25,7 @@ from ..runtime.program import run_file
 from ..state.keeper import read_state
 from ..trainers.adapter import Adapter
 from ..trainers.deferred import defer_gpu, has_gpu
-from ..trainers.opening import call_trainer, hash_examples, refuse_sharding
+from ..trainers.opening import blame_versions, call_trainer, hash_examples, refuse_sharding
 from .deriving import describe_fields, open_derived
 from .intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
 
@@ -57,7 +57,7 @@ class Driver:
         os._exit(1)
 
     def derive_job(self, functions: Functions, parts: list[Any], gpu: bool) -> Adapter:
-        with defer_gpu():
+        with defer_gpu(), blame_versions():
             adapter = open_derived(functions, parts, self.request["nproc"], self.request["waive"])
             adapter.check_job()
             examples = hash_examples(adapter.data)

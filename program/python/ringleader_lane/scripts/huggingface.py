@@ -18,7 +18,11 @@ from .loading import Trained, load_state
 def finish_training(
     adapter: HuggingFaceAdapter, last: Trained, best: Trained | None, began: float
 ) -> TrainOutput:
-    trainer, arguments, handler = adapter.trainer, adapter.arguments, adapter.trainer.callback_handler
+    trainer, arguments, handler = (
+        adapter.trainer,
+        adapter.arguments,
+        adapter.trainer.callback_handler,
+    )
     called, saves = handler.callbacks, arguments.save_strategy != "no"
     adapter.changes.close()
     best = best if arguments.load_best_model_at_end else None
@@ -29,7 +33,9 @@ def finish_training(
             with replace_attributes(handler, callbacks=called):
                 trainer._save_checkpoint(trainer.model, None)
     state = trainer.state
-    trackers = [c for c in handler.callbacks if is_tracker(c) and "integrations" in str(type(c).__mro__)]
+    trackers = [
+        c for c in handler.callbacks if is_tracker(c) and "integrations" in str(type(c).__mro__)
+    ]
     examples = state.global_step * adapter.plan["batch"]
     ending = next(entry for entry in reversed(state.log_history) if "train_loss" in entry)
     ending |= speed_metrics("train", began, num_samples=examples, num_steps=state.global_step)
@@ -59,7 +65,8 @@ def load_history(adapter: HuggingFaceAdapter, trained: Trained, best_folder: str
     state = adapter.trainer.state
     state.best_model_checkpoint = best_folder
     state.log_history = [
-        {name: x for name, x in entry.items() if type(x) is not Reading} for entry in state.log_history
+        {name: x for name, x in entry.items() if type(x) is not Reading}
+        for entry in state.log_history
     ]
 
 

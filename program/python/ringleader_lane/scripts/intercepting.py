@@ -54,7 +54,9 @@ class AfterImport(importlib.abc.MetaPathFinder):
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> importlib.machinery.ModuleSpec | None:
-        spec = importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
+        spec = (
+            importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
+        )
         if spec and spec.loader:
             load = spec.loader.exec_module
 
@@ -99,7 +101,10 @@ class Interception:
                 return plain(trainer, *arguments, **keywords)
             given = inspect.signature(plain).bind(trainer, *arguments, **keywords).arguments
             vars(trainer)["ignore_keys_for_eval"] = given.get("ignore_keys_for_eval")
-            checkpoint, wants_gpu = given.get("resume_from_checkpoint"), trainer.args.device.type == "cuda"
+            checkpoint, wants_gpu = (
+                given.get("resume_from_checkpoint"),
+                trainer.args.device.type == "cuda",
+            )
             if checkpoint is True:  # the newest one, if there is any
                 checkpoint = module.get_last_checkpoint(trainer.args.output_dir)
             return self.on_call(Call(trainer, [trainer], checkpoint, wants_gpu))
@@ -168,7 +173,9 @@ def prepare_script(file: str, source: str, config: dict[str, Any]) -> Callable[[
     """Makes a new module __main__, and returns a function that runs the script in it."""
     arguments = config.get("args", [])
     if not isinstance(arguments, list) or not all(isinstance(word, str) for word in arguments):
-        raise Refused(f'gets what.program.config.args {arguments!r}; want a list of texts, as in ["--lr", "0.1"]')
+        raise Refused(
+            f'gets what.program.config.args {arguments!r}; want a list of texts, as in ["--lr", "0.1"]'
+        )
     module = sys.modules["__main__"] = ModuleType("__main__")
     module.__file__, sys.argv = file, [file, *arguments]
     sys.path.insert(0, os.path.dirname(file))

@@ -10,7 +10,9 @@ from ..trainers.lightningtrainer import GATHERED
 from .loading import Trained, load_state
 
 
-def finish_fit(adapter: LightningAdapter, trainer: Any, last: Trained, best: Trained | None) -> None:
+def finish_fit(
+    adapter: LightningAdapter, trainer: Any, last: Trained, best: Trained | None
+) -> None:
     """trainer is the script's. The adapter has one of its own, which has called the hooks."""
     own, module = adapter.trainer, adapter.network
     called = own.callbacks
@@ -67,7 +69,11 @@ def load_progress(adapter: LightningAdapter, trainer: Any, trained: Trained) -> 
     trainer.fit_loop.epoch_loop._batches_that_stepped = trained[0]
     trainer.should_stop = adapter.trainer.should_stop
     for name in GATHERED:
-        setattr(trainer._logger_connector, f"_{name}", dict(getattr(adapter.trainer._logger_connector, f"_{name}")))
+        setattr(
+            trainer._logger_connector,
+            f"_{name}",
+            dict(getattr(adapter.trainer._logger_connector, f"_{name}")),
+        )
 
 
 def feed_loggers(adapter: LightningAdapter, trainer: Any) -> None:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from ..checks.versions import note_untested
 from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions, fetch_numbers
@@ -23,6 +24,7 @@ from .deferred import defer_gpu, replace_attributes
 from .hookstate import HookState, Report
 from .memory import DATA, GLOBALS, HOOKS, LAYER, Key
 from .objections import Objections
+from .opening import blame_versions
 
 Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
 
@@ -190,14 +192,17 @@ class Adapter(abc.ABC):
             yield
 
     def model(self, config: Any) -> Any:
-        self.check_job()
-        self.begin_job()
+        with blame_versions():
+            self.check_job()
+            self.begin_job()
         return self.network
 
     def check_job(self) -> None:
         objections = self.objections
         objections.steps = self.steps = self.functions.steps
         objections.steps_per_epoch = self.batches.steps_per_epoch = self.functions.steps_per_epoch
+        if any(getattr(x, "track_running_stats", False) for x in self.network.modules()):
+            self.plan["shuffle"] = self.plan["shuffle"] or "all"  # as the submission will
         objections.check_loader(self.loader, self.follows_sampler())
         self.check_trainer()
         objections.refuse()
@@ -207,6 +212,7 @@ class Adapter(abc.ABC):
         with defer_gpu(), self.run_hooks():
             self.begin_training()
         objections.refuse()
+        objections.notes += note_untested(of_trainers=True)
         objections.notes += self.companions.list_notes(self.loader.collate_fn)
         memory.known.update(map(id, (*self.network.parameters(), *self.network.buffers())))
         memory.known.update(map(id, (self.loader, self.parts[0], *self.list_schedulers())))

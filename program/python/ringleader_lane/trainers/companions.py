@@ -25,7 +25,9 @@ class Companions:
         return inspect.isfunction(function) and function.__globals__ is self.variables
 
     def has(self, name: str) -> bool:
-        names = list(inspect.signature(self.variables[name]).parameters) if self.defines(name) else []
+        names = (
+            list(inspect.signature(self.variables[name]).parameters) if self.defines(name) else []
+        )
         return len(names) > 1 and names[1].startswith(CALLED[name])
 
     def list_notes(self, collate: Any) -> list[str]:

@@ -59,7 +59,10 @@ def describe_structure(network: torch.nn.Module) -> dict[str, Any]:
     return {
         name: (
             id(layer),
-            [len(x) for x in (layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks)],
+            [
+                len(x)
+                for x in (layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks)
+            ],
             [describe_value(layer._buffers.get(n), ()) for n in layer._non_persistent_buffers_set],
         )
         for name, layer in network.named_modules(prefix="model")
@@ -82,7 +85,9 @@ class EarlyChanges:
     def describe(self) -> Any:
         state = self.adapter.hooks
         memory = state.memory
-        values = (memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written))
+        values = (
+            memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written)
+        )
         described = [describe_value(value, memory.known) for value in values]
         settings = memory.read_scalars(LAYER)
         return describe_model(self.adapter.network), described, settings

@@ -172,7 +172,9 @@ class HookState:
 
     def check_structure(self) -> None:
         now = describe_structure(self.adapter.network)
-        for name in (name for name in now if self.structure and now[name] != self.structure.get(name)):
+        for name in (
+            name for name in now if self.structure and now[name] != self.structure.get(name)
+        ):
             raise Refused(
                 f"trainer has a hook that changes the layers, the hooks or an unstored buffer of "
                 f"{name}, which other processes would lack; want that before the first step",
@@ -205,7 +207,9 @@ class HookState:
                 if not merge_metric(metrics[name], states):
                     self.add_note(f"trainer has the metric {name}, whose shards cannot be merged")
             for name in report.get("computed", ()):
-                self.add_note(f"trainer computes {name} in a training step, and gets that of the shard")
+                self.add_note(
+                    f"trainer computes {name} in a training step, and gets that of the shard"
+                )
             if "rates" in report and place == 0:
                 write_rates(adapter.parts, {**report["rates"], "schedulers": []})
             if report.get("stop"):
@@ -243,7 +247,10 @@ class HookState:
         adapter, memory = self.adapter, self.memory
         memory.scan()
         owners = memory.list_owners(HOOKS)
-        values = {n: read_metric(o.value) if is_metric(o.value) else dict(vars(o.value)) for n, o in owners.items()}
+        values = {
+            n: read_metric(o.value) if is_metric(o.value) else dict(vars(o.value))
+            for n, o in owners.items()
+        }
         before, self.structure = describe_training(adapter), describe_structure(adapter.network)
         with memory.watch_reads() as reads:
             numbers = validate()

@@ -96,7 +96,9 @@ class HuggingFaceAdapter(Adapter):
         if hasattr(self.loader.dataset, "set_epoch"):
             data = data or EpochData(self.loader.dataset, self.functions)
             # Accelerate's wrapper decides whether the data set learns the epoch.
-            data.set_epoch = getattr(self.trainer.get_train_dataloader(), "set_epoch", data.set_epoch)
+            data.set_epoch = getattr(
+                self.trainer.get_train_dataloader(), "set_epoch", data.set_epoch
+            )
             self.is_corrected = True
         return data
 
@@ -125,7 +127,9 @@ class HuggingFaceAdapter(Adapter):
 
     def describe_job(self) -> dict[str, Any]:
         arguments, stoppers = self.arguments, self.list_stoppers()
-        has_best = arguments.load_best_model_at_end and not self.objections.is_waived("load_best_model_at_end")
+        has_best = arguments.load_best_model_at_end and not self.objections.is_waived(
+            "load_best_model_at_end"
+        )
         return {
             "steps": self.count_steps()[0],
             "period": self.find_period(),
@@ -138,11 +142,15 @@ class HuggingFaceAdapter(Adapter):
         objections, arguments = self.objections, self.arguments
         for name in self.overridden:
             if name in REPLACED and not (name == "train" and self.functions.is_script):
-                objections.add(name, f"a method of {type(self.trainer).__name__} that the job replaces")
+                objections.add(
+                    name, f"a method of {type(self.trainer).__name__} that the job replaces"
+                )
         self.change(arguments, **check_arguments(objections, arguments), torch_compile=False)
         objections.check_steps(*self.count_steps()[::-1])
         is_usual = self.batches.size == arguments.per_device_train_batch_size
-        objections.check_batches("per_device_train_batch_size" if is_usual else "batch_size", self.batches)
+        objections.check_batches(
+            "per_device_train_batch_size" if is_usual else "batch_size", self.batches
+        )
         if self.batches.processes > 1 and not arguments.average_tokens_across_devices:
             objections.add("average_tokens_across_devices", "want True", "each token counts alike")
         if best := self.describe_job()["best"]:
@@ -161,15 +169,23 @@ class HuggingFaceAdapter(Adapter):
 
     def choose_callbacks(self) -> None:
         handler, objections = self.trainer.callback_handler, self.objections
-        same = [c for c in self.list_stoppers() if describe_stop(self.arguments, c) == self.plan["stop"]]
+        same = [
+            c for c in self.list_stoppers() if describe_stop(self.arguments, c) == self.plan["stop"]
+        ]
         if self.hooks.is_full or not objections.validates_every(self.find_period()):
             same = []
         called = [c for c in handler.callbacks if not is_tracker(c) and c not in same]
         called = [c for c in called if not objections.is_waived(type(c).__name__)]
         for callback in called:
             objections.mute_waived(callback, transformers.TrainerCallback, ())
-        own = [c for c in handler.callbacks if is_tracker(c) and not type(c).__module__.startswith("transformers.")]
-        objections.notes += [f"trainer has a {type(c).__name__}, which the job does not call" for c in own]
+        own = [
+            c
+            for c in handler.callbacks
+            if is_tracker(c) and not type(c).__module__.startswith("transformers.")
+        ]
+        objections.notes += [
+            f"trainer has a {type(c).__name__}, which the job does not call" for c in own
+        ]
         self.change(handler, callbacks=called)
         if any(type(c) is not transformers.DefaultFlowCallback for c in called):
             self.hooks.become_full()
@@ -177,9 +193,13 @@ class HuggingFaceAdapter(Adapter):
     def list_early_hooks(self, step: int, rounds: int) -> list[str]:
         callbacks = self.trainer.callback_handler.callbacks
         hooks = ["on_substep_end"] * (rounds > 1)
-        hooks += ["on_evaluate", "on_log", "on_prediction_step"] * (self.arguments.eval_on_start and not step)
+        hooks += ["on_evaluate", "on_log", "on_prediction_step"] * (
+            self.arguments.eval_on_start and not step
+        )
         base = transformers.TrainerCallback
-        return [n for n in hooks if any(getattr(type(c), n) is not getattr(base, n) for c in callbacks)]
+        return [
+            n for n in hooks if any(getattr(type(c), n) is not getattr(base, n) for c in callbacks)
+        ]
 
     def prepare_training(self) -> None:
         """Runs Trainer.train up to on_train_begin. The job moves and wraps the model itself."""
@@ -217,10 +237,16 @@ class HuggingFaceAdapter(Adapter):
         for layer in resting:  # the job's state has the modes, and training_step sets them
             layer.training = False
         self.is_corrected |= self.network.training and bool(resting)
-        self.is_corrected |= self.batches.has_trainers_sizes() and self.plan["shards"] > 1 and not self.batches.is_even()
+        self.is_corrected |= (
+            self.batches.has_trainers_sizes()
+            and self.plan["shards"] > 1
+            and not self.batches.is_even()
+        )
         wrapped = {"log": loop.log, "_evaluate": loop.evaluate_in_step}
         wrapped |= {"evaluation_loop": loop.run_batches, "prediction_step": loop.predict_batch}
-        self.change(trainer, **{n: functools.partial(f, getattr(trainer, n)) for n, f in wrapped.items()})
+        self.change(
+            trainer, **{n: functools.partial(f, getattr(trainer, n)) for n, f in wrapped.items()}
+        )
         self.change(trainer, _save_checkpoint=lambda *_, **__: trainer.store_flos())
         handler = trainer.callback_handler
         self.change(handler, call_event=functools.partial(loop.call_event, handler.call_event))
@@ -279,7 +305,10 @@ class HuggingFaceAdapter(Adapter):
             with replace_attributes(trainer.state, num_input_tokens_seen=0):
                 trainer._track_num_input_tokens(batch)
                 return int(trainer.state.num_input_tokens_seen)
-        kind, name = self.arguments.include_num_input_tokens_seen, getattr(self.network, "main_input_name", "input_ids")
+        kind, name = (
+            self.arguments.include_num_input_tokens_seen,
+            getattr(self.network, "main_input_name", "input_ids"),
+        )
         if kind in ("no", False) or name not in batch:
             return 0
         has_mask = kind == "non_padding" and "attention_mask" in batch
@@ -333,7 +362,9 @@ class HuggingFaceAdapter(Adapter):
 
     def write_library(self, state: dict[str, Any]) -> None:
         trainer = self.trainer
-        history = Placeholder("state.log_history, which only the update has; want that in a callback")
+        history = Placeholder(
+            "state.log_history, which only the update has; want that in a callback"
+        )
         progress = {n: getattr(trainer.state, n) for n in ("global_step", "epoch", "max_steps")}
         own = {} if self.hooks.is_full else progress
         vars(trainer.state).update({"log_history": history, **state["state"], **own})

@@ -39,7 +39,14 @@ FOLLOWED = (
     *("average_tokens_across_devices", "load_best_model_at_end", "report_to", "torch_compile"),
 )
 FOLLOWED_PREFIXES = (
-    *("warmup_", "adam_", "eval_", "include_", "gradient_checkpointing", "activation_checkpointing"),
+    *(
+        "warmup_",
+        "adam_",
+        "eval_",
+        "include_",
+        "gradient_checkpointing",
+        "activation_checkpointing",
+    ),
 )
 # The same, but workers of version 0.6 refuse them or, if they are waived, leave them out.
 WAIVABLE = ("neftune_noise_alpha", "use_liger_kernel", "liger_kernel_config", "tf32", "eval_delay")
@@ -67,7 +74,12 @@ REASONS = {
 }
 
 # Each Trainer has one of these callbacks. They only show its progress.
-SHOWING = ("ProgressCallback", "PrinterCallback", "NotebookProgressCallback", "JITCheckpointCallback")
+SHOWING = (
+    "ProgressCallback",
+    "PrinterCallback",
+    "NotebookProgressCallback",
+    "JITCheckpointCallback",
+)
 
 
 def check_arguments(objections: Objections, arguments: Any) -> dict[str, Any]:
@@ -122,7 +134,10 @@ def is_tracker(callback: Any) -> bool:
 
 def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:
     """Returns what.stop for a callback, if that does the same."""
-    if type(callback) is not transformers.EarlyStoppingCallback or callback.early_stopping_threshold:
+    if (
+        type(callback) is not transformers.EarlyStoppingCallback
+        or callback.early_stopping_threshold
+    ):
         return None
     return {**describe_best(arguments), "patience": callback.early_stopping_patience}
 

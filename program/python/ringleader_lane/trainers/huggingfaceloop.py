@@ -88,7 +88,9 @@ class HuggingFaceLoop:
         self.adapter.functions.report_progress()
         return plain(*arguments, **keywords)
 
-    def evaluate_in_step(self, plain: Any, trial: Any, keys: Any, skip_scheduler: bool = False) -> Any:
+    def evaluate_in_step(
+        self, plain: Any, trial: Any, keys: Any, skip_scheduler: bool = False
+    ) -> Any:
         """Takes the place of Trainer._evaluate."""
         metrics: dict[str, Any] = {}
 
@@ -149,7 +151,9 @@ class HuggingFaceLoop:
         examples = sum(report["examples"] for report in reports)
         for report in (report for report in reports if "loss" in report):
             share = report["examples"] / examples / rounds
-            trainer._tr_loss += report["loss"] * (report["count"] / max(total, 1) if "count" in report else share)
+            trainer._tr_loss += report["loss"] * (
+                report["count"] / max(total, 1) if "count" in report else share
+            )
             trainer.current_flos += report["flos"]
             trainer.state.num_input_tokens_seen += report["tokens"]
         if logs := reports and reports[0].get("logs"):
@@ -191,7 +195,14 @@ class HuggingFaceLoop:
             control.should_log = control.should_save = False
         epoch, loss = step // adapter.batches.steps_per_epoch, trainer._tr_loss
         trainer._maybe_log_save_evaluate(
-            loss, norm, adapter.network, None, epoch, vars(trainer).get("ignore_keys_for_eval"), time.time(), learning_rate=rate
+            loss,
+            norm,
+            adapter.network,
+            None,
+            epoch,
+            vars(trainer).get("ignore_keys_for_eval"),
+            time.time(),
+            learning_rate=rate,
         )
 
     def log_end(self) -> None:

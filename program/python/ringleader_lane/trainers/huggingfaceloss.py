@@ -82,10 +82,9 @@ def compute_loss(adapter: HuggingFaceAdapter, batch: Any, report: Report) -> Com
     if is_watched := items is not None and not batches.is_cut() and adapter.plan["shards"] > 1:
         count = count.as_subclass(Count)
     root, computed, shown = call_training_step(adapter, batch, count)
-    if "training_step" in adapter.overridden or root is computed:
-        mean = root * rounds
-    else:  # the Trainer has divided it by the rounds, and undoing that would round twice
-        mean = computed
+    # If the Trainer has divided the loss by the rounds, undoing that would round twice.
+    is_divided = "training_step" not in adapter.overridden and root is not computed
+    mean = computed if is_divided else root * rounds
     if adapter.hooks.is_full:
         report["loss"], report["flos"] = shown * rounds, float(trainer.floating_point_ops(batch))
         report["tokens"] = adapter.count_tokens(batch)

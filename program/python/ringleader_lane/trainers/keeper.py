@@ -10,16 +10,17 @@ from typing import Any
 from ..checks.fingerprint import fingerprint
 from ..checks.hidden import Survey
 from ..fork.carryover import Fork
-
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions, Loss
 from ..runtime.messages import Proof, Published, ShardExtra, UpdateRequest
 from ..state.keeper import State, Tree
 from ..state.tensorfile import Stored
+from ..torch.bulk import copy_tensors
 from ..torch.keeper import TorchKeeper
 from ..torch.parts import TensorTable
 from ..torch.recipe import TorchRecipe
 from ..torch.rowkeeper import RowKeeper
+from ..torch.tensors import Tensors
 from .adapter import Adapter, name_curve
 
 
@@ -27,6 +28,10 @@ class TrainerRecipe(TorchRecipe):
     def __init__(self, functions: Functions, config: Any, device: str) -> None:
         super().__init__(functions, config, device)
         self.adapter: Adapter = functions.owner
+        batches = self.adapter.batches
+        self.adapter.is_corrected |= (
+            bool(self.running) and batches.accumulated > 1 and not batches.is_cut()
+        )
         self.notes += [("trainer", text) for text in self.adapter.objections.notes]
 
     def add_gradient(
@@ -39,7 +44,9 @@ class TrainerRecipe(TorchRecipe):
     def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
         hooks = " or ".join(self.adapter.shard_hooks)
         text = text.replace("loss", hooks).replace("only update", "only a hook between batches")
-        return super().refuse_change(text.replace("in update", "in a hook between batches"), name, again)
+        return super().refuse_change(
+            text.replace("in update", "in a hook between batches"), name, again
+        )
 
     def load_model(self, state: State) -> None:
         super().load_model(state)
@@ -75,6 +82,38 @@ class TrainerKeeper(TorchKeeper):
     def take_gradient(self, shards: list[ShardExtra]) -> None:
         super().take_gradient(shards)
         self.hooks.reports = [shard.get("trainer") for shard in shards]
+
+    def take_buffers(self, shards: list[ShardExtra]) -> None:
+        """Running statistics take accumulated batches one after the other, as in the trainer."""
+        batches = self.functions.owner.batches
+        names = {name for shard in shards for name in shard["buffers"]}
+        if batches.is_cut() or len(shards) <= batches.processes or not names:
+            super().take_buffers(shards)
+            return
+        first = {name: self.tensors[name].detach().clone() for name in names}
+        merged: Tensors = {}
+        for at in range(0, len(shards), batches.processes):
+            super().take_buffers(shards[at : at + batches.processes])
+            own = {name: self.tensors[name].detach().clone() for name in names}
+            merged = {n: self.follow_buffer(n, first, merged, own) for n in names} if at else own
+            copy_tensors([self.tensors[n].detach() for n in first], list(first.values()))
+        copy_tensors([self.tensors[n].detach() for n in merged], list(merged.values()))
+
+    def follow_buffer(self, name: str, first: Tensors, before: Tensors, own: Tensors) -> Any:
+        """own has what a batch has made of the first values. Returns what it makes of before."""
+        prefix, _, key = name.rpartition(".")
+        layer, counter = (
+            self.network.get_submodule(prefix),
+            name.replace(key, "num_batches_tracked"),
+        )
+        if not getattr(layer, "track_running_stats", False) or not getattr(layer, "momentum", None):
+            self.hooks.add_note(
+                f"trainer writes {name} in each accumulated batch, and a step keeps only the first"
+            )
+            return before[name]
+        calls = own[counter] - first[counter] if counter in own else 1
+        decay = 1 if name == counter else (1 - layer.momentum) ** calls
+        return own[name] + decay * (before[name] - first[name])
 
     def apply_gradient(self) -> float | None:
         rate = super().apply_gradient()

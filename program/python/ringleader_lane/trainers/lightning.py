@@ -67,7 +67,9 @@ class LightningAdapter(Adapter):
         self.shard_hooks = sorted(overridden.intersection(IN_SHARDS))
         self.own_hooks = list_hooks(self.objections, self.network, library.LightningModule)
         if self.datamodule is not None:
-            self.own_hooks += list_hooks(self.objections, self.datamodule, library.LightningDataModule)
+            self.own_hooks += list_hooks(
+                self.objections, self.datamodule, library.LightningDataModule
+            )
         chosen = choose_arguments(self.objections, library, self.arguments)
         with keep_generators(), hide_advice():
             self.trainer = make_trainer(self, chosen, self.arguments.get("logger") is not False)
@@ -110,7 +112,9 @@ class LightningAdapter(Adapter):
         trainer._callback_connector._attach_model_callbacks()
         self.given_callbacks = trainer._callback_connector._reorder_callbacks(trainer.callbacks)
         self.stops = {id(c): describe_stop(self.library, c) for c in self.given_callbacks}
-        trainer.callbacks = choose_callbacks(self.objections, self.given_callbacks, self.library.Callback)
+        trainer.callbacks = choose_callbacks(
+            self.objections, self.given_callbacks, self.library.Callback
+        )
         trainer._callback_connector._attach_model_logging_functions()
         trainer._data_connector.prepare_data()
         self.find("trainer.call", "_call_setup_hook")(trainer)
@@ -133,7 +137,10 @@ class LightningAdapter(Adapter):
         if self.loader.batch_sampler is None:
             raise Refused("trainer has a DataLoader with batch_size=None; want a size", "trainer")
         # Lightning may add a function that seeds the loader's workers.
-        source.instance, own = self.loader, self.loader.worker_init_fn if self.loader.num_workers else None
+        source.instance, own = (
+            self.loader,
+            self.loader.worker_init_fn if self.loader.num_workers else None,
+        )
         with keep_generators(), hide_advice():
             trainer.fit_loop.setup_data()
         self.loader, rounds = trainer.train_dataloader, trainer.num_training_batches
@@ -143,7 +150,9 @@ class LightningAdapter(Adapter):
         if rounds < len(self.loader):
             is_count = isinstance(trainer.limit_train_batches, int)
             self.limit = rounds * size * (self.processes if is_count else 1)
-        self.validates = trainer.enable_validation and has_hook(self.network, base, "validation_step")
+        self.validates = trainer.enable_validation and has_hook(
+            self.network, base, "validation_step"
+        )
         if self.validates:
             trainer.validating = True
             self.loop.validation.setup_data()
@@ -176,7 +185,11 @@ class LightningAdapter(Adapter):
         """Returns how.checkpoint.best for the first ModelCheckpoint that has a monitor."""
         kind = self.library.callbacks.ModelCheckpoint
         for c in self.given_callbacks:
-            if isinstance(c, kind) and c.monitor and not self.objections.is_waived(type(c).__name__):
+            if (
+                isinstance(c, kind)
+                and c.monitor
+                and not self.objections.is_waived(type(c).__name__)
+            ):
                 return {c.mode: c.monitor}
         return None
 
@@ -250,7 +263,10 @@ class LightningAdapter(Adapter):
 
     def begin_with_parts(self) -> None:
         """Calls configure_optimizers and the hooks of the start."""
-        flags, weights = {p: p.requires_grad for p in self.network.parameters()}, describe_model(self.network)[0]
+        flags, weights = (
+            {p: p.requires_grad for p in self.network.parameters()},
+            describe_model(self.network)[0],
+        )
         with keep_generators():
             self.parts = self.make_parts()
         flags = {p: flag for p, flag in flags.items() if p.requires_grad != flag}
@@ -288,7 +304,10 @@ class LightningAdapter(Adapter):
     @contextlib.contextmanager
     def watch_hook(self, hook: str) -> Iterator[None]:
         is_watched = hook.partition(" ")[0] in self.watched
-        with name_hook(hook), self.hooks.notice_changes() if is_watched else contextlib.nullcontext():
+        with (
+            name_hook(hook),
+            self.hooks.notice_changes() if is_watched else contextlib.nullcontext(),
+        ):
             yield
         for name, value in self.read_fixed().items() if self.fixed else ():
             if value != self.fixed[name]:
@@ -306,7 +325,12 @@ class LightningAdapter(Adapter):
         with contextlib.ExitStack() as block:
             for part in self.trainer.state, *self.loop.list_counters():
                 block.callback(vars(part).update, dict(vars(part)))
-            block.callback(setattr, self.loop.epoch, "_batches_that_stepped", self.loop.epoch._batches_that_stepped)
+            block.callback(
+                setattr,
+                self.loop.epoch,
+                "_batches_that_stepped",
+                self.loop.epoch._batches_that_stepped,
+            )
             self.trainer.training = True
             yield
 
@@ -326,9 +350,13 @@ class LightningAdapter(Adapter):
 
     def record_metrics(self, metrics: dict[str, Any], step: int | None) -> None:
         """Gets what a logger would, apart from the values of single batches of a validation."""
-        is_batch = self.trainer.validating and self.trainer._logger_connector._first_loop_iter is not None
+        is_batch = (
+            self.trainer.validating and self.trainer._logger_connector._first_loop_iter is not None
+        )
         if self.hooks.report is None and not is_batch:
-            numbers = {n: x if isinstance(x, (int, float)) else float(x) for n, x in metrics.items()}
+            numbers = {
+                n: x if isinstance(x, (int, float)) else float(x) for n, x in metrics.items()
+            }
             self.history.append((self.trainer.global_step if step is None else step, numbers))
 
     def compute_loss(self, batch: Any, report: Report) -> Computed:
@@ -376,21 +404,33 @@ class LightningAdapter(Adapter):
         given = [
             config
             for config in read("_configure_schedulers_automatic_opt")(schedulers, monitor)
-            if not (config.reduce_on_plateau and self.objections.is_waived(type(config.scheduler).__name__))
+            if not (
+                config.reduce_on_plateau
+                and self.objections.is_waived(type(config.scheduler).__name__)
+            )
         ]
         self.trainer.strategy.optimizers = optimizers
         self.trainer.strategy.lr_scheduler_configs = given
-        configs = [{k: getattr(c, k) for k in ("scheduler", "interval", "frequency")} for c in given]
-        plateaus = [(c, config) for c, config in zip(given, configs, strict=True) if c.reduce_on_plateau]
+        configs = [
+            {k: getattr(c, k) for k in ("scheduler", "interval", "frequency")} for c in given
+        ]
+        plateaus = [
+            (c, config) for c, config in zip(given, configs, strict=True) if c.reduce_on_plateau
+        ]
         if not fixed:
-            periods = (c.frequency * (self.batches.steps_per_epoch if c.interval == "epoch" else 1) for c, _ in plateaus)
+            periods = (
+                c.frequency * (self.batches.steps_per_epoch if c.interval == "epoch" else 1)
+                for c, _ in plateaus
+            )
             self.loop.defers_plateaus = not self.hooks.is_full and all(
                 self.validates and self.objections.validates_every(period) for period in periods
             )
             if not self.loop.defers_plateaus:
                 self.hooks.become_full()
         for c, config in plateaus:
-            config.update({"monitor": c.monitor} if self.loop.defers_plateaus else {}, reduce_on_plateau=True)
+            config.update(
+                {"monitor": c.monitor} if self.loop.defers_plateaus else {}, reduce_on_plateau=True
+            )
         self.fixed = fixed and self.read_fixed()
         return optimizers[0], configs
 
@@ -420,7 +460,10 @@ class LightningAdapter(Adapter):
         return state | own
 
     def write_library(self, state: dict[str, Any]) -> None:
-        connector, results = self.trainer._logger_connector, self.trainer.fit_loop.epoch_loop._results
+        connector, results = (
+            self.trainer._logger_connector,
+            self.trainer.fit_loop.epoch_loop._results,
+        )
         vars(connector).update({f"_{name}": state[name] for name in GATHERED})
         self.trainer.should_stop, self.history = state["should_stop"], state.get("history", [])
         write_results(results, state.get("results", []), self.network)
@@ -444,7 +487,9 @@ class LightningAdapter(Adapter):
 
 def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
     """Returns the arguments, the loaders and the data module of what trainer returns."""
-    arguments, data = (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
+    arguments, data = (
+        (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
+    )
     is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
     return (arguments, [], data[0]) if is_module else (arguments, data, None)
 

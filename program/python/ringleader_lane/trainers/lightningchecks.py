@@ -56,7 +56,9 @@ def list_hooks(objections: Objections, owner: Any, base: type) -> list[str]:
     for_others = [name for name in dir(base) if name.startswith(("on_test_", "on_predict_"))]
     of_torch = dir(torch.nn.Module) if isinstance(owner, torch.nn.Module) else []
     stateless = {*STATELESS, *for_others, *of_torch}
-    return [name for name in objections.mute_waived(owner, base, stateless) if name not in stateless]
+    return [
+        name for name in objections.mute_waived(owner, base, stateless) if name not in stateless
+    ]
 
 
 def has_hook(owner: Any, base: type, name: str) -> bool:
@@ -72,7 +74,9 @@ def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]
         elif name in HARMLESS or is_default(name, value, parameters[name].default):
             continue
         elif name == "val_check_interval" and not isinstance(value, (int, float)):
-            objections.add(name, "a time, and no clock decides a job's result", "each epoch has one")
+            objections.add(
+                name, "a time, and no clock decides a job's result", "each epoch has one"
+            )
         elif name in FOLLOWED or (name in LIMITS and objections.plan["nproc"]):
             if name in ("max_epochs", "max_steps") or not objections.is_waived(name):
                 chosen[name] = value

@@ -131,5 +131,7 @@ def write_results(results: Any, entries: list[dict[str, Any]], module: Any) -> N
         options, sums = entry["options"], entry["sums"]
         name = options["metric_attribute"]
         value = module.get_submodule(name) if name else sums["value"]
-        results.log(value=value, batch_size=1, sync_dist_fn=module.trainer.strategy.reduce, **options)
+        results.log(
+            value=value, batch_size=1, sync_dist_fn=module.trainer.strategy.reduce, **options
+        )
         vars(results[f"{options['fx']}.{options['name']}"]).update(sums)

@@ -23,7 +23,13 @@ if TYPE_CHECKING:
     from .lightning import LightningAdapter
 
 # Lightning calls these hooks before the backward pass has ended, and those too if it accumulates.
-EARLY = ("optimizer_step", "on_before_zero_grad", "optimizer_zero_grad", "on_before_backward", "backward")
+EARLY = (
+    "optimizer_step",
+    "on_before_zero_grad",
+    "optimizer_zero_grad",
+    "on_before_backward",
+    "backward",
+)
 BETWEEN = ("on_after_backward", "on_train_batch_end", "on_train_batch_start")
 
 PROBED_BATCHES = 2  # of a validation in the preflight
@@ -190,7 +196,9 @@ class LightningLoop:
         self.connector.update_train_step_metrics()
         self.epoch.on_advance_end(SimpleNamespace())
 
-    def repeat_step(self, reports: list[Report], on_backward: Callable[..., None]) -> dict[str, Any]:
+    def repeat_step(
+        self, reports: list[Report], on_backward: Callable[..., None]
+    ) -> dict[str, Any]:
         """Is training_step. It returns what the shards have, and a loss that is a leaf."""
         self.adapter.hooks.merge_round(reports)
         reports = [report for report in reports if "outputs" in report]

@@ -47,7 +47,9 @@ def make_trainer(adapter: LightningAdapter, arguments: dict[str, Any], has_logge
     precision = make_precision(adapter)
     trainer = make_class(library)(
         **arguments,
-        **dict.fromkeys(("enable_checkpointing", "enable_progress_bar", "enable_model_summary"), False),
+        **dict.fromkeys(
+            ("enable_checkpointing", "enable_progress_bar", "enable_model_summary"), False
+        ),
         accelerator="cpu",
         devices=1,
         strategy=make_strategy(adapter),

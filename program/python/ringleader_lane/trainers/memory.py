@@ -174,7 +174,9 @@ class Memory:
         except Unstorable:
             return LOST
 
-    def write_kept(self, entries: Iterable[Any], codec: Codec, restored: Collection[str] = ()) -> None:
+    def write_kept(
+        self, entries: Iterable[Any], codec: Codec, restored: Collection[str] = ()
+    ) -> None:
         """Undoes read_kept. restored names the owners that have loaded a state of their own."""
         for name, attribute, tree in entries:
             if name not in self.owners:  # a fork may have other callbacks
@@ -197,7 +199,11 @@ class Memory:
         def get_attribute(owner: Any, attribute: str) -> Any:
             name, values = before.get(id(owner), ("", {}))
             now = object.__getattribute__(owner, "__dict__").get(attribute, MISSING)
-            if name and now is values.get(attribute, MISSING) and attribute not in owners[name].skipped:
+            if (
+                name
+                and now is values.get(attribute, MISSING)
+                and attribute not in owners[name].skipped
+            ):
                 reads.add((name, attribute))
             return object.__getattribute__(owner, attribute)
 

@@ -112,7 +112,9 @@ class Objections:
             self.add("sampler", f"a {kind}; want what.program.nproc: {DERIVE}", own_order)
         elif (want == "none") != (shuffle == "none"):
             order = "read in order" if want == "none" else "shuffled"
-            self.add("shuffle", f"the data is {order}; want what.program.shuffle: {want}", own_order)
+            self.add(
+                "shuffle", f"the data is {order}; want what.program.shuffle: {want}", own_order
+            )
         elif shuffle == "blocks" or (shuffle not in ("all", "none") and self.plan["shards"] > 1):
             self.add_difference(
                 "shuffle",
@@ -132,6 +134,8 @@ def list_overridden(value: Any, base: type) -> Iterator[str]:
         original = inspect.getattr_static(base, name)
         own = inspect.getattr_static(value, name)
         is_method = inspect.isfunction(getattr(original, "__func__", original))
-        is_replaced = own is not original and not (type(own) is MethodType and own.__func__ is original)
+        is_replaced = own is not original and not (
+            type(own) is MethodType and own.__func__ is original
+        )
         if is_method and is_replaced and not name.startswith("__"):
             yield name

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 import traceback
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from ..checks.fingerprint import fingerprint
+from ..checks.versions import note_untested
 from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions
@@ -30,8 +33,20 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
     from .deferred import defer_gpu
 
     parts = reach_trainer(functions, request)
-    with defer_gpu():
+    with defer_gpu(), blame_versions():
         return choose_adapter(functions, request["plan"], parts)
+
+
+@contextlib.contextmanager
+def blame_versions() -> Iterator[None]:
+    """Names an untested library in an error that may come from what it lacks."""
+    try:
+        yield
+    except (AttributeError, ImportError, TypeError) as error:
+        if untested := note_untested(of_trainers=True):
+            text = f"trainer fails with {type(error).__name__}: {error}; {untested[0]}"
+            raise Refused(text, "trainer") from error
+        raise
 
 
 def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:

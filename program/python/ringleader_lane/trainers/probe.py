@@ -20,7 +20,9 @@ def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
         return []
     with probe_program():
         answer = program.add_gradient({**shard, "step": step}, program.load_batch(shard))
-        left = [key for key in memory.scan(HOOKS, LAYER) if not is_metric(memory.owners[key[0]].value)]
+        left = [
+            key for key in memory.scan(HOOKS, LAYER) if not is_metric(memory.owners[key[0]].value)
+        ]
         if not left:
             return []
         hooks.reports = [json.loads(answer["extra"]).get("trainer")]

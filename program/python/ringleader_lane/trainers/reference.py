@@ -35,7 +35,9 @@ class JobBatches:
         self.request, self.functions, self.loader = request, functions, loader
         self.dataset, self.batch_size = loader.dataset, loader.batch_size
         self.data = EpochData(loader.dataset, functions)
-        if request["plan"]["nproc"] and (not name_order(loader) or request["examples"] < len(self.data)):
+        if request["plan"]["nproc"] and (
+            not name_order(loader) or request["examples"] < len(self.data)
+        ):
             self.data.sampler, self.data.length = loader.batch_sampler.sampler, request["examples"]
         self.seeds: collections.deque[int] = collections.deque()  # of the batches that were read
         self.epoch = 0
@@ -50,10 +52,15 @@ class JobBatches:
             return shards
         indices = [index for shard in shards for index in shard["indices"]]
         starts = range(0, len(indices), self.batch_size)
-        return [{"seed": shards[0]["seed"] ^ at << 2, "indices": indices[at:][: self.batch_size]} for at in starts]
+        return [
+            {"seed": shards[0]["seed"] ^ at << 2, "indices": indices[at:][: self.batch_size]}
+            for at in starts
+        ]
 
     def __len__(self) -> int:
-        full = len(self.cut_step(self.request["batches"][0])) * (self.request["steps_per_epoch"] - 1)
+        full = len(self.cut_step(self.request["batches"][0])) * (
+            self.request["steps_per_epoch"] - 1
+        )
         return full + len(self.cut_step(self.request["epoch_end"]))
 
     def __iter__(self) -> Iterator[Any]:
@@ -93,7 +100,9 @@ class Reference:
 
         with replace_attributes(trainer.accelerator, prepare=keep, prepare_data_loader=keep):
             self.batches = JobBatches(self.request, self.functions, trainer.get_train_dataloader())
-        self.batches.tell_epoch = getattr(trainer.get_train_dataloader(), "set_epoch", lambda _: None)
+        self.batches.tell_epoch = getattr(
+            trainer.get_train_dataloader(), "set_epoch", lambda _: None
+        )
         plain, handler = trainer.training_step, trainer.callback_handler
 
         def training_step(*arguments: Any, **keywords: Any) -> Any:
@@ -124,7 +133,9 @@ class Reference:
             **arguments,
             **dict.fromkeys(quiet, False),
             logger=given.get("logger") is not False and library.loggers.logger.DummyLogger(),
-            callbacks=[c for c in callbacks if {k.__name__ for k in type(c).__mro__}.isdisjoint(SHOWING)],
+            callbacks=[
+                c for c in callbacks if {k.__name__ for k in type(c).__mro__}.isdisjoint(SHOWING)
+            ],
             accelerator=self.request["device"],
             devices=1,
             plugins=sys.modules[f"{library.__name__}.plugins.environments"].LightningEnvironment(),
@@ -141,7 +152,9 @@ class Reference:
             self.batches = JobBatches(self.request, self.functions, loader)
             return self.batches
 
-        vars(trainer.strategy).update(training_step=training_step, process_dataloader=process_dataloader)
+        vars(trainer.strategy).update(
+            training_step=training_step, process_dataloader=process_dataloader
+        )
         # A data module divides its batch by these.
         type(trainer).world_size = property(lambda _: processes)
         with contextlib.suppress(Done):
@@ -165,7 +178,9 @@ def write_references(
             try:
                 network = Reference(request, functions, bool(jitters)).train(parts)
                 tensors = list_tensors(network)[0].items()
-                write_file(file, {n: store_tensor(t) for n, t in tensors if t.dtype == torch.float32})
+                write_file(
+                    file, {n: store_tensor(t) for n, t in tensors if t.dtype == torch.float32}
+                )
             except BaseException as error:
                 print(describe_error(error, request["file"]), file=sys.stderr)
                 os._exit(1)

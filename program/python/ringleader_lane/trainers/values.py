@@ -31,7 +31,9 @@ MAX_SENT = 1 << 16  # elements of an array that a shard gets or sets
 MAX_ITEMS = 64  # of a list that a shard gets
 
 # Texts that stand for other values in a stored tree.
-CLOCK, LONG, LOST, MISSING, STATE = (f"\0{word}" for word in ("clock", "long", "lost", "no", "state"))
+CLOCK, LONG, LOST, MISSING, STATE = (
+    f"\0{word}" for word in ("clock", "long", "lost", "no", "state")
+)
 
 
 class Unstorable(Exception):
@@ -60,7 +62,9 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> Any:  
         return id(value.__func__), id(value.__self__)
     if issubclass(kind, (dict, *SEQUENCES)):
         parts = value.values() if isinstance(value, dict) else value
-        last = () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
+        last = (
+            () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
+        )
         ends = itertools.chain(itertools.islice(parts, SAMPLED), itertools.islice(last, SAMPLED))
         return len(value), [describe_value(part, known, depth + 1) for part in ends]
     if has_state(value):

@@ -45,7 +45,11 @@ def is_same(a: Any, b: Any) -> bool:
 
 
 def is_number(value: Any) -> bool:
-    return not is_placeholder(value) and isinstance(value, (Number, torch.Tensor)) and type(value) is not bool
+    return (
+        not is_placeholder(value)
+        and isinstance(value, (Number, torch.Tensor))
+        and type(value) is not bool
+    )
 
 
 def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Write]:
@@ -149,7 +153,9 @@ def list_metrics(memory: Memory) -> dict[str, Any]:
 def read_metric(metric: Any) -> dict[str, Any]:
     """Returns the attributes of a metric of torchmetrics. Its updates leave them as they are."""
     states = {name: getattr(metric, name) for name in metric._defaults}
-    copies = {n: x.clone() if isinstance(x, torch.Tensor) else copy.copy(x) for n, x in states.items()}
+    copies = {
+        n: x.clone() if isinstance(x, torch.Tensor) else copy.copy(x) for n, x in states.items()
+    }
     return {**vars(metric), **copies}
 
 
@@ -180,7 +186,9 @@ def merge_metric(metric: Any, states: dict[str, Any]) -> bool:
     """Adds the states of a shard, as the metric's forward does. Returns False if it cannot."""
     before = {name: getattr(metric, name) for name in metric._defaults}
     count = metric._update_count
-    if any(metric._reductions[n] is None and isinstance(x, torch.Tensor) for n, x in before.items()):
+    if any(
+        metric._reductions[n] is None and isinstance(x, torch.Tensor) for n, x in before.items()
+    ):
         return False
     vars(metric).update(states, _update_count=count + states["_update_count"], _computed=None)
     if count:

@@ -1,0 +1,162 @@
+package e2e
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/strictdevice"
+)
+
+var allScripts = flag.Bool("scripts", false, "run the longer tests of ringleader run: make test-trainers")
+
+func needAllScripts(t *testing.T) {
+	if !*allScripts {
+		t.Skip("needs -scripts")
+	}
+}
+
+// scriptRun is a command line of ringleader run, with its folders.
+type scriptRun struct {
+	dir, out string
+	flags    []string
+}
+
+func newScriptRun(t *testing.T, python string, flags ...string) scriptRun {
+	r := scriptRun{dir: filepath.Join(t.TempDir(), "run"), out: t.TempDir()}
+	r.flags = append([]string{"run", "--dir", r.dir, "--lanes", "1", "--set", "how.python=" + python}, flags...)
+	return r
+}
+
+func (r scriptRun) lightning(args ...string) []string {
+	return slices.Concat(r.flags, []string{"testdata/lightning_script.py", "--out", r.out, "--tag", "1e3"}, args)
+}
+
+func (r scriptRun) checkResult(t *testing.T, want string) {
+	t.Helper()
+	if got := readFile(t, filepath.Join(r.out, "result")); got != want {
+		t.Errorf("the code after the training has written %q, want %q", got, want)
+	}
+}
+
+// levelAfter returns the weight of both scripts. Each step covers a tenth of the way to 1.
+func levelAfter(steps int) string { return fmt.Sprintf("%.4f", 1-math.Pow(0.9, float64(steps))) }
+
+// With two processes an epoch has 3 steps. A hook stops after four, and the second is the best.
+var lightningResult = "1e3 12 4 True " + levelAfter(12) + " " + levelAfter(6) + "\n"
+
+func expectFailure(t *testing.T, code int, want string, args ...string) {
+	t.Helper()
+	if _, stderr, err := runProgram(t, args...); exitCode(err) != code || !strings.Contains(stderr, want) {
+		t.Errorf("%q: %v, want exit code %d and %q:\n%s", args, err, code, want, stderr)
+	}
+}
+
+// TestRunScript: the code after fit runs once, with what fit would have left.
+func TestRunScript(t *testing.T) {
+	t.Parallel()
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
+	expectFailure(t, exitcode.Input, "a second time", r.lightning("--twice")...)
+	r.checkResult(t, lightningResult)
+	if logged := readFile(t, filepath.Join(r.out, "lightning_logs/version_0/metrics.csv")); strings.Count(logged, "\n") != 1+4 {
+		t.Errorf("the logger has not got each validation once:\n%s", logged)
+	}
+	expectFailure(t, exitcode.Input, "other arguments", r.lightning("--epochs", "5")...)
+}
+
+func TestRunRefusesOtherScripts(t *testing.T) {
+	t.Parallel()
+	r := newScriptRun(t, pythontest.Torch(t))
+	for want, text := range map[string]string{
+		"without a call of Trainer.fit": "",
+		"a loop of its own":             "import torch\ntorch.optim.SGD([torch.ones(1)]).step()",
+	} {
+		script := filepath.Join(t.TempDir(), "train.py")
+		noError(t, os.WriteFile(script, []byte(text), 0o644))
+		expectFailure(t, exitcode.Input, want, append(r.flags, script)...)
+	}
+}
+
+// TestScriptKeepsItsDigest: through a kill, through Ctrl-C and a resume, and on a cluster.
+func TestScriptKeepsItsDigest(t *testing.T) {
+	needAllScripts(t)
+	python := pythontest.Torch(t)
+	r := newScriptRun(t, python, "--nproc", "2")
+	long := r.lightning("--epochs", "40")
+	cmd := exec.CommandContext(t.Context(), program, long...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	stderr, err := cmd.StderrPipe()
+	noError(t, err)
+	noError(t, cmd.Start())
+	var last string
+	for lines, isSent := bufio.NewScanner(stderr), false; lines.Scan(); last = lines.Text() {
+		if !isSent && strings.Contains(lines.Text(), "committed") {
+			isSent = true
+			noError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)) // as a terminal does
+		}
+	}
+	if err := cmd.Wait(); exitCode(err) != exitcode.Interrupted || !strings.Contains(last, "the same command resumes") {
+		t.Fatalf("after Ctrl-C: %v: %s", err, last)
+	}
+	mustRun(t, slices.Insert(long, 1, "--fault", "kill:worker:1@110")...)
+	r.checkResult(t, "1e3 120 40 True "+levelAfter(120)+" "+levelAfter(6)+"\n")
+
+	_, willing := startForPrograms(t)
+	willing.awaitAttachment(willing.startWorker("w", "cpu"))
+	flags := willing.flags[:4:4]
+	mustRun(t, append([]string{"job", "submit", filepath.Join(r.dir, "job.yaml"), "--key", "script", "--wait"}, flags...)...)
+	if got, want := strings.TrimSpace(mustRun(t, append([]string{"checkpoint", "digest", "script"}, flags...)...)), digestOf(t, r.dir); got != want {
+		t.Errorf("state digest %s on a cluster, and %s from ringleader run", got, want)
+	}
+}
+
+// TestScriptsOnTheStrictDevice: scripts that ask for the GPU before their call train on it.
+func TestScriptsOnTheStrictDevice(t *testing.T) {
+	needAllScripts(t)
+	device := strictdevice.Open(t)
+	for _, entry := range device.Environment {
+		name, value, _ := strings.Cut(entry, "=")
+		t.Setenv(name, value)
+	}
+	r := newScriptRun(t, device.Python, "--nproc", "2", "--workers", "1")
+	mustRun(t, append(r.flags, "testdata/transformers_script.py", r.out)...)
+	r.checkResult(t, "12 checkpoint-6 True "+levelAfter(6)+" cuda\n")
+
+	r = newScriptRun(t, device.Python, "--nproc", "2", "--workers", "1")
+	mustRun(t, r.lightning()...)
+	r.checkResult(t, lightningResult)
+	if text := readFile(t, filepath.Join(r.dir, "job.yaml")); !strings.Contains(text, "device: cuda") {
+		t.Errorf("the job is not for GPUs:\n%s", text)
+	}
+}
+
+// TestDerivedJobAgreesWithFit: --compare has the trainer as its reference, and sees a waived hook.
+func TestDerivedJobAgreesWithFit(t *testing.T) {
+	needAllScripts(t)
+	t.Setenv("PMI_SIZE", "4") // as on a worker that a launcher has started
+	dir, python := t.TempDir(), "how.python="+pythontest.Torch(t)
+	source := readFile(t, "releases/testdata/lightning_module.py") +
+		"\nWaves.on_train_epoch_end = lambda self: self.out.bias.data.add_(0.1)\n"
+	file, job := filepath.Join(dir, "train.py"), filepath.Join(dir, "job.yaml")
+	noError(t, os.WriteFile(file, []byte(source), 0o644))
+	text := mustRun(t, "job", "init", file, "--from-trainer", "--set", python)
+	if !strings.Contains(text, "epochs: 3\n  shards: 1\n  examples_per_shard: 6\n") {
+		t.Errorf("job init --from-trainer:\n%s", text)
+	}
+	noError(t, os.WriteFile(job, []byte(text), 0o644))
+	for waived, want := range map[string]string{"": "all 4 tensors agree", "on_train_epoch_end": "tensors differ from the trainer's own"} {
+		if out := mustRun(t, "debug", job, "--compare", "--steps", "25", "--set", "what.program.waive=["+waived+"]"); !strings.Contains(out, want) {
+			t.Errorf("with the waiver %q, want %q:\n%s", waived, want, out)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+"""A script of Lightning with a hook, a random split, a best checkpoint, and code after fit."""
+
+import argparse
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import lightning
+import torch
+from lightning.pytorch.callbacks import ModelCheckpoint
+from lightning.pytorch.loggers import CSVLogger
+from torch.utils.data import DataLoader, random_split
+
+
+class Level(lightning.LightningModule):
+    """Moves towards 1, and is best at 0.5."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.level, self.epochs = torch.nn.Parameter(torch.zeros(1)), 0
+
+    def training_step(self, batch: torch.Tensor) -> torch.Tensor:
+        return (self.level - 1 + 0 * batch).square().mean()
+
+    def validation_step(self, batch: torch.Tensor) -> None:
+        self.log("miss", (self.level - 0.5).abs().sum())
+        self.log("held_out", batch.sum())
+
+    def on_train_epoch_end(self) -> None:
+        self.epochs += 1
+        self.trainer.should_stop = self.epochs == options.epochs
+
+    def configure_optimizers(self) -> Any:
+        return torch.optim.SGD(self.parameters(), lr=0.05)
+
+
+parser = argparse.ArgumentParser()
+parser.add_argument("--out", type=Path)
+parser.add_argument("--epochs", type=int, default=4)
+parser.add_argument("--tag")
+parser.add_argument("--twice", action="store_true")
+options = parser.parse_args()
+
+train, held = random_split(torch.arange(30.0), [22, 8])
+with tempfile.TemporaryDirectory() as folder:  # a worker must not leave this block
+    model, saver = Level(), ModelCheckpoint(folder, monitor="miss")
+    trainer = lightning.Trainer(max_epochs=9999, callbacks=saver, logger=CSVLogger(options.out))
+    trainer.fit(model, DataLoader(train, 4, shuffle=True), DataLoader(held, 8))
+    best = Level.load_from_checkpoint(saver.best_model_path, map_location="cpu")
+with (options.out / "result").open("a") as out:
+    has_split = trainer.callback_metrics["held_out"] == sum(held)
+    print(options.tag, trainer.global_step, model.epochs, bool(has_split), file=out, end=" ")
+    print(f"{model.level.item():.4f} {best.level.item():.4f}", file=out)
+if options.twice:
+    trainer.fit(model, DataLoader(train, 4))

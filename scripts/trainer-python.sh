@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# Prints the path of a Python with the oldest or the newest Lightning and transformers that are
+# tested. It is created in the cache if necessary, on top of the same end's PyTorch.
+#
+#   $(scripts/trainer-python.sh oldest) -m pytest program/python/tests/test_hooks.py
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+packages=scripts/trainer-packages-$1.txt
+base=$(PACKAGES=scripts/program-packages-$1.txt scripts/program-python.sh)
+environment="$(realpath -m .cache)/trainers-$({ cat "$packages"; echo "$base"; } | sha256sum | cut -c1-8)"
+
+if [ ! -e "$environment/.complete" ]; then
+  rm -rf "$environment"
+  "$base" -m venv --system-site-packages "$environment"
+  "$environment/bin/python" -m pip install --quiet --requirement "$packages" >&2
+  touch "$environment/.complete"
+fi
+echo "$environment/bin/python"
