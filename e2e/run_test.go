@@ -22,7 +22,7 @@ var allScripts = flag.Bool("scripts", false, "run the longer tests of ringleader
 
 func needAllScripts(t *testing.T) {
 	if !*allScripts {
-		t.Skip("needs -scripts")
+		t.Skip("make test-trainers runs it")
 	}
 }
 

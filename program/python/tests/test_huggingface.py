@@ -64,7 +64,8 @@ arguments.update(optim="adamw_torch_fused", learning_rate=0.003, adam_epsilon=1e
 arguments.update(weight_decay=0.5, lr_scheduler_type="cosine", max_grad_norm=0.2)""",
     "accumulated tokens": ACCUMULATE,
     "accumulated means": CLASSIFIER + ACCUMULATE,
-    "smoothing and recomputed layers": """
+    "smoothing and recomputed layers": ACCUMULATE
+    + """
 arguments.update(label_smoothing_factor=0.2, gradient_checkpointing=True)""",
     "a plateau": PLATEAU,
     "metrics": CLASSIFIER + "parts['compute_metrics'] = lambda p: {'mean': p.predictions.mean()}",

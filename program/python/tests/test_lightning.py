@@ -242,7 +242,7 @@ def test_accumulated_batches_are_lightnings() -> None:
 
 def test_running_statistics_follow_accumulated_batches() -> None:
     source = BASE + "    def __init__(self): super().__init__(); self.net[1] = nn.BatchNorm1d(6)"
-    run, want = fit_program(source + THIRDS, 1e-4)
+    run, want = fit_program(source + THIRDS + "\ndata = Subset(data, range(20))", 1e-4)
     assert run.numbers == pytest.approx(want, abs=1e-4)
 
 

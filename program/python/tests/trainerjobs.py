@@ -139,7 +139,7 @@ class Job:
             return lane.call(name, request)
 
     def evaluate(self, step: int) -> dict[str, int]:
-        answer = self.use_model("evaluate", {"step": step, "outputs": ""})
+        answer = self.use_model("evaluate", {"step": step, "outputs": "", "is_main": True})
         return {number["name"]: number["bits"] for number in answer["numbers"]}
 
     def export(self, directory: str) -> None:

@@ -16,16 +16,19 @@ from ..trainers.opening import choose_adapter
 def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list[str]) -> Adapter:
     """Returns an adapter whose plan is that of the trainer. With nproc 0 the trainer decides."""
     processes = nproc or (count_devices(parts[-1]) if isinstance(parts[-1], dict) else 1)
-    plan: Plan = {
-        **{"nproc": processes, "shards": processes, "batch": 0, "seed": 1, "waive": waive},  # type: ignore[typeddict-item]
-        **{
-            "shuffle": "all",
-            "drop_last": False,
-            "validate": 0,
-            "stop": {"patience": 0},
-            "best": {},
-        },
-    }
+    plan = Plan(
+        nproc=processes,
+        waive=waive,
+        # The trainer decides the rest.
+        shards=processes,
+        batch=0,
+        seed=1,
+        shuffle="all",
+        drop_last=False,
+        validate=0,
+        stop={"patience": 0},
+        best={},
+    )
     adapter = choose_adapter(functions, plan, parts)
     functions.owner, batches = adapter, adapter.batches
     adapter.dataset(None)

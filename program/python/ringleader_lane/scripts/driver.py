@@ -23,6 +23,7 @@ from ..runtime.functions import Functions
 from ..runtime.modules import add_to_path
 from ..runtime.program import run_file
 from ..state.keeper import read_state
+from ..torch.moving import MoveStrays
 from ..trainers.adapter import Adapter
 from ..trainers.deferred import defer_gpu, has_gpu
 from ..trainers.opening import blame_versions, call_trainer, hash_examples, refuse_sharding
@@ -125,6 +126,8 @@ class Driver:
         except Exception as error:
             self.leave(error)
         self.has_trained = True
+        if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
+            MoveStrays(torch.device("cuda")).__enter__()
         self.send({"trained": True})
         return result
 

@@ -24,7 +24,7 @@ def is_setting(value: Any) -> bool:
 def read_rates(parts: Parts) -> dict[str, Any]:
     """Returns the numbers in the optimizer's groups and in the schedulers."""
 
-    def pick(values: dict[str, Any]) -> dict[str, Any]:
+    def pick(values: Any) -> dict[str, Any]:
         names = (n for n in values if n in ("_last_lr", "last_epoch") or "params" in values)
         return {n: values[n] for n in names if n != "params" and is_setting(values[n])}
 
@@ -38,7 +38,7 @@ def write_rates(parts: Parts, rates: dict[str, Any]) -> None:
     for group, values in zip(groups, rates["groups"], strict=False):
         group.update(values)
     for config, values in zip(parts[1], rates["schedulers"], strict=False):
-        vars(config["scheduler"]).update(values)
+        config["scheduler"].__dict__.update(values)
 
 
 def describe_model(network: torch.nn.Module) -> Any:

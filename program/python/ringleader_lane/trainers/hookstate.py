@@ -247,7 +247,7 @@ class HookState:
         adapter, memory = self.adapter, self.memory
         memory.scan()
         owners = memory.list_owners(HOOKS)
-        values = {
+        values: dict[str, Any] = {
             n: read_metric(o.value) if is_metric(o.value) else dict(vars(o.value))
             for n, o in owners.items()
         }
@@ -296,7 +296,7 @@ class HookState:
     def follow_view(self, view: dict[str, Any]) -> None:
         codec, optimizer = self.make_codec(), self.adapter.parts[0]
         write_rates(self.adapter.parts, codec.decode(view["rates"]))
-        vars(optimizer)["state"] = Placeholder(
+        optimizer.__dict__["state"] = Placeholder(
             "the state of the optimizer, which only the update has; want that in a hook"
         )
         if "library" in view:

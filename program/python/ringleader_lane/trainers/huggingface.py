@@ -78,9 +78,9 @@ class HuggingFaceAdapter(Adapter):
 
     def open_loader(self) -> Any:
         """Returns the DataLoader as the Trainer makes it, before Accelerate wraps it."""
-        off = ("prefetch_factor", None), ("multiprocessing_context", None), ("num_workers", 0)
-        off += ("persistent_workers", False), ("pin_memory", False)
-        self.change(self.arguments, **{f"dataloader_{name}": value for name, value in off})
+        off: dict[str, Any] = {"prefetch_factor": None, "multiprocessing_context": None}
+        off |= {"num_workers": 0, "persistent_workers": False, "pin_memory": False}
+        self.change(self.arguments, **{f"dataloader_{name}": value for name, value in off.items()})
 
         def keep(loader: Any, **_: Any) -> Any:
             return loader
@@ -242,7 +242,7 @@ class HuggingFaceAdapter(Adapter):
             and self.plan["shards"] > 1
             and not self.batches.is_even()
         )
-        wrapped = {"log": loop.log, "_evaluate": loop.evaluate_in_step}
+        wrapped: dict[str, Any] = {"log": loop.log, "_evaluate": loop.evaluate_in_step}
         wrapped |= {"evaluation_loop": loop.run_batches, "prediction_step": loop.predict_batch}
         self.change(
             trainer, **{n: functools.partial(f, getattr(trainer, n)) for n, f in wrapped.items()}

@@ -56,6 +56,7 @@ HARMLESS = (
     *("output_dir", "use_cpu", "no_cuda", "local_rank", "do_train", "do_eval", "do_predict"),
     *("disable_tqdm", "run_name", "project", "skip_memory_metrics", "full_determinism"),
     *("torch_empty_cache_steps", "overwrite_output_dir", "ignore_data_skip", "_n_gpu"),
+    *("half_precision_backend", "use_legacy_prediction_loop"),
     *("restore_callback_states_from_checkpoint", "enable_jit_checkpoint", "fsdp_config"),
     *("resume_from_checkpoint",),  # only scripts read it, and pass it to train()
 )

@@ -127,8 +127,8 @@ class HuggingFaceLoop:
         if step == 0 and self.arguments.eval_on_start and adapter.hooks.is_full:
             trainer._evaluate(None, None, skip_scheduler=True)
         shown: tuple[Any, Any] = None, None  # the norm of the gradient and the learning rate
-        reports = [report for some in rounds for report in some if "loss" in report]
-        total = sum(report.get("count", report["examples"]) for report in reports)
+        reports: list[Report] = [report for some in rounds for report in some if "loss" in report]
+        total = sum(int(report.get("count", 0)) for report in reports)
         for number, some in enumerate(rounds):
             self.merge_round(some, total, len(rounds))
             if number + 1 == len(rounds):

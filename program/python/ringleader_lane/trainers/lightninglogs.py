@@ -73,7 +73,7 @@ def list_calls(logged: Logged, network: torch.nn.Module) -> list[dict[str, Any]]
     for name, value, options in logged.calls:
         call = {"name": name, "options": {key: options[key] for key in REPEATED if key in options}}
         if isinstance(value, logged.metric):
-            call |= {"metric": layers[id(value)], "value": value._forward_cache}
+            call |= {"metric": layers[id(value)], "value": vars(value)["_forward_cache"]}
         else:
             call |= {"reduce": logged.reductions[name], "value": torch.as_tensor(value).detach()}
         calls.append(call)

@@ -80,7 +80,7 @@ class MissingBatch(Placeholder):
             "or its callback in what.program.waive, which leaves it uncalled"
         )
 
-    __class__ = property(Placeholder.refuse)  # type: ignore[assignment]
+    __class__ = property(Placeholder.refuse)
 
 
 class LongList(Placeholder):

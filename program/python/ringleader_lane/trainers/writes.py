@@ -45,11 +45,7 @@ def is_same(a: Any, b: Any) -> bool:
 
 
 def is_number(value: Any) -> bool:
-    return (
-        not is_placeholder(value)
-        and isinstance(value, (Number, torch.Tensor))
-        and type(value) is not bool
-    )
+    return type(value) is not bool and issubclass(type(value), (Number, torch.Tensor))
 
 
 def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Write]:
