@@ -92,6 +92,9 @@ class TrainerKeeper(TorchKeeper):
             return
         first = {name: self.tensors[name].detach().clone() for name in names}
         merged: Tensors = {}
+        # Only the first shard sends what is no running statistic, such as the count of batches.
+        others = {n: x for n, x in shards[0]["buffers"].items() if n not in self.recipe.running}
+        shards = [{**shard, "buffers": others | shard["buffers"]} for shard in shards]
         for at in range(0, len(shards), batches.processes):
             super().take_buffers(shards[at : at + batches.processes])
             own = {name: self.tensors[name].detach().clone() for name in names}
