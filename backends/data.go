@@ -107,6 +107,9 @@ func ReadJob(path string, set []string) (spec job.Spec, notes []string, err erro
 	if err != nil {
 		return job.Spec{}, nil, exitcode.With(exitcode.Input, fmt.Errorf("job file %s: %w", path, err))
 	}
+	if p := &spec.What.Program; p.Script {
+		notes = append(notes, "the job runs "+filepath.Base(p.File)+" only up to its call of fit or train; checkpoint export --dir writes the trained model")
+	}
 	return spec, append(notes, noteUnusedLock(&spec.What.Program)...), nil
 }
 

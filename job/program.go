@@ -32,10 +32,10 @@ type Program struct {
 	// Hooks, callbacks and arguments of the program's trainer that the job leaves out. The field is
 	// part of the digest only with Processes.
 	Waive Patterns `yaml:"waive" json:"waive,omitzero"`
-	// The processes of the program's trainer, as torchrun's --nproc-per-node. The job then has exactly
-	// the trainer's batches, and any field that disagrees with the trainer is an error. 0: neither.
+	// The processes of the program's trainer, as for torchrun. The job then has exactly the
+	// trainer's batches, and any field that disagrees with the trainer is an error. 0: neither.
 	Processes int `yaml:"nproc" json:"nproc,omitzero"`
-	// The file is a script that calls fit or train of its trainer. Config has its arguments as args.
+	// The file is a script that calls fit or train. Config has its arguments as args.
 	Script bool `yaml:"script" json:"script,omitzero"`
 	// the working directory of a script without a project; not part of the digest
 	Directory string `yaml:"directory" json:"directory,omitzero"`

@@ -60,7 +60,7 @@ func (e *ScriptError) Error() string {
 // endLimit is how long a script may take to end after a signal.
 const endLimit = 10 * time.Second
 
-// StartDriver starts the file. The end of ctx sends it SIGTERM. The caller closes the driver.
+// StartDriver starts the file. It is killed soon after the end of ctx. The caller closes the driver.
 func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	d := &Driver{file: filepath.Base(o.Program.File)}
 	var given [3]*os.File // the archive, and the other ends of the pipes
@@ -91,7 +91,8 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	// As in the workers, sets have one order, and a question about the GPU does not start CUDA.
 	cmd.Env = append(withoutLauncher(o.Environment), "PYTHONHASHSEED=0", "PYTORCH_NVML_BASED_CUDA_CHECK=1")
 	cmd.Env, cmd.Dir = append(cmd.Env, o.Program.Env.Entries()...), o.Program.Project
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, endLimit
+	// Ctrl-C reaches the script by itself, and it may want to clean up.
+	cmd.Cancel, cmd.WaitDelay = func() error { return nil }, endLimit
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("how.python: %w; want the interpreter that has the script's packages", err)
 	}

@@ -272,7 +272,7 @@ func TestEndlessOpening(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, _, err := (loader{opener, &o}).loadData(t.Context()); err != nil {
+			if err := (loader{opener, &o}).loadData(t.Context(), new(Description)); err != nil {
 				t.Fatal(endProcessAfter(t.Context(), opener, err))
 			}
 			o.What.Program.Source, o.Assemble = replaced(t, line, "    while True: pass\n"+line), 6*time.Second/slowOpen

@@ -9,9 +9,9 @@ import (
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
-// TrainReference has the library's own fit or train make the first steps of a job with a trainer, on
-// the job's batches. It returns the tensors of float32, and those of a second training whose first
-// weights have another last bit. The job must have been opened, and the options need a Debug.
+// TrainReference has the library's own fit or train make the first steps of a job with a trainer,
+// on the job's batches. It returns the tensors of float32, and those of a second training whose
+// first weights have another last bit. The job must have been opened, and the options need a Debug.
 func TrainReference(ctx context.Context, o Options, steps ringleader.Step) (weights [2][]checkpoints.RawTensor, err error) {
 	o.hideSecrets()
 	o.Hang, o.Assemble = 0, 0

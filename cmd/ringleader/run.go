@@ -103,7 +103,7 @@ func (r *runFlags) outlineScript(script string, args []string) (job.Spec, error)
 	here, errHere := os.Getwd()
 	r.name = strings.TrimSuffix(filepath.Base(file), ".py")
 	r.program = derivedProgram{File: file, Script: true, Directory: here, Config: map[string][]string{"args": append([]string{}, args...)}}
-	if python, err := exec.LookPath("python3"); err == nil { // a later job submit may have another PATH
+	if python, err := exec.LookPath("python3"); err == nil { // job submit may have another PATH
 		r.python = python
 	}
 	spec, err := r.outline()

@@ -38,7 +38,7 @@ type OpenRequest struct {
 	Project         string            `json:"project"`
 	Files           map[string]string `json:"files"` // hashes of the project's modules
 	Script          bool              `json:"script"`
-	Scratch         string            `json:"scratch"` // a folder for what a script writes; it may not exist yet
+	Scratch         string            `json:"scratch"` // a folder for what a script writes
 	Plan            Plan              `json:"plan"`
 	Stream          *Stream           `json:"stream,omitempty"`
 	Data            string            `json:"data,omitempty"` // digest of a data set of Ringleader
@@ -154,7 +154,7 @@ type ShardRequest struct {
 	// with a custom optimizer
 	OwnsBuffers bool            `json:"owns_buffers"` // its writes to buffers win, like rank 0's
 	Settings    json.RawMessage `json:"settings"`     // of the optimizer process; nil: as before
-	View        json.RawMessage `json:"view"`         // what a trainer's hooks have set; nil: as before
+	View        json.RawMessage `json:"view"`         // what a trainer's hooks have set
 
 	// with encode and joint_loss
 	Joint       bool `json:"joint"` // the gradient is that of the joint loss

@@ -51,7 +51,7 @@ class Plan(TypedDict):
     batch: int  # examples of a step
     shards: int
     nproc: int  # what.program.nproc
-    best: dict[str, str]  # how.checkpoint.best, or else the number of what.stop
+    best: dict[str, Any]  # how.checkpoint.best, or else the number of what.stop
     seed: int  # what.seed
     shuffle: str
     drop_last: bool

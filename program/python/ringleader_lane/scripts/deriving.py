@@ -9,7 +9,7 @@ from ..runtime.functions import Functions
 from ..runtime.messages import Plan
 from ..trainers.adapter import Adapter
 from ..trainers.batches import name_order
-from ..trainers.lightning import count_devices
+from ..trainers.lightningchecks import count_devices
 from ..trainers.opening import choose_adapter
 
 

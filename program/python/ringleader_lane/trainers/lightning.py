@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import inspect
 import math
 import os
@@ -24,13 +23,16 @@ from .lightningchecks import (
     BFLOAT16,
     choose_arguments,
     choose_callbacks,
+    count_devices,
     describe_stop,
     has_hook,
     list_hooks,
     list_values,
+    split_parts,
 )
 from .lightninglogs import Logged, list_calls, read_results, write_results
 from .lightningloop import LightningLoop
+from .lightningparts import configure_parts
 from .lightningtrainer import GATHERED, find_name, hide_advice, make_trainer
 from .memory import HOOKS
 from .objections import list_overridden
@@ -387,52 +389,10 @@ class LightningAdapter(Adapter):
         return Computed(loss, None, weight, logged.reduce())
 
     def make_parts(self) -> Parts:
-        read, fixed, self.fixed = functools.partial(self.find, "core.optimizer"), self.fixed, {}
-        returned = self.network.configure_optimizers()
-        optimizers, schedulers, monitor = read("_configure_optimizers")(returned or [])
-        if len(optimizers) != 1:
-            raise Refused(
-                f"configure_optimizers returned {len(optimizers)} optimizers; want one", "trainer"
-            )
-        closure = inspect.signature(optimizers[0].step).parameters.get("closure")
-        if closure is not None and closure.default is closure.empty:
-            raise Refused(
-                f"configure_optimizers returned a {type(optimizers[0]).__name__}, which needs a "
-                "closure; want an optimizer that takes one gradient a step",
-                "trainer",
-            )
-        given = [
-            config
-            for config in read("_configure_schedulers_automatic_opt")(schedulers, monitor)
-            if not (
-                config.reduce_on_plateau
-                and self.objections.is_waived(type(config.scheduler).__name__)
-            )
-        ]
-        self.trainer.strategy.optimizers = optimizers
-        self.trainer.strategy.lr_scheduler_configs = given
-        configs = [
-            {k: getattr(c, k) for k in ("scheduler", "interval", "frequency")} for c in given
-        ]
-        plateaus = [
-            (c, config) for c, config in zip(given, configs, strict=True) if c.reduce_on_plateau
-        ]
-        if not fixed:
-            periods = (
-                c.frequency * (self.batches.steps_per_epoch if c.interval == "epoch" else 1)
-                for c, _ in plateaus
-            )
-            self.loop.defers_plateaus = not self.hooks.is_full and all(
-                self.validates and self.objections.validates_every(period) for period in periods
-            )
-            if not self.loop.defers_plateaus:
-                self.hooks.become_full()
-        for c, config in plateaus:
-            config.update(
-                {"monitor": c.monitor} if self.loop.defers_plateaus else {}, reduce_on_plateau=True
-            )
+        fixed, self.fixed = self.fixed, {}
+        parts = configure_parts(self, is_first=not fixed)
         self.fixed = fixed and self.read_fixed()
-        return optimizers[0], configs
+        return parts
 
     def run_step(self, step: int, rounds: list[list[Report]]) -> None:
         self.loop.run_step(step, rounds)
@@ -483,26 +443,6 @@ class LightningAdapter(Adapter):
         self.loop.set_progress(self.functions.step)
         file = os.path.join(directory, "model.ckpt")
         self.library.Trainer.save_checkpoint(self.trainer, file, weights_only=True)
-
-
-def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
-    """Returns the arguments, the loaders and the data module of what trainer returns."""
-    arguments, data = (
-        (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
-    )
-    is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
-    return (arguments, [], data[0]) if is_module else (arguments, data, None)
-
-
-def count_devices(arguments: dict[str, Any]) -> int:
-    """Returns the processes that the arguments name. The machine has no say, so "auto" is one."""
-    devices = arguments.get("devices")
-    if isinstance(devices, str) and (devices.isdigit() or "," in devices):
-        devices = int(devices) if devices.isdigit() else devices.strip(",").split(",")
-    if not isinstance(devices, (int, str, type(None))):
-        devices = len(devices)
-    nodes: int = arguments.get("num_nodes", 1)
-    return nodes * (devices if isinstance(devices, int) and devices > 0 else 1)
 
 
 def is_number(value: Any) -> bool:

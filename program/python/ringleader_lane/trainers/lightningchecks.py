@@ -157,3 +157,23 @@ def list_values(value: Any) -> list[Any]:
     if hasattr(value, "__iter__") and hasattr(value, "__len__") and not isinstance(value, str):
         return list(value)
     return [] if value is None else [value]
+
+
+def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
+    """Returns the arguments, the loaders and the data module of what trainer returns."""
+    arguments, data = (
+        (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
+    )
+    is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
+    return (arguments, [], data[0]) if is_module else (arguments, data, None)
+
+
+def count_devices(arguments: dict[str, Any]) -> int:
+    """Returns the processes that the arguments name. The machine has no say, so "auto" is one."""
+    devices = arguments.get("devices")
+    if isinstance(devices, str) and (devices.isdigit() or "," in devices):
+        devices = int(devices) if devices.isdigit() else devices.strip(",").split(",")
+    if not isinstance(devices, (int, str, type(None))):
+        devices = len(devices)
+    nodes: int = arguments.get("num_nodes", 1)
+    return nodes * (devices if isinstance(devices, int) and devices > 0 else 1)

@@ -20,7 +20,7 @@ from ..state.tensorfile import write_file
 from ..torch.tensors import list_tensors, store_tensor
 from .batches import EpochData, name_order
 from .deferred import replace_attributes
-from .lightningchecks import FOLLOWED, SHOWING, list_values
+from .lightningchecks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from .opening import LIGHTNING, is_instance
 
 
@@ -119,8 +119,6 @@ class Reference:
         return trainer.model
 
     def fit_lightning(self, library: Any, parts: list[Any]) -> Any:
-        from .lightning import count_devices, split_parts
-
         given, data, datamodule = split_parts(library, parts)
         arguments = {n: x for n, x in given.items() if n in (*FOLLOWED, "precision")}
         processes = self.request["plan"]["nproc"] or count_devices(given)
