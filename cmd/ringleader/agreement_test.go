@@ -85,8 +85,8 @@ func TestCommandsWithoutJSON(t *testing.T) {
 	want := []string{
 		// They run until they are stopped.
 		"coordinator", "worker", "dashboard", "serve", "lab coordinator", "lab worker", "bench allreduce member", "bench schedule coordinator",
-		// It gives the terminal to a program.
-		"debug",
+		// They give the terminal to a program.
+		"debug", "run",
 		// They print a file.
 		"job init", "token new", "token issue",
 		// The exit code is their result.

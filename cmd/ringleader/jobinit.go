@@ -45,7 +45,7 @@ workers that you will use.
 
 The paths in the job file start at the working directory, so save it there.`,
 		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
-			"  ringleader job init --from-trainer train.py --nproc 4 -- --lr 0.01 > job.yaml\n" +
+			"  ringleader job init --from-trainer train.py --nproc 4 > job.yaml\n" +
 			"  ringleader job init > job.yaml\n  ringleader job init --device cuda > job.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if fromTrainer {

@@ -44,7 +44,7 @@ script up to that call. The code after it runs once, with the trained model.
 Flags of this command come before SCRIPT. The same command again resumes the run.
 The directory of the run has job.yaml, which "ringleader job submit" takes, and all
 that "ringleader local" leaves.`,
-		Example: "  ringleader run train.py --epochs 3\n  ringleader run --nproc 4 --dir bert run_glue.py --do_train --output_dir out\n" +
+		Example: "  ringleader run train.py\n  ringleader run --nproc 4 --dir sweep-3 train.py model.lr=0.001\n" +
 			"  ringleader run --nproc 2 --fault kill:worker:1@20 train.py",
 		RunE: func(cmd *cobra.Command, args []string) error { return r.runScript(cmd, args[0], args[1:]) },
 	}

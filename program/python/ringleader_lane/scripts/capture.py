@@ -16,7 +16,7 @@ from typing import Any
 
 from ..runtime.errors import Refused
 from ..trainers.deferred import answer_for_gpu, stay_on_host
-from ..trainers.opening import LIGHTNING, refuse_sharding
+from ..trainers.libraries import LIGHTNING, refuse_sharding
 from .intercepting import NO_CALL, Call, Interception, prepare_script
 
 # Variables that switch trackers off.

@@ -26,7 +26,8 @@ from ..state.keeper import read_state
 from ..torch.moving import MoveStrays
 from ..trainers.adapter import Adapter
 from ..trainers.deferred import defer_gpu, has_gpu
-from ..trainers.opening import blame_versions, call_trainer, hash_examples, refuse_sharding
+from ..trainers.libraries import blame_versions, refuse_sharding
+from ..trainers.opening import call_trainer, hash_examples
 from .deriving import describe_fields, open_derived
 from .intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
 
@@ -43,6 +44,7 @@ class Driver:
         self.before_call = contextlib.ExitStack()
         self.interception = Interception(self.train, may_use_gpu=True)
         self.has_trained = False
+        self.modes = contextlib.ExitStack()  # of the code after the call
 
     def send(self, message: dict[str, Any]) -> None:
         sys.stdout.flush()
@@ -127,7 +129,7 @@ class Driver:
             self.leave(error)
         self.has_trained = True
         if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
-            MoveStrays(torch.device("cuda")).__enter__()
+            self.modes.enter_context(MoveStrays(torch.device("cuda")))
         self.send({"trained": True})
         return result
 

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..trainers.deferred import has_gpu, replace_attributes
+from ..trainers.libraries import LIGHTNING
 from ..trainers.lightningchecks import list_values
-from ..trainers.opening import LIGHTNING
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
 ASSIGNABLE = (

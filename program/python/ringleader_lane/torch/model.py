@@ -16,7 +16,7 @@ from ..runtime.functions import Functions, Loss, split_loss
 from ..runtime.messages import Outline
 from ..state.tensorfile import Stored
 from ..step.spans import Spans
-from ..trainers.opening import note_wrapped
+from ..trainers.libraries import note_wrapped
 from .batches import select_batch
 from .export import outline_state_dict
 from .gradient import TorchGradient

@@ -22,11 +22,10 @@ from .clocks import mark_clocks
 from .companions import Companions
 from .deferred import defer_gpu, replace_attributes
 from .hookstate import HookState, Report
+from .host import Parts
+from .libraries import blame_versions
 from .memory import DATA, GLOBALS, HOOKS, LAYER, Key
 from .objections import Objections
-from .opening import blame_versions
-
-Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
 
 
 class Computed(NamedTuple):

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
 from ..torch.tensors import hash_tensors, list_tensors
-from .memory import LAYER
+from .host import Host, Parts
 from .values import describe_value
-
-if TYPE_CHECKING:
-    from .adapter import Adapter, Parts
 
 
 def is_setting(value: Any) -> bool:
@@ -48,7 +43,7 @@ def describe_model(network: torch.nn.Module) -> Any:
     return hashes, [t.requires_grad for t in tensors], [m.training for m in network.modules()]
 
 
-def describe_training(adapter: Adapter) -> Any:
+def describe_training(adapter: Host) -> Any:
     parts = adapter.parts[0].state_dict(), [s.state_dict() for s in adapter.list_schedulers()]
     rates = read_rates(adapter.parts)
     return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
@@ -67,50 +62,3 @@ def describe_structure(network: torch.nn.Module) -> dict[str, Any]:
         )
         for name, layer in network.named_modules(prefix="model")
     }
-
-
-class EarlyChanges:
-    """Finds changes by hooks that the trainer calls before the last backward pass of a step.
-
-    The job calls them after it, so the gradient of that step does not follow such a change.
-    """
-
-    def __init__(self, adapter: Adapter, hooks: list[str]) -> None:
-        self.adapter, self.hooks = adapter, hooks
-        if hooks and adapter.hooks.step_reads is None:
-            adapter.hooks.step_reads = adapter.list_step_reads(adapter.functions.step)
-            adapter.hooks.memory.scan()
-        self.before = self.describe() if hooks else None
-
-    def describe(self) -> Any:
-        state = self.adapter.hooks
-        memory = state.memory
-        values = (
-            memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written)
-        )
-        described = [describe_value(value, memory.known) for value in values]
-        settings = memory.read_scalars(LAYER)
-        return describe_model(self.adapter.network), described, settings
-
-    def check(self) -> None:
-        if self.hooks and self.describe() != self.before:
-            self.note("the model")
-
-    def note(self, what: str) -> None:
-        self.adapter.hooks.add_note(
-            f"trainer changes {what} in {' or '.join(self.hooks)}, before the last backward pass of "
-            "a step; the job makes the change after it, so gradients differ from the trainer's"
-        )
-
-    @contextlib.contextmanager
-    def watch_gradient(self) -> Iterator[None]:
-        """Surrounds the hooks of a round that the step accumulates."""
-
-        def describe() -> list[int]:
-            found = [p.grad for p in self.adapter.network.parameters() if p.grad is not None]
-            return hash_tensors(found, self.adapter.find_device()) if self.hooks else []
-
-        before = describe()
-        yield
-        if describe() != before:
-            self.note("the gradient")

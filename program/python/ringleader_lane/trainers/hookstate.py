@@ -9,12 +9,13 @@ from __future__ import annotations
 import contextlib
 import copy
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
 from .effects import describe_structure, describe_training, read_rates, write_rates
+from .host import Host
 from .memory import DATA, HOOKS, PREFIX, Key, Memory, is_metric, name_key
 from .placeholders import Placeholder, name_hook
 from .values import MISSING, SCALARS, Codec, Unstorable, revive_value, simplify_value
@@ -28,15 +29,12 @@ from .writes import (
     record_writes,
 )
 
-if TYPE_CHECKING:
-    from .adapter import Adapter
-
 Report = dict[str, Any]  # what a shard tells the update
 KEEP_ALL = "what.program.nproc keeps all from the start"
 
 
 class HookState:
-    def __init__(self, adapter: Adapter, is_full: bool) -> None:
+    def __init__(self, adapter: Host, is_full: bool) -> None:
         self.adapter, self.memory, self.is_full = adapter, Memory(), is_full
         self.callbacks: dict[str, Any] = {}  # those with state_dict, by their names as owners
         self.stopped = ""  # why the training ends early

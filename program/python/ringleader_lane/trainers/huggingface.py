@@ -16,10 +16,12 @@ from torch.optim.lr_scheduler import ReduceLROnPlateau
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import Plan
-from .adapter import Adapter, Computed, Parts, refuse_iterable
+from .adapter import Computed, refuse_iterable
 from .batches import Batches, EpochData
 from .deferred import CPU, replace_attributes
 from .hookstate import Report
+from .host import Parts
+from .huggingfacebase import HuggingFaceBase
 from .huggingfacechecks import (
     REPLACED,
     STATELESS,
@@ -32,8 +34,8 @@ from .huggingfacechecks import (
 )
 from .huggingfaceloop import HuggingFaceLoop, start_sums
 from .huggingfaceloss import compute_loss
+from .libraries import refuse_argument
 from .memory import HOOKS
-from .opening import refuse_argument
 from .placeholders import Placeholder
 
 # Attributes of the Trainer that read_library has, and others that the library manages.
@@ -49,7 +51,7 @@ class Prepared(BaseException):
     """Leaves Trainer.train before its loop."""
 
 
-class HuggingFaceAdapter(Adapter):
+class HuggingFaceAdapter(HuggingFaceBase):
     keeps_modes = False
 
     def __init__(self, functions: Functions, plan: Plan, trainer: Any) -> None:
@@ -61,7 +63,6 @@ class HuggingFaceAdapter(Adapter):
             raise refuse_argument(name)
         self.changes = contextlib.ExitStack()  # of the Trainer; closing it undoes them
         self.given = trainer.optimizer, trainer.lr_scheduler
-        self.logged: dict[str, Any] = {}  # in the present shard
         self.overridden = self.objections.mute_waived(trainer, transformers.Trainer, STATELESS)
         self.shard_hooks = [n for n in ("training_step", "compute_loss") if n in self.overridden]
         self.shard_hooks += [] if self.shard_hooks else ["the model"]
@@ -190,17 +191,6 @@ class HuggingFaceAdapter(Adapter):
         if any(type(c) is not transformers.DefaultFlowCallback for c in called):
             self.hooks.become_full()
 
-    def list_early_hooks(self, step: int, rounds: int) -> list[str]:
-        callbacks = self.trainer.callback_handler.callbacks
-        hooks = ["on_substep_end"] * (rounds > 1)
-        hooks += ["on_evaluate", "on_log", "on_prediction_step"] * (
-            self.arguments.eval_on_start and not step
-        )
-        base = transformers.TrainerCallback
-        return [
-            n for n in hooks if any(getattr(type(c), n) is not getattr(base, n) for c in callbacks)
-        ]
-
     def prepare_training(self) -> None:
         """Runs Trainer.train up to on_train_begin. The job moves and wraps the model itself."""
         trainer, accelerator = self.trainer, self.trainer.accelerator
@@ -297,22 +287,6 @@ class HuggingFaceAdapter(Adapter):
 
     def wish_stop(self, wished: bool) -> None:
         self.trainer.control.should_training_stop = wished
-
-    def count_tokens(self, batch: Any) -> int:
-        """Returns what a batch adds to num_input_tokens_seen."""
-        trainer = self.trainer
-        if hasattr(trainer, "_track_num_input_tokens"):
-            with replace_attributes(trainer.state, num_input_tokens_seen=0):
-                trainer._track_num_input_tokens(batch)
-                return int(trainer.state.num_input_tokens_seen)
-        kind, name = (
-            self.arguments.include_num_input_tokens_seen,
-            getattr(self.network, "main_input_name", "input_ids"),
-        )
-        if kind in ("no", False) or name not in batch:
-            return 0
-        has_mask = kind == "non_padding" and "attention_mask" in batch
-        return int(batch["attention_mask"].sum() if has_mask else batch[name].numel())
 
     def compute_loss(self, batch: Any, report: Report) -> Computed:
         self.logged = report["logs"] = {}

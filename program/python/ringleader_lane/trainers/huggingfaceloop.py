@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
 from ..runtime.errors import Refused
 from .clocks import Reading
-from .effects import EarlyChanges
+from .early import EarlyChanges
 from .hookstate import Report
+from .huggingfacebase import HuggingFaceBase
 from .huggingfacechecks import EVALUATING, name_metric
 from .placeholders import name_hook
-
-if TYPE_CHECKING:
-    from .huggingface import HuggingFaceAdapter
 
 # All workers must get the same numbers from an evaluation.
 TIMES = ("_runtime", "_per_second", "_model_preparation_time", "_mem_cpu_alloc_delta")
@@ -28,7 +26,7 @@ FIXED = (
 
 
 class HuggingFaceLoop:
-    def __init__(self, adapter: HuggingFaceAdapter) -> None:
+    def __init__(self, adapter: HuggingFaceBase) -> None:
         self.adapter, self.trainer, self.arguments = adapter, adapter.trainer, adapter.arguments
         self.fixed = {name: getattr(self.arguments, name) for name in FIXED}
         self.defers_plateau = False  # it follows the job's validations, in the next update

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import torch
 from torch.utils._pytree import tree_map_only
@@ -12,9 +12,7 @@ from ..runtime.errors import Refused
 from .adapter import Computed
 from .deferred import replace_attributes
 from .hookstate import Report
-
-if TYPE_CHECKING:
-    from .huggingface import HuggingFaceAdapter
+from .huggingfacebase import HuggingFaceBase
 
 
 class Count(torch.Tensor):
@@ -42,7 +40,7 @@ def refuse_gradient(*_: Any) -> NoReturn:
     )
 
 
-def call_training_step(adapter: HuggingFaceAdapter, batch: Any, count: Any) -> tuple[Any, Any, Any]:
+def call_training_step(adapter: HuggingFaceBase, batch: Any, count: Any) -> tuple[Any, Any, Any]:
     """Returns the loss for the backward pass, that of compute_loss, and the one for the logs."""
     trainer, compute = adapter.trainer, adapter.trainer.compute_loss
     roots: list[torch.Tensor] = []
@@ -72,7 +70,7 @@ def call_training_step(adapter: HuggingFaceAdapter, batch: Any, count: Any) -> t
     return sum(roots[1:], roots[0]), computed[-1], shown
 
 
-def compute_loss(adapter: HuggingFaceAdapter, batch: Any, report: Report) -> Computed:
+def compute_loss(adapter: HuggingFaceBase, batch: Any, report: Report) -> Computed:
     """The Trainer adds up the losses of a step's rounds. A shard stands for one of them."""
     trainer, batches, functions = adapter.trainer, adapter.batches, adapter.functions
     rounds = trainer.current_gradient_accumulation_steps = batches.count_rounds(functions.step)

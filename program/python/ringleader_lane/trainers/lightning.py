@@ -15,10 +15,12 @@ from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import Plan
 from ..runtime.seeds import keep_generators
-from .adapter import Adapter, Computed, Parts, refuse_iterable
+from .adapter import Computed, refuse_iterable
 from .batches import Batches
 from .effects import describe_model, describe_training
 from .hookstate import Report
+from .host import Parts
+from .lightningbase import LightningBase
 from .lightningchecks import (
     BFLOAT16,
     choose_arguments,
@@ -33,10 +35,9 @@ from .lightningchecks import (
 from .lightninglogs import Logged, list_calls, read_results, write_results
 from .lightningloop import LightningLoop
 from .lightningparts import configure_parts
-from .lightningtrainer import GATHERED, find_name, hide_advice, make_trainer
+from .lightningtrainer import GATHERED, hide_advice, make_trainer
 from .memory import HOOKS
 from .objections import list_overridden
-from .placeholders import name_hook
 from .writes import list_metrics
 
 IN_SHARDS = (
@@ -50,7 +51,7 @@ CLOCKED = ("_last_val_time", "_train_start_time")
 SETTINGS = ("gradient_clip_val", "log_every_n_steps", "check_val_every_n_epoch", "val_check_batch")
 
 
-class LightningAdapter(Adapter):
+class LightningAdapter(LightningBase):
     keeps_modes = True
 
     def __init__(self, functions: Functions, plan: Plan, library: Any, parts: list[Any]) -> None:
@@ -61,9 +62,7 @@ class LightningAdapter(Adapter):
         self.check_form(data)
         self.processes = plan["nproc"] or count_devices(self.arguments)
         self.has_bfloat16 = self.arguments.get("precision") in BFLOAT16
-        self.logged: Logged | None = None  # of the present shard or validation
-        self.history: list[tuple[int, dict[str, float]]] = []  # what loggers would have got
-        self.fixed: dict[str, Any] = {}  # see watch_hook
+        self.history, self.fixed = [], {}
         overridden = set(list_overridden(self.network, library.LightningModule))
         self.watched = overridden & {"configure_gradient_clipping", "lr_scheduler_step"}
         self.shard_hooks = sorted(overridden.intersection(IN_SHARDS))
@@ -79,9 +78,6 @@ class LightningAdapter(Adapter):
         self.set_up(data)
         self.check_form(data)  # a hook may have chosen manual optimization
         self.open_loaders()
-
-    def find(self, module: str, name: str) -> Any:
-        return find_name(self.library, module, name)
 
     def check_form(self, data: list[Any]) -> None:
         """Refuses what no job can waive."""
@@ -293,32 +289,6 @@ class LightningAdapter(Adapter):
         for callback in trainer.callbacks:
             self.hooks.add_callback(callback, ("log", "log_dict"))
 
-    def read_fixed(self) -> dict[str, Any]:
-        """Returns what follows from the job."""
-        trainer = self.trainer
-        names = "accumulate_grad_batches", "max_epochs", "max_steps", "num_training_batches"
-        return {
-            **{name: getattr(trainer, name) for name in (*names, "limit_val_batches")},
-            "optimizers": list(map(id, trainer.optimizers)),
-            "schedulers": [id(config.scheduler) for config in trainer.lr_scheduler_configs],
-        }
-
-    @contextlib.contextmanager
-    def watch_hook(self, hook: str) -> Iterator[None]:
-        is_watched = hook.partition(" ")[0] in self.watched
-        with (
-            name_hook(hook),
-            self.hooks.notice_changes() if is_watched else contextlib.nullcontext(),
-        ):
-            yield
-        for name, value in self.read_fixed().items() if self.fixed else ():
-            if value != self.fixed[name]:
-                raise Refused(
-                    f"trainer has {hook}, which changes the trainer's {name}, and a job fixes that; "
-                    "want the hook or its callback in what.program.waive, which leaves it uncalled",
-                    "trainer",
-                )
-
     def set_step(self, step: int) -> None:
         self.loop.set_progress(step)
 
@@ -341,25 +311,6 @@ class LightningAdapter(Adapter):
 
     def wish_stop(self, wished: bool) -> None:
         self.trainer.should_stop = wished
-
-    def take_log(self, name: str, value: Any, options: dict[str, Any]) -> bool:
-        """Gets each call of self.log. Returns whether Lightning gets it too."""
-        if self.logged is not None:
-            self.logged.add(name, value, options)
-        elif isinstance(value, (int, float, torch.Tensor)) and not self.loop.is_repeating:
-            self.hooks.figures[name] = float(value)
-        return self.hooks.report is None
-
-    def record_metrics(self, metrics: dict[str, Any], step: int | None) -> None:
-        """Gets what a logger would, apart from the values of single batches of a validation."""
-        is_batch = (
-            self.trainer.validating and self.trainer._logger_connector._first_loop_iter is not None
-        )
-        if self.hooks.report is None and not is_batch:
-            numbers = {
-                n: x if isinstance(x, (int, float)) else float(x) for n, x in metrics.items()
-            }
-            self.history.append((self.trainer.global_step if step is None else step, numbers))
 
     def compute_loss(self, batch: Any, report: Report) -> Computed:
         trainer, step, shard = self.trainer, self.functions.step, self.functions.shard

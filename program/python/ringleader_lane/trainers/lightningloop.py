@@ -6,21 +6,19 @@ import contextlib
 import functools
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
 from ..runtime.errors import Refused
 from ..runtime.seeds import keep_generators
 from .deferred import replace_attributes
-from .effects import EarlyChanges
+from .early import EarlyChanges
 from .hookstate import Report
+from .lightningbase import LightningBase
 from .lightninglogs import Logged, average, repeat_calls
 from .memory import is_metric
 from .placeholders import MissingBatch, Placeholder
-
-if TYPE_CHECKING:
-    from .lightning import LightningAdapter
 
 # Lightning calls these hooks before the backward pass has ended, and those too if it accumulates.
 EARLY = (
@@ -36,13 +34,11 @@ PROBED_BATCHES = 2  # of a validation in the preflight
 
 
 class LightningLoop:
-    def __init__(self, adapter: LightningAdapter) -> None:
+    def __init__(self, adapter: LightningBase) -> None:
         self.adapter, self.trainer, self.module = adapter, adapter.trainer, adapter.network
         self.fit = self.trainer.fit_loop
         self.epoch, self.connector = self.fit.epoch_loop, self.trainer._logger_connector
         self.optimization, self.validation = self.epoch.automatic_optimization, self.epoch.val_loop
-        self.defers_plateaus = False  # they follow the job's validations, in the next update
-        self.is_repeating = False  # self.log has a value of the shards
         self.numbers: dict[str, float] = {}  # of the last validation
         self.step = 0  # of the present update
         self.epoch._num_ready_batches_reached = lambda: self.epoch.batch_progress.is_last_batch
@@ -202,7 +198,7 @@ class LightningLoop:
         """Is training_step. It returns what the shards have, and a loss that is a leaf."""
         self.adapter.hooks.merge_round(reports)
         reports = [report for report in reports if "outputs" in report]
-        with replace_attributes(self, is_repeating=True):
+        with replace_attributes(self.adapter, is_repeating=True):
             repeat_calls(self.module, self.adapter.library.LightningModule.log, reports)
         outputs: dict[str, Any] = {"loss": 0.0}
         for name in reports[0]["outputs"] if reports else ():
@@ -229,7 +225,7 @@ class LightningLoop:
         gradients.clear()
 
     def update_schedulers(self, plain: Any, interval: str, update_plateau_schedulers: bool) -> None:
-        if not (update_plateau_schedulers and self.defers_plateaus):
+        if not (update_plateau_schedulers and self.adapter.defers_plateaus):
             plain(interval, update_plateau_schedulers)
 
     def validate_in_step(self) -> None:

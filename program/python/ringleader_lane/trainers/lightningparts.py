@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import inspect
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..runtime.errors import Refused
-from .adapter import Parts
-
-if TYPE_CHECKING:
-    from .lightning import LightningAdapter
+from .host import Parts
+from .lightningbase import LightningBase
 
 
-def configure_parts(adapter: LightningAdapter, is_first: bool) -> Parts:
+def configure_parts(adapter: LightningBase, is_first: bool) -> Parts:
     """Makes optimizer and schedulers, and gives them to the Trainer."""
     returned = adapter.network.configure_optimizers() or []
     optimizers, schedulers, monitor = adapter.find("core.optimizer", "_configure_optimizers")(
@@ -30,10 +28,10 @@ def configure_parts(adapter: LightningAdapter, is_first: bool) -> Parts:
     if is_first:
         plateaus = (config for config in configs if config.reduce_on_plateau)
         defers = not adapter.hooks.is_full and all(follows_job(adapter, c) for c in plateaus)
-        adapter.loop.defers_plateaus = defers
+        adapter.defers_plateaus = defers
         if not defers:
             adapter.hooks.become_full()
-    return optimizers[0], [describe_scheduler(c, adapter.loop.defers_plateaus) for c in configs]
+    return optimizers[0], [describe_scheduler(c, adapter.defers_plateaus) for c in configs]
 
 
 def check_optimizers(optimizers: list[Any]) -> None:
@@ -50,7 +48,7 @@ def check_optimizers(optimizers: list[Any]) -> None:
         )
 
 
-def follows_job(adapter: LightningAdapter, plateau: Any) -> bool:
+def follows_job(adapter: LightningBase, plateau: Any) -> bool:
     """Tells whether a scheduler steps exactly after the job's own validations."""
     unit = adapter.batches.steps_per_epoch if plateau.interval == "epoch" else 1
     return bool(adapter.validates) and adapter.objections.validates_every(plateau.frequency * unit)

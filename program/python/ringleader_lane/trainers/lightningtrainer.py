@@ -4,27 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import importlib
 import inspect
 import logging
 import warnings
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
 from ..runtime.errors import Refused
 from .clocks import Reading
-
-if TYPE_CHECKING:
-    from .lightning import LightningAdapter
+from .lightningbase import LightningBase
 
 GATHERED = ("callback_metrics", "logged_metrics", "progress_bar_metrics")
-
-
-def find_name(library: Any, module: str, name: str) -> Any:
-    """Returns a class or a function from a module of lightning.pytorch or pytorch_lightning."""
-    return getattr(importlib.import_module(f"{library.__name__}.{module}"), name)
 
 
 @contextlib.contextmanager
@@ -40,7 +32,7 @@ def hide_advice() -> Iterator[None]:
         logging.disable(before)
 
 
-def make_trainer(adapter: LightningAdapter, arguments: dict[str, Any], has_logger: bool) -> Any:
+def make_trainer(adapter: LightningBase, arguments: dict[str, Any], has_logger: bool) -> Any:
     library = adapter.library
     library.utilities.rank_zero_only.rank = 0  # whatever a launcher has set
     intercept_logs(library)
@@ -53,7 +45,7 @@ def make_trainer(adapter: LightningAdapter, arguments: dict[str, Any], has_logge
         accelerator="cpu",
         devices=1,
         strategy=make_strategy(adapter),
-        plugins=[find_name(library, "plugins.environments", "LightningEnvironment")(), precision],
+        plugins=[adapter.find("plugins.environments", "LightningEnvironment")(), precision],
         logger=make_logger(adapter) if has_logger else False,
         profiler=make_profiler(adapter),
     )
@@ -65,7 +57,7 @@ def make_trainer(adapter: LightningAdapter, arguments: dict[str, Any], has_logge
 @functools.cache
 def make_class(library: Any) -> Any:
     class Trainer(library.Trainer):  # type: ignore[misc]
-        ringleader: LightningAdapter
+        ringleader: LightningBase
 
         @property
         def estimated_stepping_batches(self) -> Any:
@@ -118,7 +110,7 @@ def intercept_logs(library: Any) -> None:
     library.LightningModule.log = log
 
 
-def make_strategy(adapter: LightningAdapter) -> Any:
+def make_strategy(adapter: LightningBase) -> Any:
     class Strategy(adapter.library.strategies.SingleDeviceStrategy):  # type: ignore[misc,name-defined]
         @property
         def root_device(self) -> torch.device:
@@ -144,7 +136,7 @@ def make_strategy(adapter: LightningAdapter) -> Any:
     return Strategy()
 
 
-def make_precision(adapter: LightningAdapter) -> Any:
+def make_precision(adapter: LightningBase) -> Any:
     class Precision(adapter.library.plugins.Precision):  # type: ignore[misc,name-defined]
         precision = "bf16-mixed" if adapter.has_bfloat16 else "32-true"
 
@@ -156,15 +148,15 @@ def make_precision(adapter: LightningAdapter) -> Any:
     return Precision()
 
 
-def make_logger(adapter: LightningAdapter) -> Any:
-    class Logger(find_name(adapter.library, "loggers.logger", "DummyLogger")):  # type: ignore[misc]
+def make_logger(adapter: LightningBase) -> Any:
+    class Logger(adapter.find("loggers.logger", "DummyLogger")):  # type: ignore[misc]
         def log_metrics(self, metrics: dict[str, Any], step: int | None = None) -> None:
             adapter.record_metrics(metrics, step)
 
     return Logger()
 
 
-def make_profiler(adapter: LightningAdapter) -> Any:
+def make_profiler(adapter: LightningBase) -> Any:
     """Lightning tells its profiler of each hook, as "[Callback]NAME.hook"."""
 
     class Profiler(adapter.library.profilers.PassThroughProfiler):  # type: ignore[misc,name-defined]

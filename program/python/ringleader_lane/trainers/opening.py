@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
 import sys
-import traceback
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from ..checks.fingerprint import fingerprint
-from ..checks.versions import note_untested
 from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import OpenRequest, Plan
 from ..runtime.seeds import keep_generators
+from .libraries import LIGHTNING, blame_versions, is_instance, refuse_sharding
 
 if TYPE_CHECKING:
     from .adapter import Adapter
-
-LIGHTNING = ("lightning.pytorch", "pytorch_lightning")
 
 
 def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
@@ -35,18 +30,6 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
     parts = reach_trainer(functions, request)
     with defer_gpu(), blame_versions():
         return choose_adapter(functions, request["plan"], parts)
-
-
-@contextlib.contextmanager
-def blame_versions() -> Iterator[None]:
-    """Names an untested library in an error that may come from what it lacks."""
-    try:
-        yield
-    except (AttributeError, ImportError, TypeError) as error:
-        if untested := note_untested(of_trainers=True):
-            text = f"trainer fails with {type(error).__name__}: {error}; {untested[0]}"
-            raise Refused(text, "trainer") from error
-        raise
 
 
 def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
@@ -97,42 +80,5 @@ def choose_adapter(functions: Functions, plan: Plan, parts: list[Any]) -> Adapte
     raise Refused(
         f"trainer returned a {type(parts[0]).__name__}; want a transformers.Trainer, or a "
         "LightningModule, its data and a dict of the arguments of Lightning's Trainer",
-        "trainer",
-    )
-
-
-def note_wrapped(network: Any) -> list[tuple[str, str]]:
-    """Names a LightningModule in what the function model of a program has returned."""
-    text = (
-        "that no trainer runs: its global_step and current_epoch stay 0, and its hooks are not "
-        "called; want a function trainer that returns it (docs/guides/trainer/trainers.md)"
-    )
-    return [
-        ("model", f"model has a LightningModule, {type(layer).__name__}, {text}")
-        for layer in network.modules()
-        if any(is_instance(layer, package, "LightningModule") for package in LIGHTNING)
-    ][:1]
-
-
-def is_instance(value: Any, module: str, name: str) -> bool:
-    """Is isinstance for a class whose module need not be installed."""
-    return isinstance(value, getattr(sys.modules.get(module), name, ()))
-
-
-def refuse_sharding(error: BaseException) -> None:
-    """Names DeepSpeed or FSDP if transformers has failed with them, and would advise a launcher."""
-    for frame, _ in traceback.walk_tb(error.__traceback__):
-        owner = frame.f_locals.get("self")
-        arguments = getattr(owner, "__dict__", {}).get("args", owner)
-        if is_instance(arguments, "transformers.training_args", "TrainingArguments"):
-            for name in ("deepspeed", "fsdp"):
-                if getattr(arguments, name, None):
-                    raise refuse_argument(name) from error
-
-
-def refuse_argument(name: str) -> Refused:
-    return Refused(
-        f"trainer has the argument {name}, and each worker of a job holds the whole model; "
-        f"want no {name}",
         "trainer",
     )

@@ -20,8 +20,8 @@ from ..state.tensorfile import write_file
 from ..torch.tensors import list_tensors, store_tensor
 from .batches import EpochData, name_order
 from .deferred import replace_attributes
+from .libraries import LIGHTNING, is_instance
 from .lightningchecks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
-from .opening import LIGHTNING, is_instance
 
 
 class Done(BaseException):

@@ -1,0 +1,60 @@
+"""Finds hooks whose changes come too late for the gradient of their step."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+from ..torch.tensors import hash_tensors
+from .adapter import Adapter
+from .effects import describe_model
+from .memory import LAYER
+from .values import describe_value
+
+
+class EarlyChanges:
+    """Finds changes by hooks that the trainer calls before the last backward pass of a step.
+
+    The job calls them after it, so the gradient of that step does not follow such a change.
+    """
+
+    def __init__(self, adapter: Adapter, hooks: list[str]) -> None:
+        self.adapter, self.hooks = adapter, hooks
+        if hooks and adapter.hooks.step_reads is None:
+            adapter.hooks.step_reads = adapter.list_step_reads(adapter.functions.step)
+            adapter.hooks.memory.scan()
+        self.before = self.describe() if hooks else None
+
+    def describe(self) -> Any:
+        state = self.adapter.hooks
+        memory = state.memory
+        values = (
+            memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written)
+        )
+        described = [describe_value(value, memory.known) for value in values]
+        settings = memory.read_scalars(LAYER)
+        return describe_model(self.adapter.network), described, settings
+
+    def check(self) -> None:
+        if self.hooks and self.describe() != self.before:
+            self.note("the model")
+
+    def note(self, what: str) -> None:
+        self.adapter.hooks.add_note(
+            f"trainer changes {what} in {' or '.join(self.hooks)}, before the last backward pass of "
+            "a step; the job makes the change after it, so gradients differ from the trainer's"
+        )
+
+    @contextlib.contextmanager
+    def watch_gradient(self) -> Iterator[None]:
+        """Surrounds the hooks of a round that the step accumulates."""
+
+        def describe() -> list[int]:
+            found = [p.grad for p in self.adapter.network.parameters() if p.grad is not None]
+            return hash_tensors(found, self.adapter.find_device()) if self.hooks else []
+
+        before = describe()
+        yield
+        if describe() != before:
+            self.note("the gradient")

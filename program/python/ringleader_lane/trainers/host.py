@@ -1,0 +1,32 @@
+"""What the state of hooks needs of a trainer's adapter. adapter.py describes each member."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+import torch
+
+from ..runtime.functions import Functions
+from ..runtime.messages import Plan
+from .batches import Batches
+from .memory import Key
+
+Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
+
+
+class Host(Protocol):
+    functions: Functions
+    plan: Plan
+    network: Any
+    batches: Batches
+    parts: Parts
+    shard_hooks: list[str]
+    steps: int
+
+    def find_device(self) -> torch.device: ...
+    def list_schedulers(self) -> list[Any]: ...
+    def list_step_reads(self, step: int) -> set[Key]: ...
+    def wishes_stop(self) -> bool: ...
+    def wish_stop(self, wished: bool) -> None: ...
+    def read_library(self, for_shards: bool) -> dict[str, Any]: ...
+    def write_library(self, state: dict[str, Any]) -> None: ...
