@@ -60,7 +60,7 @@ func (e *ScriptError) Error() string {
 // endLimit is how long a script may take to end after a signal.
 const endLimit = 10 * time.Second
 
-// StartDriver starts the file. It is killed soon after the end of ctx. The caller closes the driver.
+// StartDriver starts the file. It is killed soon after ctx ends. The caller closes the driver.
 func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	d := &Driver{file: filepath.Base(o.Program.File)}
 	var given [3]*os.File // the archive, and the other ends of the pipes

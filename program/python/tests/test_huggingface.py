@@ -116,6 +116,17 @@ class Trainer(Trainer):
         if "eval_loss" in logs:
             logs["eval_mean"] = sum(self.seen[True]["first"]) + 100 * len(self.seen[False].pop("first"))
         super().log(logs, start_time)""",
+    "an evaluation that takes a function away and puts it back": """
+arguments.update(eval_strategy="epoch")
+parts["compute_metrics"] = lambda p: {"mean": p.predictions.mean()}
+class Trainer(Trainer):
+    def evaluate(self, *arguments, **keywords):
+        compute, self.compute_metrics = self.compute_metrics, None
+        numbers = super().evaluate(*arguments, **keywords)
+        self.compute_metrics = compute
+        return numbers
+    def training_step(self, *arguments):
+        return super().training_step(*arguments) if self.compute_metrics else None""",
     "early stopping with a threshold": """
 arguments.update(eval_strategy="steps", eval_steps=2, metric_for_best_model="loss")
 parts["callbacks"] = [T.EarlyStoppingCallback(2, 9.0)]""",

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import sys
 from collections.abc import Collection, Iterable, Iterator
-from types import FunctionType, ModuleType, SimpleNamespace
+from types import FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 import torch
@@ -37,6 +38,7 @@ Key = tuple[str, str]  # the names of an owner and of its attribute
 PREFIX = OPTIMIZER + "trainer"  # of the arrays in a checkpoint; see shareModel in state.go
 OF_MODULE = frozenset(vars(torch.nn.Module()))
 MAX_DEPTH, MAX_LISTED = 4, 16
+FUNCTIONS = FunctionType, MethodType, functools.partial
 
 # Kinds of owners. A forward pass may leave caches in a layer, and reading may do so in the others.
 HOOKS, LAYER, DATA, GLOBALS = "hooks", "layer", "data", "globals"
@@ -82,6 +84,7 @@ class Memory:
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
         self.seen: dict[Key, Any] = {}  # describe_value at the last scan
         self.first: dict[Key, Any] = {}  # the objects with state_dict that each process has
+        self.functions: dict[Key, Any] = {}  # that each process has
         self.pending: set[Key] = set()  # changed, and not kept yet
         self.kept: set[Key] = set()
 
@@ -146,9 +149,12 @@ class Memory:
         """Takes the present values for those that each process has."""
         self.scan()
         self.first = {key: v for key in self.seen if has_state(v := self.read_value(key))}
+        self.functions = {k: v for k in self.seen if type(v := self.read_value(k)) in FUNCTIONS}
 
     def collect_changes(self) -> None:
+        """A function that was taken away and put back is no change."""
         self.pending |= self.scan()
+        self.pending -= {key for key, f in self.functions.items() if self.read_value(key) is f}
 
     def forget_caches(self) -> None:
         """Follows batches. A layer in which only single numbers have changed has no cache."""
