@@ -81,6 +81,8 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         answer["modules"] = {} if Code.is_project else program.modules.hash_modules(program.source)
     answer["imports"].update(program.modules.loose)
     if request["advise"] or request["sample"]:
+        if program.functions.has_trainer():  # its data may depend on the last check's epoch
+            program.begin_call(0, program.seed)
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
     if program.functions.has_trainer():
