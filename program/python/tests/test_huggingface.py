@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import gc
 from pathlib import Path
 from typing import Any
 
 import pytest
-from trainerjobs import Run, read_refusal
+from trainerjobs import Run, read_refusal, start_job
 
 transformers = pytest.importorskip("transformers")
 pytest.importorskip("accelerate")
@@ -158,6 +159,12 @@ def test_training_is_the_trainers(name: str) -> None:
     assert {name: run.numbers[name] for name in want} == pytest.approx(want, abs=1e-5)
     assert run.steps == own.state.global_step
     assert run.notes.count("trainer has") == run.notes.count("a shard has")
+
+
+def test_workers_find_the_submitted_examples_in_data_that_learns_the_epoch() -> None:
+    with contextlib.closing(start_job()) as job:
+        job.call("open", (BASE + HONOURED["data that learns the epoch"], {}))
+        assert job.call("inspect", False)["sample"] == job.call("inspect", True)["sample"]
 
 
 def test_bfloat16_and_logged_values() -> None:

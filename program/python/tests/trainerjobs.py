@@ -116,9 +116,9 @@ class Job:
     def fork(self) -> Copy:
         return Copy(lambda: Lane(self.program))
 
-    def inspect(self, _: None) -> Any:
-        """Does all that a submission does before the first step."""
-        request = {"shards": self.list_shards(0)[:2], "advise": True, "sample": 1}
+    def inspect(self, is_worker: bool | None) -> Any:
+        """Does all that a submission, or a worker, does before the first step."""
+        request = {"shards": self.list_shards(0)[:2], "advise": not is_worker, "sample": 1}
         request |= {"batch": self.plan["size"], "imports": [], "bits": 0}
         with contextlib.closing(self.fork()) as lane, tempfile.TemporaryFile() as file:
             return lane.call("inspect", request, file)
