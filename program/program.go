@@ -162,9 +162,9 @@ func (p *Program) openPatiently(ctx context.Context) (err error) {
 			return fmt.Errorf("%w; the data has been away for %v; a longer how.deadlines.hang waits longer", err, limit)
 		}
 		if o.Log != nil {
-			o.Log.Warn("the opening waits for the stream's data", "limit", limit, "error", err)
+			o.Log.Warn("loading waits for the stream's data", "limit", limit, "error", err)
 		} else {
-			fmt.Fprintf(os.Stderr, "note: the opening waits up to %v for the stream's data: %v\n", limit, err)
+			fmt.Fprintf(os.Stderr, "note: loading the program waits up to %v for the stream's data: %v\n", limit, err)
 		}
 		select {
 		case <-ctx.Done():
