@@ -204,6 +204,17 @@ func TestResumeInheritsTheBest(t *testing.T) {
 	}
 }
 
+// TestStopAtChangesNoBest: step 3 has the highest score, and only --stop-at evaluates it.
+func TestStopAtChangesNoBest(t *testing.T) {
+	slowtest.Mark(t)
+	t.Parallel()
+	const scored = "\ndef evaluate(params, config, step):\n    return {'hits': {2: 5, 3: 9}.get(step, 1)}\n"
+	job := writeProgram(t, halting+scored, "steps: 6, validate: {every: 2}", "checkpoint: {keep: 1, keep_best: 1, best: {max: hits}}")
+	first, _ := runLocal(t, job, "--stop-at", "3")
+	second, _ := runLocal(t, job, "--resume", first)
+	wantBest(t, second, 2)
+}
+
 // TestContractOfEvaluate has what evaluate may do, and what becomes of the job.
 func TestContractOfEvaluate(t *testing.T) {
 	slowtest.Mark(t)

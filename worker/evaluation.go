@@ -93,9 +93,7 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 	if step >= g.lastStep() && r.source.Model().ValidateEvery > 0 {
 		mark = func(ctx context.Context) context.Context { return training.WithValidation(ctx, true) }
 	}
-	// By what.stop, validations decide what is best. The end of the job counts too, but not
-	// how.stop_at: a resume must find the best step that the whole job would have.
-	counts := !g.spec.What.Stops() || r.IsValidationDue() || step >= r.LastStep(0)
+	counts := g.countsForBest(step)
 	evaluate, err := r.BeginEvaluation(mark(ctx))
 	if err != nil {
 		return nil, g.blameSelf(err)
@@ -112,6 +110,20 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 			r.evaluated.Store(int64(step))
 		}
 	}, nil
+}
+
+// countsForBest tells whether the score of the present state may be the job's best. With what.stop,
+// only validations and the end of the job count. An evaluation that only how.stop_at has caused
+// counts unless a resume inherits the best: that must be the step which the whole job would have.
+func (g *generation) countsForBest(step ringleader.Step) bool {
+	switch r, every := g.replica, ringleader.Step(g.spec.How.Evaluate.Every); {
+	case r.IsValidationDue() || step >= r.LastStep(0):
+		return true
+	case g.spec.What.Stops():
+		return false
+	default:
+		return g.spec.CountBest() == 0 || every > 0 && step%every == 0
+	}
 }
 
 // offerUnevaluated takes the checkpoint whose evaluation the leader misses. c may be nil.
