@@ -79,6 +79,12 @@ def test_only_affected_programs_are_revised(functions: str, width: int, is_revis
     assert (found["revised"], found["plain"]) == (is_revised, False)
 
 
+@pytest.mark.parametrize("is_sparse", [False, True])
+def test_only_a_sparse_lookup_of_the_program_gets_a_note(is_sparse: bool) -> None:
+    found = inspect(f"loss = lambda m, x: F.embedding(x, m[0].weight, sparse={is_sparse}).sum()")
+    assert any("has a sparse gradient" in note for note in found["notes"]) == is_sparse
+
+
 def check_plain_way(found: Any) -> None:
     assert found["plain"] and found["revised"]
     assert any("plain autograd" in note for note in found["notes"])

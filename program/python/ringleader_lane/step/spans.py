@@ -27,6 +27,8 @@ class Spans:
         self.sizes, self.tell = sizes[:-1], tell
         self.missing: list[int] = []  # by span: parameters without their gradient; empty: no watch
         self.bypassed: set[str] = set()
+        self.counted: set[str] = set()  # in this pass, watched or not
+        self.adds_twice = False  # a pass has, as with a reentrant checkpoint, so none is watched
         self.next = 0  # the first span that the worker does not know
         self.places: dict[str, int] = {}  # the span of each parameter that is watched
         names = reversed(parameters)
@@ -41,8 +43,9 @@ class Spans:
 
     def watch(self, wanted: bool) -> None:
         """Begins or ends the watch of a backward pass."""
-        self.missing, self.next = list(self.sizes) if wanted else [], 0
+        self.missing, self.next = list(self.sizes) if wanted and not self.adds_twice else [], 0
         self.bypassed.clear()
+        self.counted.clear()
 
     def count_bypassed(self, name: str) -> None:
         """Counts a gradient that has not gone to .grad. Only some PyTorches call the hook then."""
@@ -51,15 +54,19 @@ class Spans:
 
     def count_gradient(self, name: str) -> None:
         span = self.places.get(name)
-        if span is None or not self.missing:
+        if span is None:
             return
-        self.missing[span] -= 1
-        if self.missing[span] < 0:
-            raise Refused(
-                f"loss adds to the gradient of {name} twice in a backward pass; "
-                "want use_reentrant=False in torch.utils.checkpoint",
-                "loss",
-            )
+        if name in self.counted:
+            self.adds_twice, self.missing = True, []
+            if span < self.next:
+                raise Refused(
+                    f"loss adds to the gradient of {name} twice in a backward pass; "
+                    "want use_reentrant=False in torch.utils.checkpoint",
+                    "loss",
+                )
+        self.counted.add(name)
+        if self.missing:
+            self.missing[span] -= 1
         while self.next < len(self.missing) and self.missing[self.next] == 0:
             self.tell(self.next)
             self.next += 1

@@ -80,6 +80,10 @@ class TorchGradient(Gradient):
             self.views[name] = view.data
         return self.views
 
+    def is_gathered(self, name: str) -> bool:
+        """Tells whether our own lookup has made the gradient of a table sparse in this shard."""
+        return bool(self.words and self.bypass and name in self.bypass.gathered)
+
     def drop_bypass(self) -> None:
         if self.bypass:
             self.bypass.close()

@@ -153,7 +153,7 @@ class TorchModel:
 
     def advise_sparse(self) -> None:
         """Makes the next gradients add a note if one of them is sparse."""
-        note_sparse(self.parameters, self.notes, self.function)
+        note_sparse(self.parameters, self.notes, self.function, self.gradient.is_gathered)
 
     def make_tensors(self) -> AbstractContextManager[Any]:
         """Lets the program make new tensors where the network is."""
@@ -213,8 +213,8 @@ class TorchModel:
         self, roots: list[torch.Tensor], gradients: list[torch.Tensor] | None, early: bool
     ) -> None:
         """Is run_backward for tensors of any shape, whose gradients are given."""
-        if self.spans:
-            self.spans.watch(early)
+        if self.spans:  # a second gradient that has gone to a decoy was not counted
+            self.spans.watch(early and self.gradient.may_bypass)
         # torch.utils.checkpoint computes parts of loss again. Tensor.backward would end the mode.
         with self.make_tensors():
             self.gradient.run_backward(

@@ -136,13 +136,18 @@ def refuse_dense(function: str, name: str) -> Refused:
     )
 
 
-def note_sparse(parameters: Tensors, notes: list[tuple[str, str]], function: str) -> None:
+def note_sparse(
+    parameters: Tensors,
+    notes: list[tuple[str, str]],
+    function: str,
+    is_gathered: Callable[[str], bool],
+) -> None:
     """Makes the first sparse gradient add a note, in a job without what.program.sparse."""
     said = len(notes)
 
     def make_hook(name: str) -> Callable[[torch.Tensor], None]:
         def note(gradient: torch.Tensor) -> None:
-            if gradient.is_sparse and len(notes) == said:
+            if gradient.is_sparse and len(notes) == said and not is_gathered(name):
                 text = (
                     f"{name} has a sparse gradient, and the job makes it dense, so a step costs as "
                     "much as the table is large; set what.program.sparse, with the program's own "
