@@ -2,6 +2,7 @@ package program
 
 import (
 	"context"
+	"regexp"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
@@ -11,8 +12,13 @@ import (
 
 // hideInPart is what the name of each part passes before it is stored, compared or shown.
 func (s *streamOpening) hideInPart(name string) string {
-	return printable.HideCredentials(s.options.redactor.Hide(name))
+	hide := s.options.redactor.Hide
+	// Each value comes first. In the whole name, the quotes and commas of a secret in JSON would
+	// match too, and the name would change with the secret.
+	return printable.HideCredentials(hide(valueInName.ReplaceAllStringFunc(name, hide)))
 }
+
+var valueInName = regexp.MustCompile(`[^"]+`)
 
 // alignNames gives the parts of an earlier record the names that they have in the listing. Version
 // 0.6 has stored fields of secrets in names, and a part may have a login or settings that have

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	credentialName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|auth`)
+	credentialName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|auth|(\b|_)pin\b`)
 	// assignment matches a field of a connection string, a query, an INI file or plain YAML.
 	assignment = regexp.MustCompile(`([\w.-]+)[ \t]*(?:=|: )[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s;&]+))`)
 	// password matches that of USER:PASSWORD, alone or in a URL.
@@ -40,7 +40,9 @@ func listFields(secret string, depth int) (fields []string) {
 		}
 	}
 	secret = strings.TrimSpace(secret)
-	if tree := any(nil); strings.ContainsAny(secret, `{["`) && json.Unmarshal([]byte(secret), &tree) == nil {
+	decoder := json.NewDecoder(strings.NewReader(secret))
+	decoder.UseNumber()
+	if tree := any(nil); strings.ContainsAny(secret, `{["`) && json.Valid([]byte(secret)) && decoder.Decode(&tree) == nil {
 		walkTexts("", tree, add)
 		return fields
 	}
@@ -56,11 +58,13 @@ func listFields(secret string, depth int) (fields []string) {
 	return fields
 }
 
-// walkTexts visits each text of decoded JSON, with the name of its field.
+// walkTexts visits each text and number of decoded JSON, with the name of its field.
 func walkTexts(name string, tree any, visit func(name, text string)) {
 	switch tree := tree.(type) {
 	case string:
 		visit(name, tree)
+	case json.Number:
+		visit(name, tree.String())
 	case []any:
 		for _, element := range tree {
 			walkTexts(name, element, visit)

@@ -65,6 +65,10 @@ func TestRedactorHidesEachLongPart(t *testing.T) {
 // TestRedactorKnowsFields: what a program parses out of a secret is hidden in each encoding, also
 // if it is shorter than a window. Common words beside it stay.
 func TestRedactorKnowsFields(t *testing.T) {
+	numbers := NewRedactor([]string{`LOGIN={"pin": 73914628, "port": 543210}`})
+	if got := numbers.Hide("73914628 at 543210"); got != Hidden+" at 543210" {
+		t.Errorf("the numbers of a secret became %s", got)
+	}
 	const field = "Zq8/v+ü3k"
 	asJSON := `{"type": "postgres", "login": {"password": "Zq8\/v+\u00fc3k"}}`
 	for _, secret := range []string{

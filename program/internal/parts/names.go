@@ -175,6 +175,7 @@ func findRepeated(listed, gone []Part) (names []string) {
 			}
 		}
 	}
+	maps.Copy(repeated, findNested(fresh, listed, gone))
 	places := map[int]bool{}
 	for path := range repeated {
 		for _, at := range fresh[path] {
@@ -185,4 +186,45 @@ func findRepeated(listed, gone []Part) (names []string) {
 		names = append(names, listed[at].Name)
 	}
 	return names
+}
+
+// findNested returns the paths of fresh that are folders above a path of a part that is gone, or
+// lie below one. A path that both lists have, such as the root of the data, tells nothing.
+func findNested(fresh map[string][]int, listed, gone []Part) map[string]bool {
+	inListed, inGone, nested := collectPaths(listed), collectPaths(gone), map[string]bool{}
+	for p := range inGone {
+		for _, above := range listFolders(p) {
+			if fresh[above] != nil && !inGone[above] && !inListed[p] {
+				nested[above] = true
+			}
+		}
+	}
+	for p := range fresh {
+		if !inGone[p] && slices.ContainsFunc(listFolders(p), func(above string) bool { return inGone[above] && !inListed[above] }) {
+			nested[p] = true
+		}
+	}
+	return nested
+}
+
+func collectPaths(list []Part) map[string]bool {
+	paths := map[string]bool{}
+	for _, p := range list {
+		for _, f := range splitName(p.Name) {
+			if f.isPath(p) {
+				paths[f.value] = true
+			}
+		}
+	}
+	return paths
+}
+
+// listFolders returns the folders above a path, with and without their last slash.
+func listFolders(path string) (folders []string) {
+	for i := 1; i < len(path)-1; i++ {
+		if path[i] == '/' {
+			folders = append(folders, path[:i], path[:i+1])
+		}
+	}
+	return folders
 }

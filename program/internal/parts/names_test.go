@@ -44,6 +44,10 @@ func TestForkNamesFilesThatItRepeats(t *testing.T) {
 		isNoted       bool
 	}{
 		{`("d/a", "d/b")|("d/c")`, `("d/a", "d/b")|("d/c", "d/d")`, true},
+		{`d/1/a|d/1/b`, `d/1|d/2`, true},
+		{`d/1/`, `d/1/a|d/2/a`, true},
+		{`d/1/a`, `d/11|d/2`, false},
+		{`("x/d", "x/d/1/a")`, `("x/d", "x/d/2/a")`, false},
 		{`d/a|d/b`, `("d/a", 0)|("d/b", 0)`, true},
 		{`("d/a", "d/words")|("d/b", "d/words")`, `("d/c", "d/words")|("d/d", "d/words")`, false},
 		{`("d/a", 0)`, `("d/a", 0)|("d/a", 1)`, false},
