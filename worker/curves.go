@@ -65,7 +65,7 @@ func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluatio
 		score = curves.Score{Metric: metric, Value: metric.Orient(e.Score)}
 	}
 	entry := curves.Entry{Step: step, Time: time.Now(), Values: sortFigures(e.Figures), Score: &score}
-	if score.Name == "" && !g.spec.What.Stops() {
+	if score.Name == "" && !g.spec.What.Stops() && g.countsForBest(step) {
 		entry.Score = nil // a resume may name another metric, which the evaluation has
 	}
 	g.agent.curves.AddEvaluation(entry)

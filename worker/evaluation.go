@@ -112,18 +112,15 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 	}, nil
 }
 
-// countsForBest tells whether the score of the present state may be the job's best. With what.stop,
+// countsForBest tells whether the score of a step may be the job's best. With what.stop,
 // only validations and the end of the job count. An evaluation that only how.stop_at has caused
 // counts unless a resume inherits the best: that must be the step which the whole job would have.
 func (g *generation) countsForBest(step ringleader.Step) bool {
-	switch r, every := g.replica, ringleader.Step(g.spec.How.Evaluate.Every); {
-	case r.IsValidationDue() || step >= r.LastStep(0):
+	isMultiple := func(every ringleader.Step) bool { return every > 0 && step%every == 0 }
+	if !g.spec.What.Stops() && (g.spec.CountBest() == 0 || isMultiple(ringleader.Step(g.spec.How.Evaluate.Every))) {
 		return true
-	case g.spec.What.Stops():
-		return false
-	default:
-		return g.spec.CountBest() == 0 || every > 0 && step%every == 0
 	}
+	return isMultiple(g.replica.source.Model().ValidateEvery) || step >= g.replica.LastStep(0)
 }
 
 // offerUnevaluated takes the checkpoint whose evaluation the leader misses. c may be nil.
