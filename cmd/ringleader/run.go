@@ -184,7 +184,12 @@ func (r *runFlags) openJob(ctx context.Context, derived program.Derived) error {
 	if err := atomicfile.MkdirAll(l.Dir, 0o777); err != nil {
 		return exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}
-	return atomicfile.WriteFile(l.jobFile, derived.Job, 0o666)
+	if err := atomicfile.WriteFile(l.jobFile, derived.Job, 0o666); err != nil {
+		return err
+	}
+	notes, err := checkInputs(l.Dir, l.Program.Files, l.Resume != "")
+	l.Notes = append(l.Notes, notes...)
+	return err
 }
 
 // loadStates returns the job's last state, and its best one if the trainer wants that.

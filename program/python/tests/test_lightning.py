@@ -442,3 +442,24 @@ def model(config): return Module()
 def loss(model, batch): return model.training_step(batch, 0) * len(batch[0])
 def optimizer(model, config): return model.configure_optimizers()"""
     assert "global_step and current_epoch stay 0" in list_notes(BASE + functions)
+
+
+HOOKED = """
+    def __init__(self):
+        super().__init__()
+        self.net[0].weight.register_hook(lambda g: HOOK)
+"""
+
+
+@pytest.mark.parametrize(
+    ("hook", "is_named"), [("g.clamp(-9, 9)", True), ("g + 0.01", True), ("g * 0.3", False)]
+)
+def test_a_hook_of_a_gradient_must_be_linear(hook: str, is_named: bool) -> None:
+    notes = list_notes(BASE + HOOKED.replace("HOOK", hook), size=8, shards=1)
+    assert ("register_hook" in notes and "net.0.weight" in notes) == is_named
+
+
+def test_a_change_after_the_last_validation_is_named() -> None:
+    halving = "    def on_train_end(self): self.net[0].weight.data *= 0.5"
+    run = Run(BASE + halving, size=8, shards=1, best={"min": "val_loss"})
+    assert "other weights than its validation" in run.notes

@@ -14,7 +14,7 @@ MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 CODE = (".py", ".pyc", ".so")
 
-seen_paths: dict[str, None] = {}  # in order, as the program has spelled them
+seen_paths: dict[str, bool] = {}  # in order, as the program has spelled them; True: it was read
 
 
 @contextlib.contextmanager
@@ -27,7 +27,8 @@ def watch_paths() -> Iterator[None]:
             path = os.fsdecode(arguments[0])
             is_code = path.endswith(CODE) or "-packages" in path or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
-                seen_paths[path] = None
+                only_writes = event == "open" and arguments[2] & os.O_WRONLY
+                seen_paths[path] = seen_paths.get(path, False) or not only_writes
 
     hook: Any = functools.partial(record)
     sys.addaudithook(hook)
@@ -51,5 +52,6 @@ def advise_relative() -> str:
 
 
 def list_read() -> list[str]:
-    """Returns the files that the program has opened."""
-    return [os.path.abspath(path) for path in seen_paths if os.path.isfile(path)]
+    """Returns the files that the program has opened for reading."""
+    read = (path for path, was_read in seen_paths.items() if was_read)
+    return [os.path.abspath(path) for path in read if os.path.isfile(path)]

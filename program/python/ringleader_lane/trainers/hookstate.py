@@ -14,7 +14,7 @@ from typing import Any
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
-from .effects import describe_structure, describe_training, read_rates, write_rates
+from .effects import describe_model, describe_structure, describe_training, read_rates, write_rates
 from .host import Host
 from .memory import DATA, HOOKS, PREFIX, Key, Memory, is_metric, name_key
 from .placeholders import Placeholder, name_hook
@@ -131,6 +131,18 @@ class HookState:
         if is_watched:
             self.memory.collect_changes()
             self.is_full = bool(self.memory.pending)
+
+    @contextlib.contextmanager
+    def watch_end(self) -> Iterator[None]:
+        """Surrounds the hooks of the end, which come after the last validation."""
+        has_best = any(self.adapter.plan["best"].values())
+        before = describe_model(self.adapter.network)[0] if has_best else None
+        yield
+        if has_best and describe_model(self.adapter.network)[0] != before:
+            self.add_note(
+                "trainer changes the model in on_train_end or on_fit_end, so the checkpoint of the "
+                "last step has other weights than its validation has scored, also if it is the best"
+            )
 
     def encode(self, value: Any, codec: Codec) -> Any:
         try:

@@ -228,7 +228,8 @@ class HuggingFaceLoop:
                 adapter.hooks.stopped = "the trainer's should_training_stop is set"
             if adapter.hooks.is_full:
                 self.log_end()
-            self.raise_event("on_train_end")
+            with adapter.hooks.watch_end():
+                self.raise_event("on_train_end")
         elif ends_epoch:
             self.begin_epoch()
         else:

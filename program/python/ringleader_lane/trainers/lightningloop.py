@@ -126,7 +126,8 @@ class LightningLoop:
         adapter = self.adapter
         if step < adapter.steps:
             adapter.hooks.stopped = "the trainer's should_stop is set"
-        self.call_end_hooks()
+        with adapter.hooks.watch_end():
+            self.call_end_hooks()
 
     def call_end_hooks(self) -> None:
         self.call_hooks("on_train_end")
