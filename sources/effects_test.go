@@ -138,7 +138,7 @@ var effects = slices.Concat(
 		},
 		{
 			job: lineJob.with("what.program.env.HANGS=evaluate how.deadlines.evaluate=100ms"), set: "how.deadlines.evaluate=1s", isLate: true,
-			shows: fails("still computes after 1s"),
+			shows: fails("still waits after 1s"),
 		},
 
 		{job: towersJob, set: "how.recompute=true", isLate: true, shows: func(before, after outcome) bool {
