@@ -27,7 +27,7 @@ from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tenso
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
 from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
-from ringleader_lane.trainers.attached import Logged  # noqa: E402
+from ringleader_lane.trainers.lightninglogs import Logged  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
 
