@@ -16,7 +16,8 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
-// listSpared returns the steps that retention keeps at a commit, whatever their scores are.
+// listSpared returns the steps that retention must not delete at a commit: the steps that await a
+// score, and the last step without a NaN.
 func (l *leadership) listSpared(j *logpb.Job, committed *logpb.Checkpoint) []int64 {
 	steps := l.listUndecided(j)
 	if c := findLastSound(j); c != nil && committed.Nan {

@@ -40,7 +40,7 @@ class Rows:
         return 66
 
     def __getitem__(self, i):
-        if os.path.exists(os.environ.get("BEGUN", "")):  # the opening reads examples too
+        if os.path.exists(os.environ.get("BEGUN", "")):  # the preflight reads examples too
             halt(f"data {i // 6}")
         return np.float32([i % 5])
 

@@ -58,8 +58,8 @@ func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record) error {
 	return err
 }
 
-// haveSameExamples tells whether some renamed parts yield the first examples that they had. It
-// reads up to four of those that a job has sampled, and is false without any.
+// haveSameExamples reads up to four renamed parts, and compares their first examples with the
+// hashes that an earlier job stored. It returns false if no renamed part has such a hash.
 func (s *streamOpening) haveSameExamples(ctx context.Context, known []parts.Part, renames []parts.Rename) (bool, error) {
 	var request pyproc.SurveyRequest
 	var places []int

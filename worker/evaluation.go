@@ -21,8 +21,8 @@ type evaluations struct {
 	last    chan struct{} // closed when all have ended; nil: none was started
 	running atomic.Int32  // of the generation's own steps
 
-	unevaluated atomic.Pointer[rpcpb.CheckpointInfo] // that the leader has named; nil: none
-	repeated    sync.Map                             // the steps of those that were taken
+	unevaluated atomic.Pointer[rpcpb.CheckpointInfo] // the leader lacks its evaluation; may be nil
+	repeated    sync.Map                             // the steps that takeUnevaluated has returned
 }
 
 // start calls do in the background, when the earlier evaluations have ended.
@@ -116,12 +116,14 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 // only validations and the end of the job count. An evaluation that only how.stop_at has caused
 // counts unless a resume inherits the best: that must be the step which the whole job would have.
 func (g *generation) countsForBest(step ringleader.Step) bool {
-	isMultiple := func(every ringleader.Step) bool { return every > 0 && step%every == 0 }
-	if !g.spec.What.Stops() && (g.spec.CountBest() == 0 || isMultiple(ringleader.Step(g.spec.How.Evaluate.Every))) {
+	if !g.spec.What.Stops() && (g.spec.CountBest() == 0 || isMultiple(step, ringleader.Step(g.spec.How.Evaluate.Every))) {
 		return true
 	}
-	return isMultiple(g.replica.source.Model().ValidateEvery) || step >= g.replica.LastStep(0)
+	return isMultiple(step, g.replica.source.Model().ValidateEvery) || step >= g.replica.LastStep(0)
 }
+
+// isMultiple tells whether a step is a multiple of a period. The period 0 means never.
+func isMultiple(step, every ringleader.Step) bool { return every > 0 && step%every == 0 }
 
 // offerUnevaluated takes the checkpoint whose evaluation the leader misses. c may be nil.
 func (g *generation) offerUnevaluated(c *rpcpb.CheckpointInfo) {

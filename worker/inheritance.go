@@ -140,13 +140,12 @@ func (g *generation) chooseInherited(ranking *curves.Ranking, steps []ringleader
 
 // mayBeBest tells whether retention must keep a checkpoint whose score is unknown.
 func (g *generation) mayBeBest(ranking *curves.Ranking, step ringleader.Step) bool {
-	isMultiple := func(every ringleader.Step) bool { return every > 0 && step%every == 0 }
-	isValidated := isMultiple(g.replica.source.Model().ValidateEvery)
+	isValidated := isMultiple(step, g.replica.source.Model().ValidateEvery)
 	switch {
 	case g.spec.What.Stops():
 		return isValidated && (step >= ranking.Settled || g.spec.CountBest() > 1)
 	case len(ranking.Scores) == 0: // the run may have had another metric, at other steps
 		return true
 	}
-	return isValidated || isMultiple(ringleader.Step(g.spec.How.Evaluate.Every))
+	return isValidated || isMultiple(step, ringleader.Step(g.spec.How.Evaluate.Every))
 }

@@ -61,7 +61,7 @@ func (d *derivation) compose(fields []byte) ([]byte, error) {
 	return slices.Concat([]byte(derivedHead), text), exitcode.With(exitcode.Usage, err)
 }
 
-// outline returns the job as far as it is known before the program runs.
+// outline builds a job from the command line alone. The program's trainer adds the other fields.
 func (d *derivation) outline() (spec job.Spec, _ error) {
 	if d.nproc < 0 || d.nproc > maxWorkersOfInit {
 		return spec, exitcode.With(exitcode.Usage, fmt.Errorf("--nproc %d: want 1 to %d", d.nproc, maxWorkersOfInit))

@@ -42,12 +42,7 @@ how: {deadlines: {hang: 1m, assemble: 2m}}
 func TestReleasedStream(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	release := os.Getenv("RINGLEADER_RELEASED")
-	if release == "" {
-		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
-	}
-	old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))
-	today := newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
+	old, today := shareFolder(t)
 	old.writeFile("tally.py", tally)
 	old.writeFile("job.yaml", tallyJob)
 	writeDay := func(day int) {
@@ -78,12 +73,7 @@ func TestReleasedStream(t *testing.T) {
 func TestReleasedStreamWithALogin(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	release := os.Getenv("RINGLEADER_RELEASED")
-	if release == "" {
-		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
-	}
-	old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))
-	today := newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
+	old, today := shareFolder(t)
 	old.environment = append(old.environment, `LOGIN={"user": "reader", "password": "made-up-first"}`)
 	today.environment = append(today.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
 	old.writeFile("tally.py", tally+`
@@ -113,4 +103,14 @@ def read(part):
 	if strings.Contains(out, "made-up") {
 		t.Errorf("a password is shown:\n%s", out)
 	}
+}
+
+// shareFolder returns the last release and today's build, which work in one folder.
+func shareFolder(t *testing.T) (old, today *site) {
+	release := os.Getenv("RINGLEADER_RELEASED")
+	if release == "" {
+		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
+	}
+	old = newSite(t, release, t.TempDir(), pythontest.NumPy(t))
+	return old, newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
 }

@@ -321,6 +321,7 @@ def test_logged_values_of_both_devices() -> None:
         logged.add(name, x, {})
     value += 1
     assert logged.reduce() == {"a": 1.5, "b": 5, "c": 7}
+    assert logged.calls[0][1].item() == 1  # the update logs this value again
 
 
 def test_named_sums_of_any_type() -> None:

@@ -246,7 +246,7 @@ class Adapter(abc.ABC):
             if self.parts[0].state and self.find_device().type != "cpu":
                 self.parts[0].load_state_dict(self.parts[0].state_dict())  # moves the state
         else:
-            scalars = self.hooks.memory.read_scalars(HOOKS)  # the opening has made the same call
+            scalars = self.hooks.memory.read_scalars(HOOKS)  # loading has made the same call
             self.parts = self.make_parts()
             for key, value in scalars.items():
                 self.hooks.memory.write_value(key, value)

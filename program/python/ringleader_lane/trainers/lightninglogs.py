@@ -28,6 +28,8 @@ class Logged:
 
     def add(self, name: str, value: Any, options: dict[str, Any]) -> None:
         """options are the further arguments of LightningModule.log."""
+        if isinstance(value, torch.Tensor):  # the step may change it in place afterwards
+            value = value.detach().clone()
         self.calls.append((name, value, options))
         name += self.suffix if options.get("add_dataloader_idx", True) else ""
         reduce = options.get("reduce_fx", "mean")
@@ -40,9 +42,9 @@ class Logged:
         self.reductions[name], size = reduction, None
         if not isinstance(value, self.metric):
             if isinstance(value, torch.Tensor) and value.is_cuda:  # reduce waits once for all
-                value = value.detach().reshape(()).clone()
+                value = value.reshape(())
             else:
-                value = float(value.detach() if isinstance(value, torch.Tensor) else value)
+                value = float(value)
             size = options.get("batch_size") or (self.count_batch() if reduction == "mean" else 1)
         self.entries[name].append((value, size))
 
