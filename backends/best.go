@@ -17,38 +17,47 @@ import (
 // FindBest returns the directory of the checkpoint with the best evaluation in a store. The notes
 // say what may be better. The job must name its metric.
 func FindBest(ctx context.Context, store checkpoints.Store) (dir string, notes []string, err error) {
+	ranked, notes, err := ListBest(ctx, store)
+	if err != nil {
+		return "", nil, err
+	}
+	return ranked[0].Dir, notes, nil
+}
+
+// ListBest is FindBest for all checkpoints that have a score. The best one comes first.
+func ListBest(ctx context.Context, store checkpoints.Store) (ranked []checkpoints.Found, notes []string, err error) {
 	found, err := checkpoints.List(ctx, store, "")
 	if err != nil {
-		return "", nil, WithStoreCode(err)
+		return nil, nil, WithStoreCode(err)
 	}
 	if found = slices.DeleteFunc(found, func(f checkpoints.Found) bool { return !f.Committed }); len(found) == 0 {
-		return "", nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the run has none"))
+		return nil, nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the run has none"))
 	}
 	newest := found[0]
 	ranking, err := readRanking(ctx, store, newest)
 	if err != nil {
-		return "", nil, fmt.Errorf("find the best checkpoint: %w", err)
+		return nil, nil, fmt.Errorf("find the best checkpoint: %w", err)
 	}
-	var scored []checkpoints.Found
 	var unknown []ringleader.Step
 	for _, f := range slices.Backward(found) {
 		if _, known := ranking.Scores[f.Step]; known {
-			scored = append(scored, f)
+			ranked = append(ranked, f)
 		} else if f.Step >= ranking.Settled {
 			unknown = append(unknown, f.Step)
 		}
 	}
-	if len(scored) == 0 {
-		return "", nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the curves have the metric of none; want the directory of a step"))
+	if len(ranked) == 0 {
+		return nil, nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the curves have the metric of none; want the directory of a step"))
 	}
-	first := slices.MinFunc(scored, func(a, b checkpoints.Found) int { return ranking.Compare(a.Step, b.Step) })
+	slices.SortStableFunc(ranked, func(a, b checkpoints.Found) int { return ranking.Compare(a.Step, b.Step) })
+	first := ranked[0]
 	if len(unknown) > 0 {
 		notes = append(notes, fmt.Sprintf("the steps %v have no score; %s is the best of the others", unknown, first.Dir))
 	}
 	if ranking.Scores[ranking.ListSteps()[0]] > ranking.Scores[first.Step] {
 		notes = append(notes, "the best evaluation has no checkpoint; "+first.Dir+" is the best one that is left")
 	}
-	return first.Dir, notes, nil
+	return ranked, notes, nil
 }
 
 // readRanking returns the scores of a run by the metric of its newest checkpoint. The curves lack

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
@@ -38,7 +39,7 @@ type Driver struct {
 	requests *os.File
 	answers  *os.File
 	decoder  *json.Decoder
-	states   [2]*os.File // the last and the best one
+	state    *os.File // that the script has asked for
 }
 
 // Derived is what a trainer says about its job.
@@ -76,18 +77,17 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var errs [6]error
+	var errs [5]error
 	given[0], errs[0] = pyproc.MemoryFile("ringleader.zip")
 	given[1], d.requests, errs[1] = os.Pipe()
 	d.answers, given[2], errs[2] = os.Pipe()
-	d.states[0], errs[3] = pyproc.MemoryFile("last state")
-	d.states[1], errs[4] = pyproc.MemoryFile("best state")
-	_, errs[5] = given[0].Write(archive)
+	d.state, errs[3] = pyproc.MemoryFile("state")
+	_, errs[4] = given[0].Write(archive)
 	if err := cmp.Or(errs[:]...); err != nil {
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, cmp.Or(o.Python, "python3"), "/proc/self/fd/3", "drive")
-	cmd.ExtraFiles, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(given[:], d.states[:]...), o.Input, o.Output, o.Errors
+	cmd.ExtraFiles, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(given[:], d.state), o.Input, o.Output, o.Errors
 	// As in the workers, sets have one order, and a question about the GPU does not start CUDA.
 	cmd.Env = append(withoutLauncher(o.Environment), "PYTHONHASHSEED=0", "PYTORCH_NVML_BASED_CUDA_CHECK=1")
 	cmd.Env, cmd.Dir = append(cmd.Env, o.Program.Env.Entries()...), o.Program.Project
@@ -104,19 +104,22 @@ func StartDriver(ctx context.Context, o DriverOptions) (_ *Driver, err error) {
 	})
 }
 
+// driverMessage is what a script says.
+type driverMessage struct {
+	Derived
+	Load  *ringleader.Step // whose state it wants
+	Error string
+}
+
 // receive reads the next message. If the process has ended instead, the error says how.
-func (d *Driver) receive() (m Derived, err error) {
-	var message struct {
-		Derived
-		Error string
-	}
-	if err := d.decoder.Decode(&message); err != nil {
+func (d *Driver) receive() (m driverMessage, err error) {
+	if err := d.decoder.Decode(&m); err != nil {
 		return m, cmp.Or(d.wait(), io.EOF)
 	}
-	if message.Error != "" {
-		return m, &Error{Text: message.Error}
+	if m.Error != "" {
+		return m, &Error{Text: m.Error}
 	}
-	return message.Derived, nil
+	return m, nil
 }
 
 func (d *Driver) wait() error {
@@ -132,37 +135,52 @@ func (d *Driver) wait() error {
 
 // Derive waits until the file has reached its trainer. A refusal is an *Error.
 func (d *Driver) Derive() (Derived, error) {
-	derived, err := d.receive()
+	m, err := d.receive()
 	if errors.Is(err, io.EOF) {
 		err = &Error{Text: d.file + " has ended before its call of fit or train"}
 	}
-	return derived, err
+	return m.Derived, err
 }
 
-// Finish gives the script the states of its job, and waits for its end. best may be nil.
-func (d *Driver) Finish(last, best *checkpoints.State) error {
-	steps := map[string]any{"best": 0}
-	for i, st := range []*checkpoints.State{last, best} {
-		if st == nil {
-			continue
-		}
-		packed, err := st.Own.Pack()
-		if err == nil {
-			_, err = io.Copy(io.NewOffsetWriter(d.states[i], 0), io.NewSectionReader(packed, 0, packed.Size()))
-		}
-		if err != nil {
-			return fmt.Errorf("copy the state for %s: %w", d.file, err)
-		}
-		steps[[]string{"last", "best"}[i]] = st.Step
-	}
-	_ = json.NewEncoder(d.requests).Encode(steps) // receive says how a process has ended
+// Result has the checkpoints of a job that has ended.
+type Result struct {
+	Last ringleader.Step                                   `json:"last"`
+	Best []ringleader.Step                                 `json:"best"` // the best one first
+	Load func(ringleader.Step) (*checkpoints.State, error) `json:"-"`
+}
+
+// Finish gives the script the states that it asks for, one at a time, and waits for its end.
+func (d *Driver) Finish(r Result) error {
+	r.Best = append([]ringleader.Step{}, r.Best...)
+	_ = json.NewEncoder(d.requests).Encode(r) // receive says how a process has ended
 	for {
-		if _, err := d.receive(); errors.Is(err, io.EOF) {
+		m, err := d.receive()
+		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
+		if m.Load == nil {
+			continue
+		}
+		if err := d.writeState(r, *m.Load); err != nil {
+			return fmt.Errorf("copy the state of step %d for %s: %w", *m.Load, d.file, err)
+		}
+		_, _ = io.WriteString(d.requests, "{}\n")
 	}
+}
+
+func (d *Driver) writeState(r Result, step ringleader.Step) error {
+	st, err := r.Load(step)
+	if err != nil {
+		return err
+	}
+	packed, err := st.Own.Pack()
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(d.state, 0), io.NewSectionReader(packed, 0, packed.Size()))
+	return err
 }
 
 // Close ends a script that still waits, without running more of it.
@@ -173,7 +191,6 @@ func (d *Driver) Close() {
 		_ = d.cmd.Wait() // the caller has its own result
 		kill.Stop()
 	}
-	for _, f := range append(d.states[:], d.answers) {
-		f.Close()
-	}
+	d.state.Close()
+	d.answers.Close()
 }

@@ -14,8 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
@@ -84,9 +86,9 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	if err := report.Print(cmd.ErrOrStderr()); err != nil {
 		return err
 	}
-	last, best, err := r.loadStates(cmd, report.Checkpoint)
+	result, err := r.listResult(cmd, report)
 	if err == nil {
-		err = withScriptCode(ctx, driver.Finish(last, best))
+		err = withScriptCode(ctx, driver.Finish(result))
 	}
 	if err != nil {
 		return fmt.Errorf("%w; the trained model is in %s", err, l.Dir)
@@ -192,28 +194,32 @@ func (r *runFlags) openJob(ctx context.Context, derived program.Derived) error {
 	return err
 }
 
-// loadStates returns the job's last state, and its best one if the trainer wants that.
-func (r *runFlags) loadStates(cmd *cobra.Command, checkpointURL string) (last, best *checkpoints.State, _ error) {
-	c, err := opener.LoadCheckpoint(cmd.Context(), checkpointURL, cmd.ErrOrStderr())
-	if err != nil {
-		return nil, nil, err
+// listResult returns the job's last checkpoint, and those that it keeps for their scores.
+func (r *runFlags) listResult(cmd *cobra.Command, report *cluster.Report) (program.Result, error) {
+	ctx, how := cmd.Context(), &r.local.Job.How
+	result, urls := program.Result{Last: report.Steps}, map[ringleader.Step]string{}
+	if how.Checkpoint.Best != (job.Best{}) {
+		store, _, err := opener.OpenRun(ctx, cmp.Or(how.Store, r.local.Dir))
+		if err != nil {
+			return result, err
+		}
+		defer store.Close()
+		ranked, notes, err := backends.ListBest(ctx, store)
+		if printNotes(cmd.ErrOrStderr(), notes); err != nil {
+			return result, err
+		}
+		// Which others the store has depends on the cluster.
+		for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
+			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(store.URL(), f.Dir)
+		}
 	}
-	how := &r.local.Job.How
-	if how.Checkpoint.Best == (job.Best{}) {
-		return c.State, nil, nil
+	urls[result.Last] = report.Checkpoint
+	result.Load = func(step ringleader.Step) (*checkpoints.State, error) {
+		c, err := opener.LoadCheckpoint(ctx, urls[step], cmd.ErrOrStderr())
+		if err != nil {
+			return nil, err
+		}
+		return c.State, nil
 	}
-	store, _, err := opener.OpenRun(cmd.Context(), cmp.Or(how.Store, r.local.Dir))
-	if err != nil {
-		return nil, nil, err
-	}
-	defer store.Close()
-	dir, notes, err := backends.FindBest(cmd.Context(), store)
-	if printNotes(cmd.ErrOrStderr(), notes); err != nil {
-		return nil, nil, err
-	}
-	b, err := opener.LoadCheckpoint(cmd.Context(), backends.JoinURL(store.URL(), dir), cmd.ErrOrStderr())
-	if err != nil {
-		return nil, nil, err
-	}
-	return c.State, b.State, nil
+	return result, nil
 }

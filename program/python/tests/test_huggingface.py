@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from trainerjobs import Run, read_refusal, start_job
+from trainerjobs import Run, list_notes, read_refusal, start_job
 
 transformers = pytest.importorskip("transformers")
 pytest.importorskip("accelerate")
@@ -231,3 +231,33 @@ class Trainer(Trainer):
 def test_sharding_is_named(given: str) -> None:
     text = read_refusal(f"{BASE}arguments.update({given})")
     assert f"want no {given.partition('=')[0]}" in text
+
+
+def test_a_term_of_the_loss_that_ignores_the_tokens_is_named() -> None:
+    plan, auxiliary = (
+        {"nproc": 1},
+        """
+class Trainer(Trainer):
+    def compute_loss(self, model, inputs, **rest):
+        return super().compute_loss(model, inputs, **rest) + model.lm_head.weight[inputs["input_ids"]].std()""",
+    )
+    assert "not divided by num_items_in_batch" in list_notes(BASE + ACCUMULATE + auxiliary, **plan)
+    assert "num_items_in_batch" not in list_notes(BASE + ACCUMULATE, **plan)
+
+
+def test_the_users_code_sees_the_number_of_processes() -> None:
+    source = """
+import os
+class Trainer(Trainer):
+    def __init__(self, model, settings, **rest):
+        settings.learning_rate *= settings.world_size / 2
+        super().__init__(model, settings, **rest)
+        os.environ.get("WORLD_SIZE")
+    def compute_loss(self, model, inputs, return_outputs=False, **rest):
+        loss, outputs = super().compute_loss(model, inputs, True, **rest)
+        loss = loss * self.accelerator.num_processes
+        return (loss, outputs) if return_outputs else loss"""
+    plain = BASE + "arguments.update(per_device_train_batch_size=4)"
+    run, usual = Run(plain + source, nproc=2), Run(plain, nproc=2)
+    assert (run.digest, run.numbers) == (usual.digest, usual.numbers)
+    assert "reads the variable WORLD_SIZE" in run.notes

@@ -1,7 +1,7 @@
 """Trains a program with a function trainer as a worker does, in the order of its examples.
 
 The program opens in a copy of this process, which has imported the libraries. Shards, updates and
-evaluations run in copies of that one, and a new process takes over the state at some steps.
+evaluations run in copies of that one, and new processes take over at some steps.
 """
 
 from __future__ import annotations
@@ -128,6 +128,14 @@ class Job:
         start = {"name": "pytest", "alone": False, "restore": bool(state), "fork": None}
         return self.keeper.call("start", {**start, "job": "1", "constants": {}}, self.model, *state)
 
+    def start_lane(self) -> Copy:
+        lane, binding = (
+            self.fork(),
+            {"extras": True, "hash_instead_of_mprotect": True, "spans": None},
+        )
+        lane.call("bind", binding, self.model)
+        return lane
+
     def dump(self, whole: bool) -> Any:
         file = tempfile.TemporaryFile()  # noqa: SIM115
         self.keeper.call("dump", {"whole": whole, "outline": False}, file)
@@ -165,10 +173,8 @@ class Job:
         told = tempfile.TemporaryFile("w+", buffering=1)  # noqa: SIM115
         self.program.functions.tell_note = lambda text: print(text, file=told)
         self.model, self.sums = tempfile.TemporaryFile(), {}  # noqa: SIM115
-        published, lane, notes, figures, step = self.start_keeper(), self.fork(), [], {}, 0
-        lane.call(
-            "bind", {"extras": True, "hash_instead_of_mprotect": True, "spans": None}, self.model
-        )
+        published, notes, figures, step = self.start_keeper(), [], {}, 0
+        lane = self.start_lane()
         while step < self.steps and not published["stopped"]:
             published |= self.make_step(step, lane, published)
             step, figures = step + 1, figures | published["figures"]
@@ -177,6 +183,8 @@ class Job:
                 with self.dump(whole=True) as state:
                     self.keeper.close()
                     assert self.start_keeper(state)["hash"] == published["hash"]
+                lane.close()
+                lane = self.start_lane()
         lane.close()
         notes.append(os.pread(told.fileno(), 1 << 16, 0).decode())
         with self.dump(whole=True) as file:

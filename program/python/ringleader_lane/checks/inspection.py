@@ -86,15 +86,14 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
     if program.functions.has_trainer():
-        from ..trainers.probe import probe_hooks, probe_scaling
+        from ..trainers.probe import probe_trainer
 
         adapter = program.functions.owner
         answer["trainer"] = True
         answer["revised"] |= adapter.is_corrected
         answer["hooks"] = adapter.may_differ or adapter.is_corrected
         if request["advise"]:
-            answer["notes"] += probe_scaling(program, request["shards"][0])
-            answer["notes"] += probe_hooks(program, request["shards"][0])
+            answer["notes"] += probe_trainer(program, request["shards"][0])
     return answer
 
 

@@ -17,6 +17,7 @@ from typing import Any
 from ..runtime.errors import Refused
 from ..trainers.deferred import answer_for_gpu, stay_on_host
 from ..trainers.libraries import LIGHTNING, refuse_sharding
+from ..trainers.world import patch_libraries
 from .intercepting import NO_CALL, Call, Interception, prepare_script
 
 # Variables that switch trackers off.
@@ -29,6 +30,7 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
     os.environ.update(OFFLINE, MLFLOW_TRACKING_URI=f"file:{scratch}/mlflow")
 
     def patch_arguments(module: Any) -> None:
+        patch_libraries()
         plain = module.TrainingArguments.__post_init__
 
         @functools.wraps(plain)
@@ -58,7 +60,9 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
     interception.patches |= {f"{name}.trainer.trainer": patch_lightning for name in LIGHTNING}
 
 
-def capture_call(file: str, source: str, config: dict[str, Any], scratch: str) -> list[Any]:
+def capture_call(
+    file: str, source: str, config: dict[str, Any], scratch: str, nproc: int
+) -> list[Any]:
     """Returns what a function trainer would. The script's globals are then those of __main__."""
     outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
 
@@ -75,7 +79,10 @@ def capture_call(file: str, source: str, config: dict[str, Any], scratch: str) -
             outcome.put(error)
 
     os.makedirs(scratch, exist_ok=True)
-    run_script, interception = prepare_script(file, source, config), Interception(park, False)
+    run_script, interception = (
+        prepare_script(file, source, config),
+        Interception(park, nproc, may_use_gpu=False),
+    )
     keep_quiet(interception, scratch)
     with interception.changes, answer_for_gpu():
         interception.install()

@@ -8,9 +8,9 @@ from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import Plan
 from ..trainers.adapter import Adapter
-from ..trainers.batches import name_order
 from ..trainers.lightningchecks import count_devices
 from ..trainers.opening import choose_adapter
+from ..trainers.orders import name_order
 
 
 def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list[str]) -> Adapter:
@@ -72,7 +72,8 @@ def describe_fields(adapter: Adapter, wants_gpu: bool) -> dict[str, Any]:
     if plan["stop"]["patience"]:
         what["stop"] = plan["stop"]
     if plan["best"]:
-        how["checkpoint"] = {"keep_best": 1, "best": plan["best"]}
+        # One more, since the job also scores its last step, which the trainer may not validate.
+        how["checkpoint"] = {"keep_best": adapter.count_best() + 1, "best": plan["best"]}
     if adapter.has_validation():
         how["evaluate"] = {"required": True}
     # The code before the call may prepare data for minutes.

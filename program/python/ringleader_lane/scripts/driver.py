@@ -1,7 +1,7 @@
 """Runs the user's file on the terminal, for ringleader run and job init --from-trainer.
 
 It exchanges lines of JSON with the command: see driver.go. The command sends a request, gets the
-job's fields, and after the job sends its states. The script then goes on with the trained model.
+job's fields, and after the job sends the states that are asked for. The script then goes on with the trained model.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from ..runtime.errors import Code, Refused, describe_error
 from ..runtime.functions import Functions
 from ..runtime.modules import add_to_path
 from ..runtime.program import run_file
-from ..state.keeper import read_state
+from ..state.keeper import State, read_state
 from ..torch.moving import MoveStrays
 from ..trainers.adapter import Adapter
 from ..trainers.deferred import defer_gpu, has_gpu
@@ -30,20 +30,22 @@ from ..trainers.libraries import blame_versions, refuse_sharding
 from ..trainers.opening import call_trainer, hash_examples
 from .deriving import describe_fields, open_derived
 from .intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
+from .loading import Result
 
-REQUESTS, ANSWERS, LAST_STATE, BEST_STATE = 4, 5, 6, 7  # files
+REQUESTS, ANSWERS, STATE = 4, 5, 6  # files
 
 
 class Driver:
     def __init__(self) -> None:
-        for file in REQUESTS, ANSWERS, LAST_STATE, BEST_STATE:
+        for file in REQUESTS, ANSWERS, STATE:
             os.set_inheritable(file, False)
         self.requests, self.answers = open(REQUESTS, "rb"), open(ANSWERS, "w", encoding="utf-8")  # noqa: SIM115
         self.request = json.loads(self.requests.readline())
         self.file, self.config = self.request["file"], self.request["config"]
         self.before_call = contextlib.ExitStack()
-        self.interception = Interception(self.train, may_use_gpu=True)
+        self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
         self.has_trained = False
+        self.loaded = -1  # the step of the state in its file
         self.modes = contextlib.ExitStack()  # of the code after the call
 
     def send(self, message: dict[str, Any]) -> None:
@@ -71,7 +73,7 @@ class Driver:
         try:
             add_to_path(self.file, self.request["project"])
             functions = Functions(run_file(self.file, self.request["source"]), 1)
-            parts = call_trainer(functions, self.config)
+            parts = call_trainer(functions, self.config, self.request["nproc"])
             is_lightning = isinstance(parts[-1], dict) or not hasattr(parts[0], "args")
             arguments = parts[-1] if isinstance(parts[-1], dict) else {}
             gpu = wants_gpu(arguments) if is_lightning else has_gpu()
@@ -133,6 +135,15 @@ class Driver:
         self.send({"trained": True})
         return result
 
+    def read_state(self, step: int) -> State:
+        """Asks the command for a state. It is valid until the next call."""
+        if step != self.loaded:
+            self.send({"load": step})
+            if not self.requests.readline():
+                self.leave()
+            self.loaded = step
+        return read_state(os.dup(STATE))
+
     def train_as_job(self, call: Call) -> Any:
         if call.checkpoint and not self.request["resumes"]:
             raise Refused(
@@ -146,18 +157,16 @@ class Driver:
         if not (line := self.requests.readline()):
             self.leave()
         signal.signal(signal.SIGINT, usual)
-        steps = json.loads(line)
-        last = steps["last"], read_state(LAST_STATE)
-        best = (steps["best"], read_state(BEST_STATE)) if steps["best"] else None
+        result = Result(**json.loads(line), read_state=self.read_state)
         adapter.begin_job()
         with torch.enable_grad():
             if call.trainer is call.parts[0]:
                 from .huggingface import finish_training
 
-                return finish_training(adapter, last, best, began)  # type: ignore[arg-type]
+                return finish_training(adapter, result, began)  # type: ignore[arg-type]
             from .lightning import finish_fit
 
-            return finish_fit(adapter, call.trainer, last, best)  # type: ignore[arg-type]
+            return finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
 
 
 def main() -> None:

@@ -7,29 +7,49 @@ from typing import Any
 
 from transformers.trainer_utils import TrainOutput, speed_metrics
 
-from ..torch.tensors import load_tensors
+from ..state.trees import decode_tree
+from ..torch.tensors import list_tensors, load_tensors, store_tensor
 from ..trainers.clocks import Reading
 from ..trainers.deferred import replace_attributes
 from ..trainers.huggingface import HuggingFaceAdapter
 from ..trainers.huggingfacechecks import is_tracker
-from .loading import Trained, load_state
+from .loading import Result, load_state, print_note
 
 
-def finish_training(
-    adapter: HuggingFaceAdapter, last: Trained, best: Trained | None, began: float
-) -> TrainOutput:
-    trainer, arguments, handler = (
-        adapter.trainer,
-        adapter.arguments,
-        adapter.trainer.callback_handler,
-    )
-    called, saves = handler.callbacks, arguments.save_strategy != "no"
+def choose_best(adapter: HuggingFaceAdapter, result: Result) -> int | None:
+    """Returns the step that the Trainer has found best, if the job has its checkpoint."""
+    library = decode_tree(result.read_state(result.last).tree["trainer"]["library"], lambda _: None)
+    arguments, step = adapter.arguments, library["state"]["best_global_step"]
+    if not result.best or not step:
+        return None
+    if step not in (*result.best, result.last):
+        print_note(
+            f"the best evaluation, of step {step}, has no checkpoint; the best model is that of "
+            f"step {result.best[0]}"
+        )
+        return result.best[0]
+    is_saved = arguments.save_strategy != "steps" or not step % library["state"]["save_steps"]
+    if not is_saved and step != result.last:
+        print_note(f"the best model is that of step {step}, which train() would not have saved")
+    return int(step)
+
+
+def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -> TrainOutput:
+    trainer, arguments, last = adapter.trainer, adapter.arguments, result.last
+    handler, best = trainer.callback_handler, choose_best(adapter, result)
+    called, is_loaded = handler.callbacks, arguments.load_best_model_at_end and best != last
     adapter.changes.close()
-    best = best if arguments.load_best_model_at_end else None
-    folder = best and os.path.join(arguments.output_dir, f"checkpoint-{best[0]}")
-    for trained in [best, last] if best and best[0] != last[0] else [last]:
-        load_history(adapter, trained, folder)
-        if saves:
+    folder = os.path.join(arguments.output_dir, f"checkpoint-{best}") if best else None
+    first_values = {}  # of the tensors that have changed only after the best step
+    if best and is_loaded:
+        later = set(result.read_state(last).tensors) - result.read_state(best).tensors.keys()
+        tensors = list_tensors(adapter.network)[0].items()
+        first_values = {
+            name: store_tensor(t.detach().clone()) for name, t in tensors if name in later
+        }
+    for step in sorted({best or last, last}):
+        load_history(adapter, result, step, folder)
+        if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
             with replace_attributes(handler, callbacks=called):
                 trainer._save_checkpoint(trainer.model, None)
     state = trainer.state
@@ -44,11 +64,12 @@ def finish_training(
         feed_trackers(trainer)
     # The job has called on_train_end, but with another output_dir. The weights stay the job's.
     history = state.log_history
-    load_weights(adapter, best or last)
+    if best and is_loaded:
+        load_tensors(adapter.network, first_values | result.read_state(best).tensors)
     with replace_attributes(handler, callbacks=[*called, *trackers]):
         handler.on_train_end(arguments, state, trainer.control)
-    if not best or best[0] == last[0]:
-        load_history(adapter, last, folder)
+    if not (best and is_loaded):
+        load_history(adapter, result, last, folder)
     state.log_history = history
     trainer.is_in_train = False
     if trainer.place_model_on_device:
@@ -56,12 +77,10 @@ def finish_training(
     return TrainOutput(state.global_step, metrics["train_loss"], metrics)
 
 
-def load_weights(adapter: HuggingFaceAdapter, trained: Trained) -> None:
-    load_tensors(adapter.network, trained[1].tensors)
-
-
-def load_history(adapter: HuggingFaceAdapter, trained: Trained, best_folder: str | None) -> None:
-    load_state(adapter, trained)
+def load_history(
+    adapter: HuggingFaceAdapter, result: Result, step: int, best_folder: str | None
+) -> None:
+    load_state(adapter, result, step)
     state = adapter.trainer.state
     state.best_model_checkpoint = best_folder
     state.log_history = [

@@ -18,14 +18,18 @@ from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..trainers.deferred import has_gpu, replace_attributes
 from ..trainers.libraries import LIGHTNING
-from ..trainers.lightningchecks import list_values
+from ..trainers.lightningchecks import count_devices, list_values
+from ..trainers.world import PROPERTIES, World, is_user_asking, patch_libraries, watch_variables
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
 ASSIGNABLE = (
     *("max_epochs", "max_steps", "min_epochs", "min_steps", "accumulate_grad_batches"),
+    *("gradient_clip_algorithm", "reload_dataloaders_every_n_epochs", "log_every_n_steps"),
     *("gradient_clip_val", "limit_train_batches", "limit_val_batches", "val_check_interval"),
     *("check_val_every_n_epoch", "num_sanity_val_steps"),
 )
+
+SIZES = ("world_size", "num_nodes", "num_devices")
 
 NO_CALL = (
     "has ended without a call of Trainer.fit (Lightning) or Trainer.train (transformers); want the "
@@ -69,19 +73,21 @@ class AfterImport(importlib.abc.MetaPathFinder):
 
 
 class Interception:
-    def __init__(self, on_call: Callable[[Call], Any], may_use_gpu: bool) -> None:
-        """What on_call returns is the result of the script's call."""
-        self.on_call, self.may_use_gpu = on_call, may_use_gpu
+    def __init__(self, on_call: Callable[[Call], Any], nproc: int, may_use_gpu: bool) -> None:
+        """What on_call returns is the result of the script's call. nproc may be 0: see --nproc."""
+        self.on_call, self.nproc, self.may_use_gpu = on_call, nproc, may_use_gpu
         self.changes = contextlib.ExitStack()  # of the libraries
         self.patches: Patches = {"transformers.trainer": self.patch_transformers}
         self.patches |= {f"{name}.trainer.trainer": self.patch_lightning for name in LIGHTNING}
+        self.patches |= dict.fromkeys(PROPERTIES, patch_libraries)
         self.is_suspended = False  # the adapter uses the libraries as they are
 
     def change(self, owner: Any, **values: Any) -> None:
         self.changes.enter_context(replace_attributes(owner, **values))
 
     def install(self) -> None:
-        finder = AfterImport(self.patches)
+        finder, World.size = AfterImport(self.patches), self.nproc
+        self.changes.enter_context(watch_variables())
         sys.meta_path.insert(0, finder)
         self.changes.callback(sys.meta_path.remove, finder)
         for name in self.patches.keys() & sys.modules.keys():
@@ -130,7 +136,20 @@ class Interception:
             bound = inspect.signature(plain_fit).bind(trainer, *arguments, **keywords).arguments
             return self.on_call(describe_fit(trainer, bound))
 
-        self.change(kind, __init__=init, fit=fit)
+        def count_processes(name: str) -> property:
+            """After fit, the script's Trainer validates and tests in one process."""
+            plain = vars(kind)[name].fget
+
+            def read(trainer: Any) -> Any:
+                given = vars(trainer).get("ringleader_given")
+                if not given or trainer.state.fn or not is_user_asking():
+                    return plain(trainer)
+                size, nodes = self.nproc or count_devices(given[0]), given[0].get("num_nodes", 1)
+                return dict(zip(SIZES, (size, nodes, size // nodes or 1), strict=True))[name]
+
+            return property(read)
+
+        self.change(kind, __init__=init, fit=fit, **{n: count_processes(n) for n in SIZES})
 
     def place_alone(self, module: Any, given: dict[str, Any]) -> dict[str, Any]:
         """Returns arguments for one process. The script's Trainer only validates and tests."""
@@ -165,7 +184,12 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
     while data and data[-1] is None:
         data.pop()
     model = getattr(bound["model"], "_orig_mod", bound["model"])  # torch.compile wraps it
-    checkpoint = None if bound.get("ckpt_path") == "last" else bound.get("ckpt_path")
+    checkpoint = bound.get("ckpt_path")
+    if checkpoint == "last":  # the newest one, if there is any
+        savers = (c for c in trainer.checkpoint_callbacks if hasattr(c, "_find_last_checkpoints"))
+        checkpoint = max(
+            (p for c in savers for p in c._find_last_checkpoints(trainer)), default=None
+        )
     return Call(trainer, [model, *data, arguments], checkpoint, wants_gpu(given))
 
 

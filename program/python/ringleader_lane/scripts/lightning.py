@@ -7,12 +7,10 @@ from typing import Any
 from ..trainers.deferred import replace_attributes
 from ..trainers.lightning import LightningAdapter
 from ..trainers.lightningtrainer import GATHERED
-from .loading import Trained, load_state
+from .loading import Result, load_state
 
 
-def finish_fit(
-    adapter: LightningAdapter, trainer: Any, last: Trained, best: Trained | None
-) -> None:
+def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     """trainer is the script's. The adapter has one of its own, which has called the hooks."""
     own, module = adapter.trainer, adapter.network
     called = own.callbacks
@@ -22,25 +20,34 @@ def finish_fit(
     for callback in others:
         if callback in savers or "SaveConfig" in str(type(callback).__mro__):
             callback.setup(trainer, module, stage="fit")
-    for trained in [best, last] if best and best[0] != last[0] else [last]:
-        load_progress(adapter, trainer, trained)
+    for step in sorted({*result.best, result.last}):
+        load_progress(adapter, trainer, result, step)
         for saver in savers if not trainer.fast_dev_run else ():
-            values = saver._monitor_candidates(trainer)
-            if saver.monitor in values or (saver.monitor is None and trained is last):
-                saver._save_topk_checkpoint(trainer, values)
-            if trained is last:
-                saver._save_last_checkpoint(trainer, values)
+            save_checkpoints(adapter, trainer, saver, is_last=step == result.last)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
     feed_loggers(adapter, trainer)
     # The job has called the hooks of the end, but with other folders and loggers.
     call_end_hooks(adapter, trainer, called)
-    load_state(adapter, last)
+    load_state(adapter, result, result.last)
     with replace_attributes(trainer, callbacks=called):
         adapter.find("trainer.call", "_call_teardown_hook")(trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
+
+
+def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, is_last: bool) -> None:
+    """Lets a ModelCheckpoint decide about a step. The job validates its last one, and fit may not."""
+    values = saver._monitor_candidates(trainer)
+    is_ranked = {saver.mode: saver.monitor} == adapter.plan["best"]
+    is_scored = adapter.hooks.find_numbers(trainer.global_step) is not None
+    is_scored = is_scored or saver._should_save_on_train_epoch_end(trainer)
+    is_due = (is_scored or not is_last) if is_ranked else is_last
+    if is_due and saver.monitor in (None, *values):
+        saver._save_topk_checkpoint(trainer, values)
+    if is_last:
+        saver._save_last_checkpoint(trainer, values)
 
 
 def attach_module(adapter: LightningAdapter, trainer: Any) -> None:
@@ -63,10 +70,10 @@ def attach_module(adapter: LightningAdapter, trainer: Any) -> None:
         setattr(loop.val_loop, name, getattr(adapter.loop.validation, name))
 
 
-def load_progress(adapter: LightningAdapter, trainer: Any, trained: Trained) -> None:
-    load_state(adapter, trained)
-    adapter.loop.set_progress(trained[0], has_ended=True)
-    trainer.fit_loop.epoch_loop._batches_that_stepped = trained[0]
+def load_progress(adapter: LightningAdapter, trainer: Any, result: Result, step: int) -> None:
+    load_state(adapter, result, step)
+    adapter.loop.set_progress(step, has_ended=True)
+    trainer.fit_loop.epoch_loop._batches_that_stepped = step
     trainer.should_stop = adapter.trainer.should_stop
     for name in GATHERED:
         setattr(

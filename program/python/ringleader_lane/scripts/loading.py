@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Callable
+from typing import NamedTuple
+
 from ..state.keeper import State
 from ..state.trees import decode_tree
 from ..torch.parts import Parts, TensorTable
@@ -9,11 +13,18 @@ from ..torch.settings import apply_settings
 from ..torch.tensors import CPU, load_tensors
 from ..trainers.adapter import Adapter
 
-Trained = tuple[int, State]  # a step, and its state
+
+class Result(NamedTuple):
+    """The checkpoints of a job that has ended."""
+
+    last: int  # its step
+    best: list[int]  # the steps that it keeps for their scores, the best one first
+    read_state: Callable[[int], State]  # of a step; it is valid until the next call
 
 
-def load_state(adapter: Adapter, trained: Trained) -> None:
-    step, state = trained
+def load_state(adapter: Adapter, result: Result, step: int) -> None:
+    """A large tensor that had not changed by that step keeps its present value."""
+    state = result.read_state(step)
     table = TensorTable(CPU, state.tensors)
     load_tensors(adapter.network, state.tensors)
     apply_settings(adapter.network, state.tree["settings"])
@@ -21,3 +32,7 @@ def load_state(adapter: Adapter, trained: Trained) -> None:
     Parts(adapter.parts, adapter.network).write_state(optimizer, state.tree["parts"])
     adapter.functions.step = step
     adapter.hooks.write_state(state.tree["trainer"], table)
+
+
+def print_note(text: str) -> None:
+    print(f"note: {text}", file=sys.stderr)

@@ -49,14 +49,6 @@ from .tensors import (
 OF_MODULE = frozenset(vars(torch.nn.Module()))  # attributes that each layer has
 
 
-def refuse_unknown(name: str) -> Refused:
-    return Refused(
-        f"optimizer leaves out {name}, which has a gradient and would never be trained; "
-        "want it in an optimizer, or requires_grad_(False) in model",
-        "optimizer",
-    )
-
-
 class TorchKeeper(Keeper):
     """On a CPU the stored tensors lie in their slots, so an update in place also publishes them."""
 
@@ -316,7 +308,15 @@ class TorchKeeper(Keeper):
         known = self.parts.list_known()
         for name in self.touched.keys() - self.changed if known is not None else ():
             if id(self.tensors[name]) not in (known or ()) and self.touched[name].any():
-                raise refuse_unknown(name)
+                self.leave_out(name)
+
+    def leave_out(self, name: str) -> None:
+        """Follows an update that has not changed a parameter which no optimizer has."""
+        raise Refused(
+            f"optimizer leaves out {name}, which has a gradient and would never be trained; "
+            "want it in an optimizer, or requires_grad_(False) in model",
+            "optimizer",
+        )
 
     def list_monitors(self) -> list[str]:
         is_users = self.functions.has("update") and not self.functions.has_trainer()

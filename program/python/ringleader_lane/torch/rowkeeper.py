@@ -12,7 +12,7 @@ from ..runtime.errors import Refused
 from ..runtime.messages import Published, RowsRequest, ShardExtra, UpdateRequest
 from ..state.tensorfile import Stored, unpack_tensors
 from .bulk import CPU, clone_tensors, transfer_tensors
-from .keeper import TorchKeeper, refuse_unknown
+from .keeper import TorchKeeper
 from .parts import TensorTable
 from .tables import SparseTable, add_rows, check_values, hash_rows
 from .tensors import Tensors, hash_tensors, load_tensors
@@ -82,7 +82,7 @@ class RowKeeper(TorchKeeper):
         for name, values in before.items():
             is_known = id(self.tensors[name]) in (self.parts.list_known() or ())
             if not is_known and torch.equal(values, read(name)):
-                raise refuse_unknown(name)
+                self.leave_out(name)
 
     def apply_gradient(self) -> float | None:
         with self.check_rows():

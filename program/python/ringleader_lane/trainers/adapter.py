@@ -14,18 +14,21 @@ from ..data.dataset import IndexedData
 from ..runtime.errors import Refused
 from ..runtime.functions import Functions, fetch_numbers
 from ..runtime.messages import Plan
-from ..runtime.seeds import keep_generators
+from ..runtime.seeds import keep_generators, seed_libraries
 from ..torch.intervals import Interval
 from ..torch.moving import move_batch
-from .batches import Batches, EpochData, name_order
+from .batches import Batches
 from .clocks import mark_clocks
 from .companions import Companions
 from .deferred import defer_gpu, replace_attributes
 from .hookstate import HookState, Report
 from .host import Parts
 from .libraries import blame_versions
-from .memory import DATA, GLOBALS, HOOKS, LAYER, Key
+from .memory import Key
 from .objections import Objections
+from .orders import EpochData, name_order
+from .owners import DATA, GLOBALS, HOOKS, LAYER
+from .world import hide_world, note_variables, patch_libraries
 
 
 class Computed(NamedTuple):
@@ -48,6 +51,7 @@ class Adapter(abc.ABC):
     loader: Any  # the DataLoader of the training
     batches: Batches
     keeps_modes: bool  # the trainer does not call train() on the network
+    count_factor = 1  # of the tokens by which the loss divides; see probe_counting
     shard_hooks: list[str]  # the user's methods that run in a shard
     parts: Parts  # Only a scheduler that follows the job's validations has a monitor.
 
@@ -60,6 +64,7 @@ class Adapter(abc.ABC):
         self.has_first_parts = False  # the parts are those that the hooks of the start have seen
         self.limit: int | None = None  # the examples of an epoch, if the trainer has fewer
         self.companions = Companions(functions)
+        patch_libraries()
 
     @abc.abstractmethod
     def check_trainer(self) -> None:
@@ -126,18 +131,29 @@ class Adapter(abc.ABC):
     def hold_progress(self) -> contextlib.AbstractContextManager[None]:
         """Lets a block compute a loss in the middle of an update."""
 
+    def count_best(self) -> int:
+        """Returns how many of the best checkpoints the trainer keeps."""
+        return 1
+
     def begin_fork(self) -> None:
         """Follows a state of another job, which may have ended."""
         self.hooks.stopped = ""
         self.wish_stop(False)
 
+    def read_batch(self, step: int = 0) -> Any:
+        """Returns the first examples of a step's epoch, with the same random numbers each time."""
+        size = min(self.plan["batch"] // self.plan["shards"], len(self.data))
+        with keep_generators(), self.hold_progress(), replace_attributes(self.functions, step=step):
+            self.set_step(step)
+            seed_libraries(0)
+            data = IndexedData(self.data, lambda: None)
+            return self.collate(data.read_examples(list(range(size))))
+
     def list_step_reads(self, step: int) -> set[Key]:
         """Returns the attributes that a training step reads. It computes the loss of a shard."""
         from ..torch.trial import lend_model  # it sets up PyTorch for a job, and not for a script
 
-        size = min(self.plan["batch"] // self.plan["shards"], len(self.data))
-        examples = IndexedData(self.data, lambda: None).read_examples(list(range(size)))
-        batch = self.collate(examples)
+        batch = self.read_batch(step)
         if (device := self.find_device()).type != "cpu":
             batch = move_batch(batch, device)
         with (
@@ -211,24 +227,33 @@ class Adapter(abc.ABC):
         with defer_gpu(), self.run_hooks():
             self.begin_training()
         objections.refuse()
-        objections.notes += note_untested(of_trainers=True)
+        objections.notes += note_untested(of_trainers=True) + note_variables(self.batches.processes)
         objections.notes += self.companions.list_notes(self.loader.collate_fn)
         memory.known.update(map(id, (*self.network.parameters(), *self.network.buffers())))
-        memory.known.update(map(id, (self.loader, self.parts[0], *self.list_schedulers())))
-        memory.add_owner("dataset", self.loader.dataset, DATA)
-        memory.add_owner("collate_fn", self.loader.collate_fn, DATA)
+        memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
+        self.add_data()
         self.add_owners()
         for name, layer in self.network.named_modules(prefix="model"):
             memory.add_owner(name, layer, LAYER)
         memory.add_owner("the global variable ", self.functions.module, GLOBALS)
+        memory.add_held(takes_foreign=self.hooks.is_full)
         self.hooks.begin()
+
+    def add_data(self) -> None:
+        memory, loader = self.hooks.memory, self.loader
+        memory.known.add(id(getattr(loader, "generator", None)))  # the job has its own order
+        memory.add_owner("dataset", loader.dataset, DATA)
+        memory.add_owner("collate_fn", loader.collate_fn, DATA)
+        memory.add_owner("the loader", loader, DATA, vars(loader).keys() - {"collate_fn"})
+        if self.follows_sampler():
+            memory.add_owner("sampler", loader.batch_sampler.sampler, DATA, ("generator",))
 
     def list_schedulers(self) -> list[Any]:
         return [config["scheduler"] for config in self.parts[1]]
 
     def loss(self, model: Any, batch: tuple[int, Any], step: int) -> dict[str, Any]:
         self.set_step(step)
-        with self.hooks.watch_shard(batch[0]) as report:
+        with self.hooks.watch_shard(batch[0]) as report, hide_world():
             mean, count, weight, logged = self.compute_loss(batch[1], report)
         count = batch[0] if count is None else count
         values = zip(logged, fetch_numbers(list(logged.values())), strict=True)

@@ -3,15 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
-from typing import Any
 
-import torch
-from torch.utils import data
-
-from ..runtime.functions import Functions
 from ..runtime.messages import Plan
-from ..runtime.seeds import keep_generators, seed_libraries
 
 
 class Batches:
@@ -76,51 +69,3 @@ class Batches:
         if self.drops_last:
             return self.count_own_rounds() % self.accumulated == 0
         return self.examples % step == 0
-
-
-class EpochData:
-    """A data set that learns the epoch, or that has the order of a sampler in each epoch."""
-
-    def __init__(self, dataset: Any, functions: Functions) -> None:
-        self.dataset, self.functions = dataset, functions
-        self.set_epoch: Callable[[int], None] = lambda _: None
-        self.sampler: Any = None  # None: the job has the order
-        self.length = len(dataset)
-        self.order: tuple[int, list[int]] = -1, []  # an epoch, and its indices
-
-    def __len__(self) -> int:
-        return self.length
-
-    def __getitem__(self, index: int) -> Any:
-        return self.__getitems__([index])[0]
-
-    def __getitems__(self, indices: list[int]) -> list[Any]:
-        epoch = self.functions.step // max(self.functions.steps_per_epoch, 1)
-        self.set_epoch(epoch)
-        if self.sampler is not None:
-            if self.order[0] != epoch:
-                self.order = epoch, self.draw_order(epoch)
-            indices = [self.order[1][i] for i in indices]
-        if getattr(self.dataset, "__getitems__", None):
-            return list(self.dataset.__getitems__(indices))
-        return [self.dataset[i] for i in indices]
-
-    def draw_order(self, epoch: int) -> list[int]:
-        """The order follows from the job's seed and the epoch, in any process."""
-        seed = self.functions.job_seed ^ (epoch + 1) << 8
-        if isinstance(generator := getattr(self.sampler, "generator", None), torch.Generator):
-            generator.manual_seed(seed)
-        if hasattr(self.sampler, "set_epoch"):
-            self.sampler.set_epoch(epoch)
-        with keep_generators():
-            seed_libraries(seed)
-            return list(self.sampler)[: self.length]
-
-
-def name_order(loader: Any) -> str:
-    """Returns what.program.shuffle for a loader, or "" if only its sampler has its order."""
-    sampler = getattr(loader.batch_sampler, "sampler", None)
-    if type(sampler) is data.SequentialSampler:
-        return "none"
-    is_random = type(sampler) is data.RandomSampler and not sampler.replacement
-    return "all" if is_random and len(sampler or ()) == len(loader.dataset) else ""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import sys
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -30,15 +29,8 @@ for operator in ("neg", "abs", "round", *OPERATORS, *(f"r{name}" for name in OPE
     setattr(Reading, f"__{operator}__", pass_on_mark(f"__{operator}__"))
 
 
-def is_users_file(file: str) -> bool:
-    """Tells whether code is neither installed nor a part of Python."""
-    is_python = file.startswith((sys.base_prefix + "/lib", "<frozen"))
-    return not is_python and "-packages/" not in file
-
-
 def read_clock(name: str) -> float:
-    now: float = PLAIN[name]()
-    return Reading(now) if is_users_file(sys._getframe(1).f_code.co_filename) else now
+    return Reading(PLAIN[name]())
 
 
 MARKING = {name: functools.partial(read_clock, name) for name in CLOCKS}
@@ -46,7 +38,7 @@ MARKING = {name: functools.partial(read_clock, name) for name in CLOCKS}
 
 @contextlib.contextmanager
 def mark_clocks(variables: dict[str, Any]) -> Iterator[None]:
-    """Gives the user's code readings. variables are its globals, which may have the clocks too."""
+    """Makes the clocks give readings. variables are the user's globals, which may have them too."""
     names = {id(clock): name for name, clock in PLAIN.items()}
     places = [
         (space, key, names[id(value)])

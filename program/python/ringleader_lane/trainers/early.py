@@ -9,7 +9,7 @@ from typing import Any
 from ..torch.tensors import hash_tensors
 from .adapter import Adapter
 from .effects import describe_model
-from .memory import LAYER
+from .owners import LAYER
 from .values import describe_value
 
 

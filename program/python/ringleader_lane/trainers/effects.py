@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sized
 from typing import Any
 
 import torch
 
 from ..torch.tensors import hash_tensors, list_tensors
 from .host import Host, Parts
+from .owners import is_metric
 from .values import describe_value
 
 
@@ -49,16 +51,26 @@ def describe_training(adapter: Host) -> Any:
     return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
 
 
-def describe_structure(network: torch.nn.Module) -> dict[str, Any]:
-    """Returns by layer what the state of a job cannot have."""
+def describe_structure(adapter: Host) -> dict[str, Any]:
+    """Returns what the state of a job cannot have, by the words for it."""
+    loader, layers = adapter.loader, adapter.network.named_modules(prefix="model")
+    sized = loader.dataset, getattr(loader.batch_sampler, "sampler", None)
+    sizes = [len(x) for x in sized if isinstance(x, Sized)]
+    sizes += [getattr(loader.batch_sampler, name, 0) for name in ("batch_size", "drop_last")]
     return {
-        name: (
-            id(layer),
-            [
-                len(x)
-                for x in (layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks)
-            ],
-            [describe_value(layer._buffers.get(n), ()) for n in layer._non_persistent_buffers_set],
-        )
-        for name, layer in network.named_modules(prefix="model")
+        "the length of the training data or of its batches": sizes,
+        **{
+            f"the layers, the hooks or an unstored buffer of {name}": describe_layer(layer)
+            for name, layer in layers
+        },
     }
+
+
+def describe_layer(layer: Any) -> Any:
+    if is_metric(layer):  # a new one may take the place of one with the same settings
+        public = {n: x for n, x in vars(layer).items() if n[0] != "_" and n != "training"}
+        return type(layer), {n: x for n, x in public.items() if type(x) in (int, float, str)}
+    hooks = [layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks]
+    hooks += [p._backward_hooks for p in layer._parameters.values() if p is not None]
+    buffers = [describe_value(layer._buffers.get(n), ()) for n in layer._non_persistent_buffers_set]
+    return id(layer), type(layer), [len(x or ()) for x in hooks], buffers

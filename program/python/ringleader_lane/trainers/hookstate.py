@@ -11,18 +11,21 @@ import copy
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ..checks.fingerprint import checksum
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
+from .audit import Audit
 from .effects import describe_model, describe_structure, describe_training, read_rates, write_rates
 from .host import Host
-from .memory import DATA, HOOKS, PREFIX, Key, Memory, is_metric, name_key
+from .memory import PREFIX, Key, Memory, name_key
+from .owners import DATA, HOOKS
 from .placeholders import Placeholder, name_hook
 from .values import MISSING, SCALARS, Codec, Unstorable, revive_value, simplify_value
+from .world import hide_world
 from .writes import (
     apply_write,
     lend_metrics,
-    list_metrics,
     list_updates,
     merge_metric,
     read_metric,
@@ -52,20 +55,27 @@ class HookState:
         self.hidden: dict[Key, Any] = {}  # see probe.py; only the batches of a validation get these
         self.first_library: dict[str, Any] = {}
         self.structure: Any = None
+        self.audit: Audit | None = None  # from the first update of this process on
+        self.first_batch: int | None = None  # see check_data
 
     def add_note(self, text: str) -> None:
         if text not in self.notes:
             self.notes.append(text)
 
     def add_callback(self, callback: Any, skipped: tuple[str, ...] = ()) -> None:
-        self.memory.add_owner(type(callback).__name__, callback, HOOKS, skipped)
-        names = [n for n, owner in self.memory.owners.items() if owner.value is callback]
-        if names and hasattr(callback, "state_dict") and hasattr(callback, "load_state_dict"):
-            self.callbacks[names[0]] = callback
+        name = self.memory.add_owner(type(callback).__name__, callback, HOOKS, skipped)
+        if name and hasattr(callback, "state_dict") and hasattr(callback, "load_state_dict"):
+            self.callbacks[name] = callback
 
     def begin(self) -> None:
         self.memory.begin()
         self.first_library = copy.deepcopy(self.adapter.read_library(for_shards=False))
+
+    def begin_updates(self) -> None:
+        """Comes before a state is loaded. The optimizer may be new, and the model has moved."""
+        if self.is_full and self.adapter.find_device().type != "cpu":
+            self.first_batch = checksum(self.adapter.read_batch())
+        self.memory.begin()
 
     def become_full(self, reason: str = "") -> None:
         """reason names a value of earlier steps that the user's code reads."""
@@ -81,7 +91,7 @@ class HookState:
 
     @contextlib.contextmanager
     def watch_shard(self, examples: int) -> Iterator[Report]:
-        adapter, metrics = self.adapter, list_metrics(self.memory)
+        adapter, metrics = self.adapter, self.memory.list_metrics()
         report: Report = {"shard": adapter.functions.shard, "examples": examples}
         rates, wished, self.has_computed = read_rates(adapter.parts), adapter.wishes_stop(), True
         with contextlib.ExitStack() as block:
@@ -169,7 +179,9 @@ class HookState:
         if self.is_full and self.has_computed:
             memory.scan()  # what shards have left are caches
         self.has_computed = False
-        self.structure = describe_structure(adapter.network) if self.is_full else None
+        if self.audit is None and adapter.may_differ:
+            self.audit = Audit(memory)
+        self.structure = describe_structure(adapter) if self.is_full else None
         rounds: list[list[Report]] = [[] for _ in range(adapter.batches.count_rounds(step))]
         for report in reports:
             rounds[adapter.batches.find_round(step, report["shard"])].append(report)
@@ -179,38 +191,46 @@ class HookState:
             memory.collect_changes()
             self.check_data()
             memory.keep_changes()
+        epochs, rest = divmod(step + 1, adapter.batches.steps_per_epoch)
+        if (not rest and epochs.bit_count() == 1) or step + 1 == adapter.steps or self.stopped:
+            self.audit_changes()
 
     def check_structure(self) -> None:
-        now = describe_structure(self.adapter.network)
-        for name in (
-            name for name in now if self.structure and now[name] != self.structure.get(name)
-        ):
-            raise Refused(
-                f"trainer has a hook that changes the layers, the hooks or an unstored buffer of "
-                f"{name}, which other processes would lack; want that before the first step",
-                "trainer",
-            )
+        now = describe_structure(self.adapter)
+        for what in (key for key in now if self.structure and now[key] != self.structure.get(key)):
+            text = f"trainer has a hook that changes {what}, which other processes would lack"
+            if self.is_full:
+                raise Refused(f"{text}; want that before the first step", "trainer")
+            self.add_note(f"{text}; the job does not keep that")
+        self.memory.adopt_metrics(self.adapter.network.named_modules(prefix="model"))
 
     def check_data(self) -> None:
         for key in sorted(self.memory.pending) if self.adapter.find_device().type != "cpu" else ():
             if self.memory.owners[key[0]].kind == DATA:
-                raise Refused(
-                    f"trainer has a hook that changes {name_key(key)}, and a job on GPUs reads its "
-                    "batches ahead; want a data set that reads the trainer's epoch",
-                    "trainer",
-                )
+                raise refuse_data(name_key(key))
+
+    def audit_changes(self) -> None:
+        """Looks for what the scans of each step leave out."""
+        changed = self.audit.take_changes() if self.audit else []
+        for name in map(name_key, changed[:1]):
+            self.add_note(
+                f"trainer changes {name} in a way that the job cannot follow, so a shard or a "
+                "worker that resumes may lack the change; want a number, a small tensor, a buffer, "
+                "or an object with state_dict there"
+            )
+        if self.first_batch is not None and self.memory.kept:
+            has_changed = checksum(self.adapter.read_batch()) != self.first_batch
+            self.memory.scan()  # what the reading has left are caches
+            if has_changed:
+                raise refuse_data("the training examples")
 
     def merge_round(self, reports: list[Report]) -> None:
         """Does to this process what the shards of a round have done to theirs."""
-        adapter, metrics = self.adapter, list_metrics(self.memory)
+        adapter, metrics = self.adapter, self.memory.list_metrics()
         for place, report in enumerate(reports):
             for write in report.get("writes", ()):
-                if write[0] == "add" and adapter.plan["shards"] > 1:
-                    self.add_note(
-                        f"trainer changes {name_key(write[1][:2])} in each training step; all shards "
-                        "of a step begin with the same value, and the job adds up the changes of the "
-                        "first shard of each accumulated batch"
-                    )
+                if write[0] in ("add", "replace") and adapter.plan["shards"] > 1:
+                    self.add_note(explain_stale(write[1][:2]))
                 if place == 0 or write[0] == "extend":
                     apply_write(self.memory, write)
             for name, states in report["metrics"].items():
@@ -241,13 +261,14 @@ class HookState:
         if self.memory.owners:
             self.swap_hidden()
             self.memory.forget_caches()
-            self.structure = self.structure and describe_structure(self.adapter.network)
+            self.structure = self.structure and describe_structure(self.adapter)
 
     def run_validation(self, step: int, validate: Callable[[], dict[str, Any]]) -> dict[str, Any]:
         """Returns the numbers of a validation. Each one has the same random numbers."""
         functions = self.adapter.functions
         functions.restore_generators()
-        numbers = validate() if self.is_full else self.watch_validation(step, validate)
+        with hide_world():
+            numbers = validate() if self.is_full else self.watch_validation(step, validate)
         seed_libraries(functions.seed ^ 2)
         self.validated = step, numbers
         return numbers
@@ -258,15 +279,15 @@ class HookState:
         memory.scan()
         owners = memory.list_owners(HOOKS)
         values: dict[str, Any] = {
-            n: read_metric(o.value) if is_metric(o.value) else dict(vars(o.value))
+            n: read_metric(o.value) if o.is_metric else dict(o.attributes)
             for n, o in owners.items()
         }
-        before, self.structure = describe_training(adapter), describe_structure(adapter.network)
+        before, self.structure = describe_training(adapter), describe_structure(adapter)
         with memory.watch_reads() as reads:
             numbers = validate()
         self.check_structure()
         memory.collect_changes()
-        computed = {n for n, m in list_metrics(memory).items() if m._computed is not None}
+        computed = {n for n, m in memory.list_metrics().items() if m._computed is not None}
         for name in computed:
             if not owners[name].value._update_count:
                 self.become_full(name)
@@ -275,13 +296,13 @@ class HookState:
         )
         if any(is_noticed) or describe_training(adapter) != before:
             self.become_full()
-        assigned = {key for key in memory.pending if not is_metric(memory.owners[key[0]].value)}
+        assigned = {key for key in memory.pending if not memory.owners[key[0]].is_metric}
         if assigned and not self.is_full and step < adapter.steps:
             if assigned & adapter.list_step_reads(step):
                 self.become_full()
             memory.scan()
         for key in () if self.is_full else sorted(memory.pending):
-            if type(memory.read_value(key)) in SCALARS and not is_metric(owners[key[0]].value):
+            if type(memory.read_value(key)) in SCALARS and not owners[key[0]].is_metric:
                 self.add_note(
                     f"trainer sets {name_key(key)} in a validation, and the job drops that, since "
                     f"the next step does not read it; {KEEP_ALL}"
@@ -351,3 +372,18 @@ class HookState:
             self.adapter.write_library(decode("library"))
             self.memory.write_kept(state["attributes"], codec, restored=own)
         self.memory.scan()
+
+
+def explain_stale(key: Key) -> str:
+    return (
+        f"trainer reads and changes {name_key(key)} in a training step; all shards of a step begin "
+        "with the same value, and so no accumulated batch sees the change by the one before it"
+    )
+
+
+def refuse_data(what: str) -> Refused:
+    return Refused(
+        f"trainer has a hook that changes {what}, and a job on GPUs reads its batches ahead; "
+        "want a data set that reads the trainer's epoch",
+        "trainer",
+    )

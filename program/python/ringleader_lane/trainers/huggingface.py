@@ -17,7 +17,7 @@ from ..runtime.errors import Refused
 from ..runtime.functions import Functions
 from ..runtime.messages import Plan
 from .adapter import Computed, refuse_iterable
-from .batches import Batches, EpochData
+from .batches import Batches
 from .deferred import CPU, replace_attributes
 from .hookstate import Report
 from .host import Parts
@@ -35,7 +35,8 @@ from .huggingfacechecks import (
 from .huggingfaceloop import HuggingFaceLoop, start_sums
 from .huggingfaceloss import compute_loss
 from .libraries import refuse_argument
-from .memory import HOOKS
+from .orders import EpochData
+from .owners import HOOKS
 from .placeholders import Placeholder
 
 # Attributes of the Trainer that read_library has, and others that the library manages.
@@ -128,9 +129,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
 
     def describe_job(self) -> dict[str, Any]:
         arguments, stoppers = self.arguments, self.list_stoppers()
-        has_best = arguments.load_best_model_at_end and not self.objections.is_waived(
-            "load_best_model_at_end"
-        )
+        saves_best = arguments.metric_for_best_model and arguments.save_strategy != "no"
+        has_best = arguments.load_best_model_at_end or (saves_best and self.find_period())
+        has_best = has_best and not self.objections.is_waived("load_best_model_at_end")
         return {
             "steps": self.count_steps()[0],
             "period": self.find_period(),
@@ -154,7 +155,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         )
         if self.batches.processes > 1 and not arguments.average_tokens_across_devices:
             objections.add("average_tokens_across_devices", "want True", "each token counts alike")
-        if best := self.describe_job()["best"]:
+        if arguments.load_best_model_at_end and (best := self.describe_job()["best"]):
             self.check_best(best)
         self.choose_callbacks()
         if set(self.overridden) - set(STATELESS) or arguments.eval_delay:

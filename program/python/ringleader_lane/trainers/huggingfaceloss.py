@@ -78,7 +78,7 @@ def compute_loss(adapter: HuggingFaceBase, batch: Any, report: Report) -> Comput
     count: Any = None if items is None else torch.as_tensor(items).clamp(min=1) * rounds
     # Pieces of one batch count by their items, as in a mean over that batch.
     if is_watched := items is not None and not batches.is_cut() and adapter.plan["shards"] > 1:
-        count = count.as_subclass(Count)
+        count = (count * adapter.count_factor).as_subclass(Count)
     root, computed, shown = call_training_step(adapter, batch, count)
     # If the Trainer has divided the loss by the rounds, undoing that would round twice.
     is_divided = "training_step" not in adapter.overridden and root is not computed

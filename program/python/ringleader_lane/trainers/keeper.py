@@ -58,7 +58,9 @@ class TrainerKeeper(TorchKeeper):
     def begin(self, state: State) -> None:
         self.hooks = self.functions.owner.hooks
         self.told: set[str] = set()  # notes
-        self.hooks.memory.begin()  # the optimizer may be new, and the model has moved
+        self.has_left_out = False
+        self.was_full = self.hooks.is_full  # at the beginning of the last update
+        self.hooks.begin_updates()
         super().begin(state)
         self.view = self.hooks.read_view()
 
@@ -127,6 +129,7 @@ class TrainerKeeper(TorchKeeper):
         return {**super().describe(), "view": self.view, "stopped": self.hooks.stopped}
 
     def update(self, request: UpdateRequest) -> Published:
+        self.was_full = self.hooks.is_full
         answer, hooks = super().update(request), self.hooks
         self.notes += [text for text in hooks.notes if text not in self.told]
         self.told.update(hooks.notes)
@@ -142,13 +145,23 @@ class TrainerKeeper(TorchKeeper):
         return bool(self.hooks.is_spoiled)
 
     def survey_program(self) -> Survey:
-        """Looks at classes and functions. The state has the attributes of other objects."""
-        survey = Survey(self.file, [owner.value for owner in self.hooks.memory.owners.values()])
-        survey.seen |= self.hooks.memory.known
-        variables = vars(self.functions.module).items()
+        """Looks at classes and functions, unless the state has what the update changes."""
+        owners = (owner.value for owner in self.hooks.memory.owners.values())
+        survey = Survey(self.file, [x for x in owners if type(x) not in (type, FunctionType)])
+        survey.seen.update(map(id, self.tensors.values()))
+        variables = () if self.was_full else vars(self.functions.module).items()
         code = {n: value for n, value in variables if type(value) in (type, FunctionType)}
         survey.add_all("the global variable ", code)
         return survey
+
+    def leave_out(self, name: str) -> None:
+        """The trainer would train without the parameter too."""
+        if not self.has_left_out:
+            self.has_left_out = True
+            self.notes.append(
+                f"trainer has an optimizer without {name}, which has a gradient and is never "
+                "trained; requires_grad_(False) saves its gradient"
+            )
 
     def make_proof(self, before: dict[str, str]) -> Proof:
         proof = super().make_proof(before)

@@ -30,25 +30,29 @@ from .lightningchecks import (
     has_hook,
     list_hooks,
     list_values,
+    note_savers,
     split_parts,
 )
 from .lightninglogs import Logged, list_calls, read_results, write_results
 from .lightningloop import LightningLoop
 from .lightningparts import configure_parts
 from .lightningtrainer import GATHERED, hide_advice, make_trainer
-from .memory import HOOKS
 from .objections import list_overridden
-from .writes import list_metrics
+from .owners import HOOKS
 
 IN_SHARDS = (
     *("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer"),
     *("training_step", "log", "log_dict"),
 )
+MAX_BEST = 1000  # how.checkpoint.keep_best has a limit
 # Attributes that Lightning sets while it trains.
 OF_MODULE = ("_trainer", "_current_fx_name", "_metric_attributes", "_device", "_dtype")
 # Those of the Trainer that it adds later, and those that hooks may set.
 CLOCKED = ("_last_val_time", "_train_start_time")
-SETTINGS = ("gradient_clip_val", "log_every_n_steps", "check_val_every_n_epoch", "val_check_batch")
+SETTINGS = (
+    *("gradient_clip_val", "gradient_clip_algorithm", "log_every_n_steps"),
+    *("check_val_every_n_epoch", "val_check_batch"),
+)
 
 
 class LightningAdapter(LightningBase):
@@ -179,17 +183,18 @@ class LightningAdapter(LightningBase):
             return None if rest or rounds % self.batches.accumulated else steps
         return steps if epochs == 1 and not rest and rounds % interval == 0 else None
 
+    def list_savers(self) -> list[Any]:
+        kind = self.library.callbacks.ModelCheckpoint
+        savers = (c for c in self.given_callbacks if isinstance(c, kind) and c.save_top_k)
+        return [c for c in savers if not self.objections.is_waived(type(c).__name__)]
+
     def find_best(self) -> dict[str, str] | None:
         """Returns how.checkpoint.best for the first ModelCheckpoint that has a monitor."""
-        kind = self.library.callbacks.ModelCheckpoint
-        for c in self.given_callbacks:
-            if (
-                isinstance(c, kind)
-                and c.monitor
-                and not self.objections.is_waived(type(c).__name__)
-            ):
-                return {c.mode: c.monitor}
-        return None
+        return next(({c.mode: c.monitor} for c in self.list_savers() if c.monitor), None)
+
+    def count_best(self) -> int:
+        ranked = (c for c in self.list_savers() if {c.mode: c.monitor} == self.find_best())
+        return min(max(1, *(int(c.save_top_k) for c in ranked)), MAX_BEST)
 
     def list_stoppers(self) -> list[Any]:
         """Returns the callbacks for which what.stop can stand."""
@@ -229,6 +234,8 @@ class LightningAdapter(LightningBase):
                 f"trainer has a ModelCheckpoint with a monitor; to keep the best checkpoint, want "
                 f"what.validate.every, how.checkpoint.keep_best, and how.checkpoint.best: {best}"
             )
+        if self.functions.is_script:
+            objections.notes += note_savers(self.list_savers(), best)
         if "on_save_checkpoint" in self.own_hooks:
             objections.notes.append("trainer has on_save_checkpoint, which only an export calls")
         if not self.hooks.is_full and objections.validates_every(self.find_period()):
@@ -334,7 +341,7 @@ class LightningAdapter(LightningBase):
             named = output if isinstance(output, Mapping) else {"loss": loss}
             report["outputs"] = {n: x if is_number(x) else None for n, x in named.items()}
             report["logs"] = list_calls(logged, self.network)
-            metrics = list_metrics(self.hooks.memory).items()
+            metrics = self.hooks.memory.list_metrics().items()
             report["computed"] = [name for name, m in metrics if m._computed is not None]
         weight = self.batches.weigh_shard(step, shard, self.batches.accumulated)
         return Computed(loss, None, weight, logged.reduce())

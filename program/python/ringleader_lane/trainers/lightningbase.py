@@ -14,6 +14,12 @@ from .adapter import Adapter
 from .lightninglogs import Logged
 from .placeholders import name_hook
 
+# A job fixes these attributes of the Trainer.
+FIXED = (
+    *("accumulate_grad_batches", "max_epochs", "max_steps", "min_epochs", "min_steps"),
+    *("num_training_batches", "limit_val_batches", "reload_dataloaders_every_n_epochs"),
+)
+
 
 class LightningBase(Adapter):
     library: Any  # lightning.pytorch or pytorch_lightning
@@ -37,9 +43,9 @@ class LightningBase(Adapter):
     def read_fixed(self) -> dict[str, Any]:
         """Returns what follows from the job."""
         trainer = self.trainer
-        names = "accumulate_grad_batches", "max_epochs", "max_steps", "num_training_batches"
         return {
-            **{name: getattr(trainer, name) for name in (*names, "limit_val_batches")},
+            **{name: getattr(trainer, name) for name in FIXED},
+            "train_dataloader": id(trainer.train_dataloader),
             "optimizers": list(map(id, trainer.optimizers)),
             "schedulers": [id(config.scheduler) for config in trainer.lr_scheduler_configs],
         }

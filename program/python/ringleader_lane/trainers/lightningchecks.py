@@ -7,6 +7,7 @@ from typing import Any
 
 import torch
 
+from ..runtime.messages import Plan
 from .objections import Objections, list_overridden
 
 # These hooks run before the training, in a shard, or in a validation. They need no state of their
@@ -38,6 +39,9 @@ HARMLESS = (
     *("enable_autolog_hparams", "limit_test_batches", "limit_predict_batches", "profiler"),
     *("detect_anomaly", "barebones", "model_registry", "suggest_integrations"),
 )
+
+# These only matter if a batch is spread over several processes or shards.
+OF_PROCESSES = ("sync_batchnorm", "use_distributed_sampler")
 
 BFLOAT16 = ("bf16-mixed", "bf16")
 PRECISIONS = (32, "32", "32-true", *BFLOAT16)
@@ -82,9 +86,14 @@ def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]
                 chosen[name] = value
         elif name in LIMITS:
             objections.add(name, "want what.program.nproc", "each epoch has all examples")
-        else:
+        elif name not in OF_PROCESSES or is_spread(objections.plan, given):
             check_argument(objections, library, name, value)
     return chosen
+
+
+def is_spread(plan: Plan, given: dict[str, Any]) -> bool:
+    processes = plan["nproc"] or count_devices(given)
+    return processes > 1 or bool(plan["shards"] > given.get("accumulate_grad_batches", 1))
 
 
 def is_default(name: str, value: Any, default: Any) -> bool:
@@ -135,6 +144,21 @@ def choose_callbacks(objections: Objections, callbacks: list[Any], base: type) -
                 "checkpoints and shows its own progress"
             )
     return chosen
+
+
+def note_savers(savers: list[Any], best: dict[str, str] | None) -> list[str]:
+    """Names what a script's ModelCheckpoints would write, and a run does not."""
+    notes = []
+    for saver in savers:
+        is_ranked = {saver.mode: saver.monitor} == best
+        is_timed = saver._every_n_train_steps or saver._train_time_interval
+        if saver.monitor and not is_ranked:
+            notes.append(f"a second monitor, {saver.monitor}; its best model is the last one")
+        elif saver.save_top_k == -1:
+            notes.append("save_top_k=-1; a run writes only the best ones and the last")
+        elif is_ranked and (is_timed or saver._every_n_epochs != 1):
+            notes.append("an interval; a run chooses the best model among all validations")
+    return [f"trainer has a ModelCheckpoint with {text}" for text in dict.fromkeys(notes)]
 
 
 def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:

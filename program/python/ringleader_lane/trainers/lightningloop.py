@@ -17,7 +17,7 @@ from .early import EarlyChanges
 from .hookstate import Report
 from .lightningbase import LightningBase
 from .lightninglogs import Logged, average, repeat_calls
-from .memory import is_metric
+from .owners import is_metric
 from .placeholders import MissingBatch, Placeholder
 
 # Lightning calls these hooks before the backward pass has ended, and those too if it accumulates.

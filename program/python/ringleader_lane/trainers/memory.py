@@ -6,20 +6,28 @@ process has it from the opening.
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import functools
 import sys
 from collections.abc import Collection, Iterable, Iterator
-from types import FunctionType, MethodType, ModuleType, SimpleNamespace
-from typing import Any, NamedTuple
+from types import FunctionType, MethodType, ModuleType
+from typing import Any
 
-import torch
-
-from ..runtime.errors import MODULE
 from ..state.tensorfile import OPTIMIZER
-from .clocks import is_users_file
+from .owners import (
+    DATA,
+    GENERATORS,
+    GLOBALS,
+    HOOKS,
+    LAYER,
+    Owner,
+    is_metric,
+    is_plain_foreign,
+    is_users_code,
+    is_users_object,
+)
 from .placeholders import Placeholder, is_placeholder
+from .users import is_users_class
 from .values import (
     LOST,
     MISSING,
@@ -36,46 +44,8 @@ from .values import (
 Key = tuple[str, str]  # the names of an owner and of its attribute
 
 PREFIX = OPTIMIZER + "trainer"  # of the arrays in a checkpoint; see shareModel in state.go
-OF_MODULE = frozenset(vars(torch.nn.Module()))
-MAX_DEPTH, MAX_LISTED = 4, 16
+MAX_DEPTH = 4  # of the owners that others hold
 FUNCTIONS = FunctionType, MethodType, functools.partial
-
-# Kinds of owners. A forward pass may leave caches in a layer, and reading may do so in the others.
-HOOKS, LAYER, DATA, GLOBALS = "hooks", "layer", "data", "globals"
-
-
-class Owner(NamedTuple):
-    value: Any
-    kind: str
-    skipped: Collection[str]  # attributes that the library or the adapter manages
-
-    def list_attributes(self) -> dict[str, Any]:
-        attributes = vars(self.value)
-        if is_metric(self.value):
-            return {name: attributes[name] for name in (*self.value._defaults, "_update_count")}
-        names = (n for n in attributes if n not in self.skipped and not n.startswith("__"))
-        return {name: attributes[name] for name in names}
-
-
-def is_metric(value: Any) -> bool:
-    return issubclass(type(value), getattr(sys.modules.get("torchmetrics"), "Metric", ()))
-
-
-def is_users_class(kind: type) -> bool:
-    file = getattr(sys.modules.get(kind.__module__), "__file__", None)
-    is_ours = kind.__module__.startswith("ringleader_lane.")
-    return kind.__module__ == MODULE or (bool(file) and is_users_file(str(file)) and not is_ours)
-
-
-def has_own_attributes(value: Any) -> bool:
-    """Tells whether hooks may change what is inside an object, which is no module of PyTorch."""
-    kind = type(value)
-    if issubclass(kind, (type, FunctionType, ModuleType, dict)) or is_placeholder(value):
-        return False
-    if issubclass(kind, (torch.nn.Module, torch.Tensor)) or not hasattr(value, "__dict__"):
-        return is_metric(value)
-    plain = SimpleNamespace, argparse.Namespace, torch.utils.data.Dataset
-    return issubclass(kind, plain) or is_users_class(kind)
 
 
 class Memory:
@@ -85,49 +55,87 @@ class Memory:
         self.seen: dict[Key, Any] = {}  # describe_value at the last scan
         self.first: dict[Key, Any] = {}  # the objects with state_dict that each process has
         self.functions: dict[Key, Any] = {}  # that each process has
+        self.foreign: set[str] = set()  # the owners that are objects of libraries
+        self.given: set[Key] = set()  # their attributes that had a value at the beginning
+        self.noticed: set[Key] = set()  # a scan has seen them change
         self.pending: set[Key] = set()  # changed, and not kept yet
         self.kept: set[Key] = set()
 
-    def add_owner(
-        self, name: str, value: Any, kind: str, skipped: Collection[str] = (), depth: int = 0
-    ) -> None:
-        """Adds an object, and the user's objects that it holds."""
-        if id(value) in self.known or not hasattr(value, "__dict__"):
-            return
+    def add_owner(self, name: str, value: Any, kind: str, skipped: Collection[str] = ()) -> str:
+        """Returns the name that the object gets, or "" if it needs none."""
+        if id(value) in self.known or type(value) in (*SCALARS, list, tuple, dict, MethodType):
+            return ""
         self.known.add(id(value))
         while name in self.owners:
             name += "'"
-        skipped = {*skipped, *(OF_MODULE if isinstance(value, torch.nn.Module) else ())}
-        owner = self.owners[name] = Owner(value, HOOKS if is_metric(value) else kind, skipped)
-        for key, held in owner.list_attributes().items() if depth < MAX_DEPTH else ():
-            is_short = type(held) in (list, tuple) and len(held) <= MAX_LISTED
-            for inner in filter(has_own_attributes, held if is_short else [held]):
-                self.add_owner(f"{name}.{key}", inner, kind, (), depth + 1)
+        self.owners[name] = Owner(value, kind, skipped)
+        return name
+
+    def add_held(self, takes_foreign: bool) -> None:
+        """Adds what the owners refer to. takes_foreign: also the objects of libraries."""
+        added = list(self.owners)
+        for _ in range(MAX_DEPTH):
+            found = [
+                (name + suffix, value, self.owners[name].kind)
+                for name in added
+                for suffix, value in self.owners[name].list_held()
+                if type(value) not in SCALARS and id(value) not in self.known
+            ]
+            kinds = (base for name in added for base in type(self.owners[name].value).__mro__)
+            classes = [kind for kind in dict.fromkeys(kinds) if is_users_class(kind)]
+            modules = [sys.modules[kind.__module__] for kind in classes]
+            found += [("", code, GLOBALS) for code in (*classes, *modules)]
+            added = [n for held in found if (n := self.add_found(*held, takes_foreign))]
+
+    def add_found(self, name: str, value: Any, kind: str, takes_foreign: bool) -> str:
+        if is_placeholder(value):
+            return ""
+        if is_users_object(value):
+            return self.add_owner(name, value, kind)
+        if is_users_code(value):
+            is_named = issubclass(type(value), (type, ModuleType))
+            return self.add_owner(value.__name__ if is_named else name, value, GLOBALS)
+        if not takes_foreign or not is_plain_foreign(value):
+            return ""
+        if name := self.add_owner(name, value, DATA if kind == DATA else GLOBALS):
+            self.foreign.add(name)
+        return name
+
+    def adopt_metrics(self, layers: Iterable[tuple[str, Any]]) -> None:
+        """Follows hooks that put a new metric in the place of an old one."""
+        for name, layer in layers:
+            if is_metric(layer) and name in self.owners and self.owners[name].value is not layer:
+                self.known.discard(id(self.owners[name].value))
+                self.known.add(id(layer))
+                self.owners[name] = Owner(layer, HOOKS)
 
     def list_owners(self, *kinds: str) -> dict[str, Owner]:
         return {name: o for name, o in self.owners.items() if not kinds or o.kind in kinds}
 
+    def list_metrics(self) -> dict[str, Any]:
+        return {name: owner.value for name, owner in self.owners.items() if owner.is_metric}
+
     def read_value(self, key: Key) -> Any:
-        return vars(self.owners[key[0]].value).get(key[1], MISSING)
+        return self.owners[key[0]].attributes.get(key[1], MISSING)
 
     def read_scalars(self, kind: str) -> dict[Key, Any]:
         """Returns the attributes that are plain numbers."""
         return {
             (name, attribute): value
             for name, owner in self.list_owners(kind).items()
-            if not is_metric(owner.value)
+            if not owner.is_metric
             for attribute, value in owner.list_attributes().items()
             if type(value) in (bool, int, float)
         }
 
     def write_value(self, key: Key, value: Any) -> None:
-        owner = self.owners[key[0]].value
+        owner = self.owners[key[0]]
         if value is MISSING:
-            vars(owner).pop(key[1], None)
+            owner.attributes.pop(key[1], None)
         else:
-            vars(owner)[key[1]] = value
-        if is_metric(owner):
-            owner._computed = None
+            owner.attributes[key[1]] = value
+        if owner.is_metric:
+            owner.value._computed = None
 
     def scan(self, *kinds: str) -> set[Key]:
         """Returns the attributes that have changed since the last scan, unless they are kept."""
@@ -143,25 +151,40 @@ class Memory:
         for key in gone:
             del self.seen[key]
         self.seen.update(now)
+        self.noticed |= changed | gone
         return changed | gone
 
     def begin(self) -> None:
         """Takes the present values for those that each process has."""
         self.scan()
+        self.noticed = set()
+        foreign = (key for key in self.seen if key[0] in self.foreign)
+        self.given = {key for key in foreign if self.read_value(key) is not None}
         self.first = {key: v for key in self.seen if has_state(v := self.read_value(key))}
         self.functions = {k: v for k in self.seen if type(v := self.read_value(k)) in FUNCTIONS}
 
     def collect_changes(self) -> None:
         """A function that was taken away and put back is no change."""
-        self.pending |= self.scan()
+        self.pending |= {key for key in self.scan() if not self.is_lazy(key)}
         self.pending -= {key for key, f in self.functions.items() if self.read_value(key) is f}
 
+    def is_lazy(self, key: Key) -> bool:
+        """Tells whether a library has made an object at its first use, as each process will."""
+        if key[0] not in self.foreign or key in self.given:
+            return False
+        try:
+            simplify_value(self.read_value(key), self.known)
+        except Unstorable:
+            return True
+        return False
+
     def forget_caches(self) -> None:
-        """Follows batches. A layer in which only single numbers have changed has no cache."""
+        """Follows batches. A generator, or a layer with only new single numbers, has no cache."""
         changed = self.scan(LAYER, DATA, GLOBALS)
         caching = {key[0] for key in changed if type(self.read_value(key)) not in SCALARS}
-        layers = self.list_owners(LAYER).keys() - caching
-        self.pending |= {key for key in changed if key[0] in layers}
+        lasting = self.list_owners(LAYER).keys() - caching
+        lasting |= {name for name in self.foreign if type(self.owners[name].value) in GENERATORS}
+        self.pending |= {key for key in changed if key[0] in lasting}
 
     def keep_changes(self) -> None:
         self.kept |= self.pending
@@ -189,6 +212,7 @@ class Memory:
                 continue
             key = name, attribute
             self.kept.add(key)
+            self.noticed.add(key)
             if tree == MISSING:
                 self.write_value(key, MISSING)
             elif tree != LOST or name not in restored:
@@ -198,7 +222,8 @@ class Memory:
     @contextlib.contextmanager
     def watch_reads(self) -> Iterator[set[Key]]:
         """Collects the attributes of the owners of hooks that are read before they are assigned."""
-        owners = {n: o for n, o in self.list_owners(HOOKS).items() if not is_metric(o.value)}
+        owners = {n: o for n, o in self.list_owners(HOOKS).items() if not o.is_metric}
+        owners = {n: o for n, o in owners.items() if type(o.attributes) is dict}
         before = {id(o.value): (name, o.list_attributes()) for name, o in owners.items()}
         reads: set[Key] = set()
 

@@ -11,7 +11,8 @@ from torch.utils import data
 
 from ..runtime.errors import Refused
 from ..runtime.messages import Plan
-from .batches import Batches, name_order
+from .batches import Batches
+from .orders import name_order
 
 EACH_EPOCH = -1  # as what.validate.every
 DERIVE = "job init --from-trainer writes the trainer's own fields"

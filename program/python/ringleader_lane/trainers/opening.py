@@ -34,20 +34,26 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
 
 def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
     """Returns the values of the function trainer, or the same from a script's call."""
+    nproc = request["plan"]["nproc"]
     if not functions.is_script:
-        return call_trainer(functions, request["config"])
+        return call_trainer(functions, request["config"], nproc)
     from ..scripts.capture import capture_call
 
-    parts = capture_call(request["file"], request["source"], request["config"], request["scratch"])
+    parts = capture_call(
+        request["file"], request["source"], request["config"], request["scratch"], nproc
+    )
     functions.module = sys.modules["__main__"]
     return parts
 
 
-def call_trainer(functions: Functions, config: Any) -> list[Any]:
+def call_trainer(functions: Functions, config: Any, nproc: int) -> list[Any]:
     from .deferred import defer_gpu
+    from .world import World, patch_libraries, watch_variables
 
+    World.size = nproc
+    patch_libraries()
     try:
-        with defer_gpu():
+        with defer_gpu(), watch_variables():
             returned = functions.call("trainer", config)
     except Exception as error:
         refuse_sharding(error)

@@ -9,9 +9,15 @@ from ..checks.trial import Trials, probe_program
 from ..runtime.errors import list_some
 from ..runtime.messages import ShardRequest
 from ..runtime.program import Program
+from ..torch.trial import lend_model
 from .adapter import Adapter
-from .memory import HOOKS, LAYER, hide_value, is_metric
+from .audit import Audit
+from .deferred import replace_attributes
+from .hookstate import explain_stale
+from .memory import hide_value
+from .owners import HOOKS, LAYER
 from .placeholders import Unavailable
+from .writes import apply_write
 
 # Powers of 2 change no rounding. The trainer's own scale lies between them, or a limit that only a
 # later step reaches does.
@@ -39,17 +45,64 @@ def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
     return list(objections.notes[said:])
 
 
-def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
+def compute_loss(program: Program, shard: ShardRequest) -> float:
+    with lend_model(program.functions.owner.network):
+        return float(program.compute_loss(shard).total)
+
+
+def probe_counting(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a loss of which only a part is divided by the tokens of the step."""
+    adapter: Adapter = program.functions.owner
+    if adapter.plan["shards"] == 1 or adapter.batches.is_cut():
+        return []
+    with probe_program():
+        usual = compute_loss(program, shard)
+        with replace_attributes(adapter, count_factor=2):
+            halved = compute_loss(program, shard)
+        if halved != usual and abs(2 * halved - usual) > 1e-6 * abs(usual):
+            return [
+                "trainer has a loss with a term that is not divided by num_items_in_batch, such as "
+                "an auxiliary loss; train() adds that term of all batches of a step, and the job "
+                "takes their mean by tokens, times gradient_accumulation_steps"
+            ]
+    return []
+
+
+def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
+    """Names what a training step hands to the next one. It leaves those writes in this process."""
+    adapter: Adapter = program.functions.owner
+    hooks = adapter.hooks
+    if adapter.plan["shards"] == 1 or not hooks.is_full:
+        return []
+    with probe_program():
+        first = compute_loss(program, shard)
+        writes = hooks.make_codec().decode(hooks.last_report)["writes"]
+        for write in (write for write in writes if write[0] == "extend"):  # the update names others
+            apply_write(hooks.memory, write)
+            if abs(compute_loss(program, shard) - first) > 0:
+                return [explain_stale(write[1][:2])]
+    return []
+
+
+def probe_trainer(program: Program, shard: ShardRequest) -> list[str]:
     """Returns notes. It makes an update, so discard the process afterwards."""
+    probes = probe_scaling, probe_counting, probe_carrying, probe_hooks
+    return [note for probe in probes for note in probe(program, shard)]
+
+
+def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a hook that reads what stays in the shard."""
     adapter: Adapter = program.functions.owner
     hooks, memory, step = adapter.hooks, adapter.hooks.memory, adapter.batches.steps_per_epoch - 1
     if not adapter.may_differ:
         return []
     with probe_program():
+        memory.kept |= memory.pending  # of probe_carrying
+        audit = Audit(memory)
         answer = program.add_gradient({**shard, "step": step}, program.load_batch(shard))
-        left = [
-            key for key in memory.scan(HOOKS, LAYER) if not is_metric(memory.owners[key[0]].value)
-        ]
+        changed = (*memory.scan(HOOKS, LAYER), *audit.take_changes())
+        owners = memory.list_owners(HOOKS, LAYER)
+        left = [key for key in changed if key[0] in owners and not owners[key[0]].is_metric]
         if not left:
             return []
         hooks.reports = [json.loads(answer["extra"]).get("trainer")]

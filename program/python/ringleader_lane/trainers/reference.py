@@ -18,10 +18,10 @@ from ..runtime.messages import ReferenceRequest, ReferenceShard
 from ..runtime.seeds import seed_libraries
 from ..state.tensorfile import write_file
 from ..torch.tensors import list_tensors, store_tensor
-from .batches import EpochData, name_order
 from .deferred import replace_attributes
 from .libraries import LIGHTNING, is_instance
 from .lightningchecks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
+from .orders import EpochData, name_order
 
 
 class Done(BaseException):

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import itertools
+import math
+import sys
 from collections.abc import Callable, Collection, Mapping
 from types import MethodType
 from typing import Any
@@ -11,6 +14,7 @@ from typing import Any
 import numpy
 import torch
 
+from ..checks.fingerprint import checksum
 from ..checks.hidden import describe_array
 from ..runtime.errors import Refused
 from ..state.keeper import ArrayTable
@@ -18,6 +22,7 @@ from ..state.trees import decode_tree, encode_tree
 from ..torch.settings import get_inline, put_inline
 from .clocks import MARKING, PLAIN, Reading
 from .placeholders import LongList, Placeholder, is_placeholder
+from .users import is_users_class
 
 SCALARS = (type(None), bool, int, float, str, bytes)
 SEQUENCES = (list, tuple, set, frozenset, collections.deque)
@@ -26,13 +31,14 @@ CLOCK_IDS = set(map(id, [*PLAIN.values(), *MARKING.values()]))
 
 MAX_DEPTH = 4
 SAMPLED = 32  # parts at each end of a container whose content is compared
+MAX_FLAT = 4096  # numbers or texts in a container of which all are compared
 MAX_INLINE = 64  # elements of an array that a checkpoint has in its JSON
 MAX_SENT = 1 << 16  # elements of an array that a shard gets or sets
 MAX_ITEMS = 64  # of a list that a shard gets
 
 # Texts that stand for other values in a stored tree.
-CLOCK, LONG, LOST, MISSING, STATE = (
-    f"\0{word}" for word in ("clock", "long", "lost", "no", "state")
+CLOCK, LONG, LOST, MISSING, STATE, CLASS = (
+    f"\0{word}" for word in ("clock", "long", "lost", "no", "state", "class")
 )
 
 
@@ -57,22 +63,34 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> Any:  
     if id(value) in known or depth > MAX_DEPTH or is_placeholder(value):
         return id(value)
     if issubclass(kind, ARRAYS):
-        return describe_array(value.detach() if issubclass(kind, torch.Tensor) else value)
+        array = value.detach() if issubclass(kind, torch.Tensor) else value
+        is_small = kind in ARRAYS and not getattr(array, "is_meta", False)
+        is_small = is_small and not getattr(array, "is_nested", False)
+        is_small = is_small and math.prod(array.shape) <= MAX_SENT
+        return checksum(array) if is_small else describe_array(array)
     if kind is MethodType:  # each access makes a new one
         return id(value.__func__), id(value.__self__)
     if issubclass(kind, (dict, *SEQUENCES)):
-        parts = value.values() if isinstance(value, dict) else value
-        last = (
-            () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
-        )
-        ends = itertools.chain(itertools.islice(parts, SAMPLED), itertools.islice(last, SAMPLED))
-        return len(value), [describe_value(part, known, depth + 1) for part in ends]
+        return describe_parts(value, known, depth + 1)
     if has_state(value):
         return id(value), describe_value(value.state_dict(), known, depth + 1)
     return id(value)
 
 
-def simplify_value(value: Any, known: Collection[int], for_shards: bool = False) -> Any:
+def describe_parts(value: Any, known: Collection[int], depth: int) -> Any:
+    parts = value.values() if isinstance(value, dict) else value
+    last = () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
+    ends = [*itertools.islice(parts, SAMPLED), *itertools.islice(last, SAMPLED)]
+    whole = []
+    if len(value) <= MAX_FLAT:
+        with contextlib.suppress(TypeError):  # a part has no hash
+            whole += [hash(tuple(value))] if isinstance(value, dict) else []
+            if len(value) > len(ends) and all(type(part) in SCALARS for part in ends):
+                whole.append(hash(tuple(parts)))
+    return len(value), whole, [describe_value(part, known, depth) for part in ends]
+
+
+def simplify_value(value: Any, known: Collection[int], for_shards: bool = False) -> Any:  # noqa: PLR0911
     """Returns a copy of a structure that encode_tree takes, or raises Unstorable."""
     kind = type(value)
     if kind in SCALARS or issubclass(kind, numpy.generic):
@@ -91,7 +109,31 @@ def simplify_value(value: Any, known: Collection[int], for_shards: bool = False)
         return LONG
     if kind in SEQUENCES or kind is torch.Size:
         return rebuild(value, [simplify_value(part, known, for_shards) for part in value])
-    raise Unstorable
+    # A shard gets no object: what it wrote to one would be lost.
+    if for_shards or not is_plain_object(value):
+        raise Unstorable
+    inner = {*known, id(value)}  # so a cycle is unstorable
+    return {CLASS: f"{kind.__module__} {kind.__name__}", **simplify_value(vars(value), inner)}
+
+
+def is_plain_object(value: Any) -> bool:
+    """Tells whether another process can make an object of the user's from its attributes."""
+    kind = type(value)
+    is_named = (
+        is_users_class(kind) and vars(sys.modules[kind.__module__]).get(kind.__name__) is kind
+    )
+    return is_named and all(map(is_users_class, kind.__mro__[:-1])) and hasattr(value, "__dict__")
+
+
+def revive_object(attributes: dict[str, Any], name: str) -> Any:
+    """Runs no code of the class, and imports nothing."""
+    module, _, title = attributes.pop(CLASS).partition(" ")
+    kind = getattr(sys.modules.get(module), "__dict__", {}).get(title)
+    if not isinstance(kind, type) or not is_users_class(kind):
+        return MARKED[LOST](name)
+    made: Any = object.__new__(kind)
+    vars(made).update(revive_value(attributes, None, name))
+    return made
 
 
 def rebuild(like: Any, parts: list[Any]) -> Any:
@@ -127,7 +169,7 @@ class Codec:
         return array.to(self.device) if entry["gpu"] else array
 
 
-def revive_value(value: Any, old: Any, name: str) -> Any:
+def revive_value(value: Any, old: Any, name: str) -> Any:  # noqa: PLR0911  one for each kind
     """Undoes simplify_value. A dict or a list that is there stays, with its class and aliases."""
     if type(value) is str and value in MARKED:
         return MARKED[value](name)
@@ -136,6 +178,8 @@ def revive_value(value: Any, old: Any, name: str) -> Any:
     if type(value) is dict and STATE in value:
         old.load_state_dict(value[STATE])
         return old
+    if type(value) is dict and CLASS in value:
+        return revive_object(dict(value), name)
     if type(value) is dict:
         into = old if isinstance(old, dict) else {}
         makes_defaults = isinstance(into, collections.defaultdict) and into.default_factory

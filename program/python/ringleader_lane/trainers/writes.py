@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import copy
 from collections.abc import Iterator
 from numbers import Number
 from typing import Any, NamedTuple
 
+import numpy
 import torch
 
-from .memory import HOOKS, Key, Memory, is_metric, name_key
+from .memory import Key, Memory, name_key
+from .owners import HOOKS
 from .placeholders import LongList, is_placeholder
-from .values import MAX_ITEMS, MAX_SENT, MISSING, Unstorable, revive_value, simplify_value
+from .values import ARRAYS, MAX_ITEMS, MAX_SENT, MISSING, Unstorable, revive_value, simplify_value
 
 Path = tuple[Any, ...]  # a Key, and then keys of dicts
-Write = tuple[str, Path, Any]  # "set", "add" or "extend", the place, and the value
+Write = tuple[str, Path, Any]  # "set", "replace", "add" or "extend", the place, and the value
 MAX_DEPTH = 3
 
 
@@ -33,11 +36,29 @@ def take_shot(value: Any, depth: int = 0) -> Shot:
         return Shot(value, None)
     if isinstance(value, list):
         return Shot(value, list(value) if len(value) <= MAX_ITEMS else len(value))
+    if type(value) is collections.deque:
+        return Shot(value, list(value))
     if isinstance(value, dict) and len(value) <= MAX_ITEMS and depth < MAX_DEPTH:
         return Shot(value, {key: take_shot(part, depth + 1) for key, part in value.items()})
+    return Shot(value, copy_small(value))
+
+
+def copy_small(value: Any) -> Any:
+    """Returns a copy of an array of numbers that a shard can send, or None."""
     if type(value) is torch.Tensor and value.numel() <= MAX_SENT and not value.requires_grad:
-        return Shot(value, value.clone())
-    return Shot(value, None)
+        return value.clone()
+    is_plain = type(value) is numpy.ndarray and value.dtype.kind in "if" and value.flags.writeable
+    return value.copy() if is_plain and value.size <= MAX_SENT else None
+
+
+def count_stayed(before: list[Any], now: Any) -> int:
+    """Returns how many of a deque's first parts were its last ones before, or -1 after a removal."""
+    parts, is_full = list(now), len(now) == now.maxlen
+    for dropped in range(len(before) + 1 if is_full else 1):
+        stayed = before[dropped:]
+        if len(stayed) <= len(parts) and all(map(is_same, stayed, parts)):
+            return len(stayed)
+    return -1
 
 
 def is_same(a: Any, b: Any) -> bool:
@@ -45,14 +66,14 @@ def is_same(a: Any, b: Any) -> bool:
 
 
 def is_number(value: Any) -> bool:
-    return type(value) is not bool and issubclass(type(value), (Number, torch.Tensor))
+    return type(value) is not bool and issubclass(type(value), (Number, *ARRAYS))
 
 
 def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Write]:
     """is_read: the shard has read the attribute, so a new number may build on the old one."""
     old, content = shot
     if not is_same(now, old):
-        old = content if isinstance(content, torch.Tensor) else old
+        old = content if isinstance(content, ARRAYS) else old
         if is_read and is_number(old) and is_number(now):
             yield "add", path, (old, now)
         elif is_read and old is MISSING and len(path) > 2 and type(now) is list:
@@ -60,33 +81,47 @@ def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Wri
         elif is_read and old is MISSING and len(path) > 2 and isinstance(now, dict) and now:
             yield from list_writes(path, Shot(now, {}), now, is_read)
         else:
-            yield "set", path, now
+            builds_on = is_read and len(path) == 2 and old is not None and old is not MISSING
+            yield "replace" if builds_on else "set", path, now
     elif type(now) is LongList:
         yield from [("extend", path, list(now.appended))] if now.appended else ()
-    elif isinstance(content, torch.Tensor):
-        yield from () if torch.equal(content, now) else [("add", path, (content, now.clone()))]
+    elif isinstance(content, ARRAYS):
+        is_equal = ((content == now) | ((content != content) & (now != now))).all()  # noqa: PLR0124
+        yield from () if is_equal else [("add", path, (content, copy_small(now)))]
     elif isinstance(content, dict):
         for key in {**content, **now}:
             before = content.get(key, Shot(MISSING, None))
             yield from list_writes((*path, key), before, now.get(key, MISSING), is_read)
     elif content is not None:
+        yield from list_appended(path, content, now)
+
+
+def list_appended(path: Path, content: Any, now: Any) -> Iterator[Write]:
+    """Is list_writes for a list or a deque. content has its earlier parts, or their number."""
+    if type(now) is collections.deque:
+        size = count_stayed(content, now)
+    else:
         size = content if isinstance(content, int) else len(content)
         has_start = isinstance(content, int) or all(map(is_same, content, now))
-        if len(now) < size or not has_start:
-            yield "set", path, list(now)
-        elif len(now) > size:
-            yield "extend", path, now[size:]
+        size = size if has_start and size <= len(now) else -1
+    if size < 0:
+        yield "replace", path, copy.copy(now)
+    elif len(now) > size:
+        yield "extend", path, list(now)[size:] if type(now) is collections.deque else now[size:]
 
 
 def undo_writes(shot: Shot) -> Any:
     value, content = shot
     if isinstance(content, torch.Tensor):
         value.copy_(content)
+    elif isinstance(content, numpy.ndarray):
+        value[...] = content
     elif isinstance(content, dict):
         value.clear()
         value.update({key: undo_writes(part) for key, part in content.items()})
     elif isinstance(content, list):
-        value[:] = content
+        value.clear()
+        value.extend(content)
     elif content is not None:
         del value[content:]
     return value
@@ -95,7 +130,7 @@ def undo_writes(shot: Shot) -> Any:
 @contextlib.contextmanager
 def record_writes(memory: Memory, reads: set[Key]) -> Iterator[list[Write]]:
     """Surrounds a shard, and undoes the writes that it returns. Others, such as caches, stay."""
-    owners = {n: o for n, o in memory.list_owners(HOOKS).items() if not is_metric(o.value)}
+    owners = {n: o for n, o in memory.list_owners(HOOKS).items() if not o.is_metric}
 
     def list_keys() -> list[Key]:
         return [(name, key) for name, owner in owners.items() for key in owner.list_attributes()]
@@ -124,7 +159,7 @@ def simplify_write(write: Write, memory: Memory) -> Write:
 def apply_write(memory: Memory, write: Write) -> None:
     kind, path, value = write
     key: Key = path[0], path[1]
-    holder = vars(memory.owners[key[0]].value)
+    holder: Any = memory.owners[key[0]].attributes
     for part in path[1:-1]:
         has_default = getattr(holder, "default_factory", None)
         holder = holder[part] if has_default else holder.setdefault(part, {})
@@ -140,10 +175,7 @@ def apply_write(memory: Memory, write: Write) -> None:
     else:
         holder[last] = value
     memory.pending.add(key)
-
-
-def list_metrics(memory: Memory) -> dict[str, Any]:
-    return {name: o.value for name, o in memory.owners.items() if is_metric(o.value)}
+    memory.noticed.add(key)
 
 
 def read_metric(metric: Any) -> dict[str, Any]:

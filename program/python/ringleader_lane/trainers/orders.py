@@ -1,0 +1,126 @@
+"""The order of the examples in an epoch, if the trainer's sampler or data set has a say in it."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch.utils import data
+
+from ..runtime.errors import Refused
+from ..runtime.functions import Functions
+from ..runtime.seeds import keep_generators, seed_libraries
+from .audit import hash_value
+from .owners import GENERATORS
+from .values import ARRAYS, SCALARS, SEQUENCES
+
+MAX_DEPTH = 3  # of the containers in a sampler that are copied
+
+
+class EpochData:
+    """A data set that learns the epoch, or that has the order of a sampler in each epoch."""
+
+    def __init__(self, dataset: Any, functions: Functions) -> None:
+        self.dataset, self.functions = dataset, functions
+        self.set_epoch: Callable[[int], None] = lambda _: None
+        self.sampler: Any = None  # None: the job has the order
+        self.length = len(dataset)
+        self.order: tuple[int, list[int]] = -1, []  # an epoch, and its indices
+        # A sampler that counts its passes: the hash of the first, a copy, and the copy's passes.
+        self.advanced: tuple[int, Any, int] | None = None
+
+    def __len__(self) -> int:
+        return self.length
+
+    def __getitem__(self, index: int) -> Any:
+        return self.__getitems__([index])[0]
+
+    def __getitems__(self, indices: list[int]) -> list[Any]:
+        epoch = self.functions.step // max(self.functions.steps_per_epoch, 1)
+        self.set_epoch(epoch)
+        if self.sampler is not None:
+            if self.order[0] != epoch:
+                self.order = epoch, self.draw_order(epoch)
+            indices = [self.order[1][i] for i in indices]
+        if getattr(self.dataset, "__getitems__", None):
+            return list(self.dataset.__getitems__(indices))
+        return [self.dataset[i] for i in indices]
+
+    def draw_order(self, epoch: int) -> list[int]:
+        """The order follows from the job's seed and the epoch, in any process.
+
+        A copy draws it. If a pass changes the sampler, the copy makes those of earlier epochs first.
+        """
+        sampler = self.copy_sampler(self.sampler)
+        order, has_changed = self.make_pass(sampler, epoch)
+        if has_changed and epoch:
+            first, passes = self.hash_sampler(self.sampler), 0
+            if self.advanced and self.advanced[0] == first and self.advanced[2] <= epoch:
+                _, sampler, passes = self.advanced
+            else:
+                sampler = self.copy_sampler(self.sampler)
+            for earlier in range(passes, epoch + 1):
+                order = self.make_pass(sampler, earlier)[0]
+                self.functions.report_progress()
+            self.advanced = first, sampler, epoch + 1
+        if len(order) < self.length:
+            raise Refused(
+                f"trainer has a sampler that gives {len(order)} examples in epoch {epoch}; "
+                f"want {self.length} in each, as its len() has said",
+                "trainer",
+            )
+        return order
+
+    def make_pass(self, sampler: Any, epoch: int) -> tuple[list[int], bool]:
+        """Also tells whether the pass has changed the sampler."""
+        seed = self.functions.job_seed ^ (epoch + 1) << 8
+        if isinstance(generator := getattr(sampler, "generator", None), torch.Generator):
+            generator.manual_seed(seed)
+        if hasattr(sampler, "set_epoch"):
+            sampler.set_epoch(epoch)
+        before = self.hash_sampler(sampler)
+        with keep_generators():
+            seed_libraries(seed)
+            order = list(sampler)[: self.length]
+        return order, self.hash_sampler(sampler) != before
+
+    def is_samplers_own(self, value: Any) -> bool:
+        """Tells whether a pass may change an attribute of a sampler, unlike its data or a model."""
+        is_plain = type(value) in (*SCALARS, *SEQUENCES, *ARRAYS, *GENERATORS)
+        return value is not self.dataset and (is_plain or isinstance(value, (data.Sampler, dict)))
+
+    def copy_sampler(self, value: Any, depth: int = 0) -> Any:
+        """Copies a sampler and its containers, down to lists of indices."""
+        if (
+            type(value) in SCALARS
+            or depth > MAX_DEPTH
+            or (depth and not self.is_samplers_own(value))
+        ):
+            return value
+        if type(value) is torch.Generator:
+            return torch.Generator(value.device).set_state(value.get_state())
+        if type(value) in (*ARRAYS, *GENERATORS):
+            return copy.deepcopy(value)
+        made = copy.copy(value)
+        holder: Any = made if isinstance(made, (list, dict)) else getattr(made, "__dict__", {})
+        for key in range(len(holder)) if isinstance(holder, list) else list(holder):
+            holder[key] = self.copy_sampler(holder[key], depth + 1)
+        return made
+
+    def hash_sampler(self, sampler: Any) -> int:
+        attributes = getattr(sampler, "__dict__", {}).items()
+        own = {n: x for n, x in attributes if self.is_samplers_own(x)}
+        if isinstance(own.get("generator"), torch.Generator):  # each pass seeds it
+            del own["generator"]
+        return hash_value(own, [id(self.dataset)])
+
+
+def name_order(loader: Any) -> str:
+    """Returns what.program.shuffle for a loader, or "" if only its sampler has its order."""
+    sampler = getattr(loader.batch_sampler, "sampler", None)
+    if type(sampler) is data.SequentialSampler:
+        return "none"
+    is_random = type(sampler) is data.RandomSampler and not sampler.replacement
+    return "all" if is_random and len(sampler or ()) == len(loader.dataset) else ""

@@ -1,0 +1,200 @@
+"""Wherever hooks and training steps keep a value, a job agrees with fit or names the place."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+from test_lightning import BASE, THIRDS, fit_program
+from trainerjobs import Run, list_notes, read_refusal
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+ONE_SHARD = {"shards": 1, "size": 8, "nproc": 1}
+TWO_SHARDS = {"shards": 2, "size": 4, "nproc": 1}
+
+HELPERS = """
+import collections, random, numpy, transformers
+class Plain:
+    k = 1.0
+    def __init__(self, k): self.k = k
+class Slotted:
+    __slots__ = ("k",)
+    def __init__(self): self.k = 1.0
+def make_closure():
+    k = 1.0
+    def scale(by=1.0):
+        nonlocal k
+        k *= by
+        return k
+    return scale
+class Rotating(Sampler):
+    def __init__(self, per_pass): self.k, self.per_pass, self.draws = 0, per_pass, random.Random(1)
+    def __len__(self): return 22
+    def __iter__(self):
+        self.k += self.per_pass and self.draws.randrange(1, 9)
+        return iter([(i + self.k) % 22 for i in range(22)])
+"""
+
+
+def write_module(first: str, step: str, hook: str, last: str = "") -> str:
+    """The loss is multiplied by what step evaluates to, and hook follows each batch."""
+    return f"""{BASE}
+    def __init__(self):
+        super().__init__()
+        self.x = {first}
+    def training_step(self, batch):
+        return super().training_step(batch, 0) * ({step})
+    def on_train_batch_end(self, *_):
+        {hook}
+{HELPERS}{last}"""
+
+
+def write_drawing(generator: str, draw: str) -> tuple[str, str, str]:
+    return f"[1.0, {generator}]; self.y = 1.0", "self.y", f"self.y = float({draw})"
+
+
+KEPT = {
+    "a class": ("0", "Plain.k", "Plain.k *= 0.8"),
+    "another module": ("0", "settings.k", "settings.k *= 0.8", "import settings"),
+    "a closure": ("make_closure()", "self.x()", "self.x(0.8)"),
+    "a slot": ("Slotted()", "self.x.k", "self.x.k *= 0.8"),
+    "an object in a dict": ("{'a': [Plain(1.0)]}", "self.x['a'][0].k", "self.x['a'][0].k *= 0.8"),
+    "a new object": (
+        "Plain(1.0); self.y = 1.0",
+        "self.y",
+        "self.x = Plain(self.x.k / 2); self.y = self.x.k",
+    ),
+    "a library's object": ("transformers.BertConfig(k=1.0)", "self.x.k", "self.x.k *= 0.8"),
+    "a key": ("{1.0: 0}", "min(self.x)", "self.x = {min(self.x) * 0.8: 0}"),
+    "an element": ("torch.ones(9000).byte()", "1 / self.x[5001]", "self.x[5001] += 1"),
+    "a value of a long dict": ("dict.fromkeys(range(200), 1.0)", "self.x[99]", "self.x[99] *= 0.8"),
+    "random": write_drawing("random.Random(0)", "self.x[1].random()"),
+    "NumPy's generator": write_drawing("numpy.random.default_rng(0)", "self.x[1].random()"),
+    "NumPy's old generator": write_drawing("numpy.random.RandomState(0)", "self.x[1].rand()"),
+    "PyTorch's generator": write_drawing("torch.Generator()", "torch.rand(1, generator=self.x[1])"),
+    "the clipping": (
+        "0",
+        "1",
+        "self.trainer.gradient_clip_algorithm = 'value'",
+        "arguments.update(gradient_clip_val=0.05)",
+    ),
+    "a sampler": (
+        "0",
+        "1",
+        "self.trainer.train_dataloader.sampler.k = 3 * (self.global_step // 3)",
+        "loading.update(sampler=Rotating(0))",
+    ),
+    "a step's array": (
+        "numpy.zeros(3)",
+        "numpy.add(self.x, 1, out=self.x) is self.x",
+        "self.net[3].bias.data[0] += self.x[0] / 9",
+    ),
+    "a step's deque": (
+        "collections.deque(maxlen=2)",
+        "self.x.append(batch[0].mean()) or 1 + sum(self.x)",
+        "pass",
+    ),
+    "a new metric": (
+        "0",
+        "self.right(self.net(batch[0]), batch[1]) >= 0",
+        "self.net[3].bias.data[0] += self.right.compute()"
+        "; self.right = torchmetrics.Accuracy('multiclass', num_classes=3)",
+    ),
+}
+
+
+@pytest.fixture(autouse=True)
+def offer_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pytest.importorskip("transformers").BertConfig()  # once for all copies
+    (tmp_path / "settings.py").write_text("k = 1.0\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.delitem(sys.modules, "settings", raising=False)
+
+
+@pytest.mark.parametrize("place", KEPT)
+def test_a_change_reaches_shards_and_checkpoints(place: str) -> None:
+    source = write_module(*KEPT[place]) + "\nif 'settings' in globals(): settings.k = 1.0"
+    assert fit_program(source, **ONE_SHARD)[0].notes == ""
+
+
+def test_a_sampler_that_counts_its_passes_gives_each_process_its_order() -> None:
+    source = write_module("0", "1", "pass", "loading.update(sampler=Rotating(1))")
+    fit_program(source, **ONE_SHARD)
+
+
+def test_a_parameter_without_an_optimizer_stays_as_it_is() -> None:
+    source = "    def configure_optimizers(self): return optim.SGD(self.net[3].parameters(), 0.3)"
+    assert "optimizer without net.0." in fit_program(BASE + source, **ONE_SHARD)[0].notes
+
+
+def test_arguments_about_several_processes_mean_nothing_to_one() -> None:
+    source = BASE + "arguments.update(sync_batchnorm=True, use_distributed_sampler=False)"
+    fit_program(source + THIRDS, **TWO_SHARDS)
+    text = read_refusal(source + "\nloading.update(batch_size=4)", shards=2, size=4, nproc=2)
+    assert text.endswith("[sync_batchnorm, use_distributed_sampler]")
+
+
+UNFOLLOWED = {
+    "an element of a large tensor": ("torch.ones(99999)", "self.x[5001]", "self.x[5001] *= 0.8"),
+    "an iterator": ("iter(range(99)); self.y = 1", "self.y", "self.y = next(self.x) / 9"),
+    "an object in a long list": (
+        "[Plain(1) for _ in range(99)]",
+        "self.x[50].k",
+        "self.x[50].k /= 2",
+    ),
+}
+
+
+@pytest.mark.parametrize("place", UNFOLLOWED)
+def test_another_change_is_named(place: str) -> None:
+    assert "changes model.x in a way" in Run(write_module(*UNFOLLOWED[place]), **ONE_SHARD).notes
+
+
+REFUSED = {
+    "uses the loader.collate_fn": "self.trainer.train_dataloader.collate_fn = lambda b: 1 / 0",
+    "the length of the training data": "data.indices = data.indices[1:]",
+    "the hooks or an unstored buffer of model.net.0": "self.net[0].bias.register_hook(torch.neg)",
+    "the layers, the hooks or an unstored buffer of model.net.1": "self.net[1].__class__ = nn.ReLU",
+    "of model.right": "self.right = torchmetrics.Accuracy('multiclass', num_classes=4)",
+    "the trainer's min_epochs": "self.trainer.fit_loop.min_epochs = 2",
+}
+
+
+@pytest.mark.parametrize("want", REFUSED)
+def test_what_no_state_can_have_is_refused(want: str) -> None:
+    source = write_module("0", "1", REFUSED[want], "data = Subset(data, list(range(22)))")
+    assert want in read_refusal(source, **ONE_SHARD)
+
+
+def test_a_validation_may_make_a_layer_in_a_job_without_a_state() -> None:
+    """Version 0.6 trains these."""
+    hook = BASE + "    def on_validation_epoch_start(self): "
+    plain = Run(BASE)
+    metric = Run(hook + "self.right = torchmetrics.Accuracy('multiclass', num_classes=3)")
+    layer = Run(hook + "self.net[1] = nn.Tanh()")
+    assert (metric.digest, metric.notes) == (plain.digest, plain.notes)
+    assert layer.digest == plain.digest
+    assert "model.net.1" in layer.notes
+
+
+@pytest.mark.parametrize(
+    ("first", "step", "is_named"),
+    [
+        ("False", "setattr(self, 'x', not self.x) or 1 + self.x", True),
+        ("[]", "self.x.append(batch[0].mean()) or 1 + sum(self.x[-2:])", True),
+        ("[]", "self.x.append(batch[0].mean()) or 1", False),
+    ],
+)
+def test_what_one_accumulated_batch_hands_to_the_next_is_named(
+    first: str, step: str, is_named: bool
+) -> None:
+    source = write_module(first, step, "pass") + THIRDS
+    notes = list_notes(source, **TWO_SHARDS) + Run(source, **TWO_SHARDS).notes
+    assert ("reads and changes model.x" in notes) == is_named
+
+
+def test_a_hook_that_reads_what_a_step_writes_to_a_large_tensor_is_named() -> None:
+    source = write_module("torch.zeros(99999)", "self.x[1].add_(1) > 0", "self.y = self.x[1] + 0")
+    assert "which uses model.x" in list_notes(source, **ONE_SHARD)
