@@ -79,6 +79,7 @@ func TestRunRefusesOtherScripts(t *testing.T) {
 	r := newScriptRun(t, pythontest.Torch(t))
 	for want, text := range map[string]string{
 		"without a call of Trainer.fit": "",
+		"a ring of its own":             "import torch\ntorch.distributed.init_process_group()",
 		"a loop of its own":             "import torch\ntorch.optim.SGD([torch.ones(1)]).step()",
 	} {
 		script := filepath.Join(t.TempDir(), "train.py")
@@ -117,6 +118,33 @@ func TestScriptKeepsItsDigest(t *testing.T) {
 	mustRun(t, append([]string{"job", "submit", filepath.Join(r.dir, "job.yaml"), "--key", "script", "--wait"}, flags...)...)
 	if got, want := strings.TrimSpace(mustRun(t, append([]string{"checkpoint", "digest", "script"}, flags...)...)), digestOf(t, r.dir); got != want {
 		t.Errorf("state digest %s on a cluster, and %s from ringleader run", got, want)
+	}
+}
+
+// TestScriptsAgreeWithTheirProcesses: the judge is the same script in two processes of its library.
+func TestScriptsAgreeWithTheirProcesses(t *testing.T) {
+	needAllScripts(t)
+	python := pythontest.Torch(t)
+	torchrun := []string{"-m", "torch.distributed.run", "--standalone", "--local-addr", "127.0.0.1", "--nproc-per-node", "2"}
+	for name, c := range map[string]struct {
+		launcher, flags []string
+		file            string
+	}{
+		"ordered":      {file: "testdata/lightning_ranks.py"},
+		"own":          {file: "testdata/lightning_ranks.py"},
+		"list":         {file: "testdata/lightning_ranks.py"},
+		"transformers": {torchrun, []string{"--nproc", "2"}, "testdata/transformers_ranks.py"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out, r := t.TempDir(), newScriptRun(t, python, c.flags...)
+			judge := exec.CommandContext(t.Context(), python, append(c.launcher, c.file, out, name)...)
+			judge.Env = append(os.Environ(), "GLOO_SOCKET_IFNAME=lo", "CUDA_VISIBLE_DEVICES=")
+			if text, err := judge.CombinedOutput(); err != nil {
+				t.Fatalf("%v:\n%s", err, text)
+			}
+			mustRun(t, append(r.flags, c.file, r.out, name)...)
+			r.checkResult(t, readFile(t, filepath.Join(out, "result")))
+		})
 	}
 }
 

@@ -347,7 +347,11 @@ arguments.update(precision="bf16-mixed")"""
 
 # The name that a job can waive, the program, and a part of the reason.
 WAIVABLE = [
-    ("Timer", "    def configure_callbacks(self): return callbacks.Timer()", "the clock"),
+    (
+        "Timer",
+        "    def configure_callbacks(self): return callbacks.Timer('01:00:00:00')",
+        "the clock",
+    ),
     ("strategy", "arguments.update(strategy='deepspeed')", "deepspeed"),
     ("precision", "arguments.update(precision='16-mixed')", "bf16-mixed"),
     ("limit_train_batches", "arguments.update(limit_train_batches=1)", "want what.program.nproc"),
@@ -459,7 +463,9 @@ def test_a_hook_of_a_gradient_must_be_linear(hook: str, is_named: bool) -> None:
     assert ("register_hook" in notes and "net.0.weight" in notes) == is_named
 
 
-def test_a_change_after_the_last_validation_is_named() -> None:
-    halving = "    def on_train_end(self): self.net[0].weight.data *= 0.5"
+@pytest.mark.parametrize("hook", ["on_train_end", "on_train_epoch_start"])
+def test_a_change_between_a_validation_and_its_checkpoint_is_named(hook: str) -> None:
+    halving = f"    def {hook}(self): self.net[0].weight.data *= 0.5"
     run = Run(BASE + halving, size=8, shards=1, best={"min": "val_loss"})
     assert "other weights than its validation" in run.notes
+    assert hook in run.notes

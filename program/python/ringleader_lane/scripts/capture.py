@@ -16,8 +16,8 @@ from typing import Any
 
 from ..runtime.errors import Refused
 from ..trainers.deferred import answer_for_gpu, stay_on_host
+from ..trainers.folder import Folder
 from ..trainers.libraries import LIGHTNING, refuse_sharding
-from ..trainers.world import patch_libraries
 from .intercepting import NO_CALL, Call, Interception, prepare_script
 
 # Variables that switch trackers off.
@@ -30,7 +30,7 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
     os.environ.update(OFFLINE, MLFLOW_TRACKING_URI=f"file:{scratch}/mlflow")
 
     def patch_arguments(module: Any) -> None:
-        patch_libraries()
+        interception.patch_arguments(module)
         plain = module.TrainingArguments.__post_init__
 
         @functools.wraps(plain)
@@ -97,4 +97,7 @@ def capture_call(
         raise found
     if isinstance(found.parts[-1], dict):
         found.parts[-1]["default_root_dir"] = scratch
+    else:
+        found.trainer.args.output_dir = scratch  # also if the script has assigned it
+    Folder.path = scratch
     return found.parts

@@ -43,11 +43,6 @@ def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list
         raise Refused("trainer has no end; want max_epochs or max_steps", "trainer")
     functions.steps, best, stop = steps, described["best"], described["stop"]
     period = described["period"] if adapter.has_validation() else None
-    if best and not period:
-        adapter.objections.notes.append(
-            "trainer validates at no fixed number of steps, so the job chooses its best checkpoint "
-            "among the ends of epochs"
-        )
     if stop and period and (not best or best.items() <= stop.items()):
         plan["stop"] = stop
     plan["seed"], plan["best"] = described.get("seed", 1), best or {}

@@ -26,8 +26,10 @@ from ..state.keeper import State, read_state
 from ..torch.moving import MoveStrays
 from ..trainers.adapter import Adapter
 from ..trainers.deferred import defer_gpu, has_gpu
+from ..trainers.folder import Folder
 from ..trainers.libraries import blame_versions, refuse_sharding
 from ..trainers.opening import call_trainer, hash_examples
+from ..trainers.world import World
 from .deriving import describe_fields, open_derived
 from .intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
 from .loading import Result
@@ -86,6 +88,7 @@ class Driver:
         Code.file, Code.folder = self.file, os.path.dirname(self.file)
         run = prepare_script(self.file, self.request["source"], self.config)
         self.interception.install()
+        sys.excepthook = print_error
         self.before_call.enter_context(register_optimizer_step_pre_hook(self.refuse_loop))
         self.before_call.enter_context(defer_gpu())
         try:
@@ -93,6 +96,8 @@ class Driver:
         except BaseException as error:
             if self.has_trained or isinstance(error, KeyboardInterrupt):
                 raise
+            if isinstance(error, Refused):
+                self.leave(error)
             if not isinstance(error, SystemExit):
                 try:
                     refuse_sharding(error)
@@ -129,7 +134,7 @@ class Driver:
             self.leave()
         except Exception as error:
             self.leave(error)
-        self.has_trained = True
+        self.has_trained, World.size = True, 0  # the rest of the script is one process
         if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
             self.modes.enter_context(MoveStrays(torch.device("cuda")))
         self.send({"trained": True})
@@ -158,15 +163,27 @@ class Driver:
             self.leave()
         signal.signal(signal.SIGINT, usual)
         result = Result(**json.loads(line), read_state=self.read_state)
+        is_lightning = call.trainer is not call.parts[0]
+        Folder.path = str(
+            call.trainer.default_root_dir if is_lightning else call.trainer.args.output_dir
+        )
         adapter.begin_job()
         with torch.enable_grad():
-            if call.trainer is call.parts[0]:
+            if not is_lightning:
                 from .huggingface import finish_training
 
                 return finish_training(adapter, result, began)  # type: ignore[arg-type]
             from .lightning import finish_fit
 
             return finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+
+
+def print_error(kind: Any, error: BaseException, frames: Any) -> None:
+    """Leaves out the frames that have started the script."""
+    first = frames
+    while first and first.tb_frame.f_code.co_filename != Code.file:
+        first = first.tb_next
+    traceback.print_exception(kind, error, first or frames)
 
 
 def main() -> None:

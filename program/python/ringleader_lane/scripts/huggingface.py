@@ -52,6 +52,8 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
         if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
             with replace_attributes(handler, callbacks=called):
                 trainer._save_checkpoint(trainer.model, None)
+                handler.on_save(arguments, trainer.state, trainer.control)
+    load_history(adapter, result, last, folder)  # on_save has run twice
     state = trainer.state
     trackers = [
         c for c in handler.callbacks if is_tracker(c) and "integrations" in str(type(c).__mro__)

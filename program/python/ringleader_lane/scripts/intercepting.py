@@ -12,7 +12,9 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from types import ModuleType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
+
+import torch
 
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
@@ -80,6 +82,7 @@ class Interception:
         self.patches: Patches = {"transformers.trainer": self.patch_transformers}
         self.patches |= {f"{name}.trainer.trainer": self.patch_lightning for name in LIGHTNING}
         self.patches |= dict.fromkeys(PROPERTIES, patch_libraries)
+        self.patches["transformers.training_args"] = self.patch_arguments
         self.is_suspended = False  # the adapter uses the libraries as they are
 
     def change(self, owner: Any, **values: Any) -> None:
@@ -88,6 +91,7 @@ class Interception:
     def install(self) -> None:
         finder, World.size = AfterImport(self.patches), self.nproc
         self.changes.enter_context(watch_variables())
+        self.change(torch.distributed, init_process_group=refuse_group)
         sys.meta_path.insert(0, finder)
         self.changes.callback(sys.meta_path.remove, finder)
         for name in self.patches.keys() & sys.modules.keys():
@@ -97,6 +101,17 @@ class Interception:
     def suspend(self) -> Iterator[None]:
         with replace_attributes(self, is_suspended=True):
             yield
+
+    def patch_arguments(self, module: Any) -> None:
+        plain = module.TrainingArguments.__post_init__
+
+        @functools.wraps(plain)
+        def post_init(arguments: Any) -> None:
+            arguments.ddp_backend = None  # Accelerate would form a group
+            plain(arguments)
+
+        self.change(module.TrainingArguments, __post_init__=post_init)
+        patch_libraries()
 
     def patch_transformers(self, module: Any) -> None:
         plain = module.Trainer.train
@@ -164,6 +179,13 @@ class Interception:
             "plugins": [*plugins, environments.LightningEnvironment()],
             "callbacks": list_values(given.get("callbacks")),
         }
+
+
+def refuse_group(*_: Any, **__: Any) -> NoReturn:
+    raise Refused(
+        "calls torch.distributed.init_process_group, and a job has a ring of its own; want that "
+        "call only if the variable RANK is set, as it is under torchrun"
+    )
 
 
 def wants_gpu(arguments: dict[str, Any]) -> bool:

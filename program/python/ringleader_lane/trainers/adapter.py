@@ -28,7 +28,7 @@ from .memory import Key
 from .objections import Objections
 from .orders import EpochData, name_order
 from .owners import DATA, GLOBALS, HOOKS, LAYER
-from .world import hide_world, note_variables, patch_libraries
+from .world import hide_world, note_asked, patch_libraries
 
 
 class Computed(NamedTuple):
@@ -186,8 +186,7 @@ class Adapter(abc.ABC):
         if not self.follows_sampler():
             return None
         data = EpochData(self.loader.dataset, self.functions)
-        data.sampler = self.loader.batch_sampler.sampler
-        data.length = min(len(data.sampler), self.limit or len(data.sampler))
+        data.follow_sampler(self.loader.batch_sampler, self.limit)
         return data
 
     def dataset(self, config: Any) -> Any:
@@ -227,7 +226,7 @@ class Adapter(abc.ABC):
         with defer_gpu(), self.run_hooks():
             self.begin_training()
         objections.refuse()
-        objections.notes += note_untested(of_trainers=True) + note_variables(self.batches.processes)
+        objections.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
         objections.notes += self.companions.list_notes(self.loader.collate_fn)
         memory.known.update(map(id, (*self.network.parameters(), *self.network.buffers())))
         memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
@@ -246,7 +245,7 @@ class Adapter(abc.ABC):
         memory.add_owner("collate_fn", loader.collate_fn, DATA)
         memory.add_owner("the loader", loader, DATA, vars(loader).keys() - {"collate_fn"})
         if self.follows_sampler():
-            memory.add_owner("sampler", loader.batch_sampler.sampler, DATA, ("generator",))
+            memory.add_owner("sampler", self.data.sampler, DATA, ("generator",))
 
     def list_schedulers(self) -> list[Any]:
         return [config["scheduler"] for config in self.parts[1]]

@@ -17,6 +17,7 @@ from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
 from .audit import Audit
 from .effects import describe_model, describe_structure, describe_training, read_rates, write_rates
+from .folder import list_files
 from .host import Host
 from .memory import PREFIX, Key, Memory, name_key
 from .owners import DATA, HOOKS
@@ -56,6 +57,7 @@ class HookState:
         self.first_library: dict[str, Any] = {}
         self.structure: Any = None
         self.audit: Audit | None = None  # from the first update of this process on
+        self.first_files: set[str] = set()  # in the folder of a script's outputs
         self.first_batch: int | None = None  # see check_data
 
     def add_note(self, text: str) -> None:
@@ -143,15 +145,26 @@ class HookState:
             self.is_full = bool(self.memory.pending)
 
     @contextlib.contextmanager
-    def watch_end(self) -> Iterator[None]:
+    def watch_end(self, step: int) -> Iterator[None]:
         """Surrounds the hooks of the end, which come after the last validation."""
-        has_best = any(self.adapter.plan["best"].values())
-        before = describe_model(self.adapter.network)[0] if has_best else None
-        yield
-        if has_best and describe_model(self.adapter.network)[0] != before:
+        for name in sorted(list_files() - self.first_files)[:1] if self.audit else ():
             self.add_note(
-                "trainer changes the model in on_train_end or on_fit_end, so the checkpoint of the "
-                "last step has other weights than its validation has scored, also if it is the best"
+                f"trainer has a hook that writes {name} to the folder of its outputs, which is "
+                "temporary during the training; want a path outside of that folder"
+            )
+        with self.watch_scored(step, "on_train_end or on_fit_end"):
+            yield
+
+    @contextlib.contextmanager
+    def watch_scored(self, step: int, hooks: str) -> Iterator[None]:
+        """Surrounds hooks that come after the trainer's checkpoint of a step, and before the job's."""
+        is_scored = self.find_numbers(step) is not None and any(self.adapter.plan["best"].values())
+        before = describe_model(self.adapter.network)[0] if is_scored else None
+        yield
+        if is_scored and describe_model(self.adapter.network)[0] != before:
+            self.add_note(
+                f"trainer changes the model in {hooks}, so the checkpoint of the step before has "
+                "other weights than its validation has scored, also if it is the best"
             )
 
     def encode(self, value: Any, codec: Codec) -> Any:
@@ -180,7 +193,7 @@ class HookState:
             memory.scan()  # what shards have left are caches
         self.has_computed = False
         if self.audit is None and adapter.may_differ:
-            self.audit = Audit(memory)
+            self.audit, self.first_files = Audit(memory), list_files()
         self.structure = describe_structure(adapter) if self.is_full else None
         rounds: list[list[Report]] = [[] for _ in range(adapter.batches.count_rounds(step))]
         for report in reports:

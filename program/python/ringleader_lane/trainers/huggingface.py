@@ -35,7 +35,8 @@ from .huggingfacechecks import (
 from .huggingfaceloop import HuggingFaceLoop, start_sums
 from .huggingfaceloss import compute_loss
 from .libraries import refuse_argument
-from .orders import EpochData
+from .objections import list_overridden
+from .orders import EpochData, count_replicas
 from .owners import HOOKS
 from .placeholders import Placeholder
 
@@ -84,7 +85,10 @@ class HuggingFaceAdapter(HuggingFaceBase):
         off |= {"num_workers": 0, "persistent_workers": False, "pin_memory": False}
         self.change(self.arguments, **{f"dataloader_{name}": value for name, value in off.items()})
 
+        self.is_spread = False  # Accelerate would deal the batches to the processes
+
         def keep(loader: Any, **_: Any) -> Any:
+            self.is_spread = True
             return loader
 
         with replace_attributes(self.trainer.accelerator, prepare=keep, prepare_data_loader=keep):
@@ -155,6 +159,12 @@ class HuggingFaceAdapter(HuggingFaceBase):
         )
         if self.batches.processes > 1 and not arguments.average_tokens_across_devices:
             objections.add("average_tokens_across_devices", "want True", "each token counts alike")
+        has_replicas = count_replicas(getattr(self.loader, "sampler", None)) > 1
+        if self.batches.processes > 1 and self.is_spread == has_replicas:
+            objections.notes.append(
+                f"trainer has a loader that is split among its processes "
+                f"{'twice' if has_replicas else 'not at all'}; the job splits it once"
+            )
         if arguments.load_best_model_at_end and (best := self.describe_job()["best"]):
             self.check_best(best)
         self.choose_callbacks()
@@ -187,6 +197,15 @@ class HuggingFaceAdapter(HuggingFaceBase):
         ]
         objections.notes += [
             f"trainer has a {type(c).__name__}, which the job does not call" for c in own
+        ]
+        base = transformers.TrainerCallback
+        objections.notes += [
+            f"trainer has on_save of {type(c).__name__}, and a job calls that without the files of "
+            "a checkpoint"
+            + "; a run calls it again for those that it writes"
+            * self.functions.is_script
+            for c in called
+            if "on_save" in list_overridden(c, base) and self.arguments.save_strategy != "no"
         ]
         self.change(handler, callbacks=called)
         if any(type(c) is not transformers.DefaultFlowCallback for c in called):
@@ -238,7 +257,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.change(
             trainer, **{n: functools.partial(f, getattr(trainer, n)) for n, f in wrapped.items()}
         )
-        self.change(trainer, _save_checkpoint=lambda *_, **__: trainer.store_flos())
+        self.change(trainer, _save_checkpoint=loop.save_checkpoint)
         handler = trainer.callback_handler
         self.change(handler, call_event=functools.partial(loop.call_event, handler.call_event))
         if arguments.bf16:

@@ -10,6 +10,7 @@ import torch
 from ..runtime.errors import Refused
 from .clocks import Reading
 from .early import EarlyChanges
+from .folder import make_checkpoint
 from .hookstate import Report
 from .huggingfacebase import HuggingFaceBase
 from .huggingfacechecks import EVALUATING, name_metric
@@ -74,6 +75,11 @@ class HuggingFaceLoop:
         adapter.hooks.figures |= {
             name: x for name, x in numbers.items() if name not in known and "eval_" not in name
         }
+
+    def save_checkpoint(self, *_: Any, **__: Any) -> None:
+        """Takes the place of Trainer._save_checkpoint."""
+        self.trainer.store_flos()
+        make_checkpoint(self.trainer.state.global_step)
 
     def run_batches(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:
         """Takes the place of Trainer.evaluation_loop."""
@@ -221,19 +227,19 @@ class HuggingFaceLoop:
                 "trainer",
             )
         if ends_epoch or control.should_training_stop:
-            self.raise_event("on_epoch_end")
+            with adapter.hooks.watch_scored(step + 1, "on_epoch_end"):
+                self.raise_event("on_epoch_end")
             self.log_save_evaluate(step, *shown)
         if control.should_training_stop:
             if step + 1 < adapter.steps:
                 adapter.hooks.stopped = "the trainer's should_training_stop is set"
             if adapter.hooks.is_full:
                 self.log_end()
-            with adapter.hooks.watch_end():
+            with adapter.hooks.watch_end(step + 1):
                 self.raise_event("on_train_end")
-        elif ends_epoch:
-            self.begin_epoch()
-        else:
-            self.raise_event("on_step_begin")
+            return
+        with adapter.hooks.watch_scored(step + 1, "on_epoch_begin or on_step_begin"):
+            self.begin_epoch() if ends_epoch else self.raise_event("on_step_begin")
 
 
 def mark_times(logs: dict[str, Any]) -> None:

@@ -38,6 +38,7 @@ from .lightningloop import LightningLoop
 from .lightningparts import configure_parts
 from .lightningtrainer import GATHERED, hide_advice, make_trainer
 from .objections import list_overridden
+from .orders import count_replicas
 from .owners import HOOKS
 
 IN_SHARDS = (
@@ -150,8 +151,7 @@ class LightningAdapter(LightningBase):
         size = getattr(self.loader.batch_sampler, "batch_size", None) or 1
         self.batches = Batches(self.plan, size, trainer.accumulate_grad_batches, self.processes)
         if rounds < len(self.loader):
-            is_count = isinstance(trainer.limit_train_batches, int)
-            self.limit = rounds * size * (self.processes if is_count else 1)
+            self.limit = rounds * size * self.processes
         self.validates = trainer.enable_validation and has_hook(
             self.network, base, "validation_step"
         )
@@ -229,14 +229,25 @@ class LightningAdapter(LightningBase):
             objections.check_steps(name, steps)
         if type(self.loader.batch_sampler) is torch.utils.data.BatchSampler:
             objections.check_batches("batch_size", self.batches)
+        is_spread = count_replicas(getattr(self.loader, "sampler", None)) > 1
+        if self.processes > 1 and not (
+            is_spread or self.arguments.get("use_distributed_sampler", 1)
+        ):
+            reason = "each process would have all examples; want a DistributedSampler"
+            objections.add("use_distributed_sampler", reason, "they share the examples")
         if (best := self.find_best()) and best != self.plan["best"]:
             objections.notes.append(
                 f"trainer has a ModelCheckpoint with a monitor; to keep the best checkpoint, want "
                 f"what.validate.every, how.checkpoint.keep_best, and how.checkpoint.best: {best}"
             )
+        if best and self.plan["nproc"] and not self.find_period():
+            objections.notes.append(
+                "trainer validates at no fixed number of steps, so the job chooses its best "
+                "checkpoint among the ends of epochs"
+            )
         if self.functions.is_script:
             objections.notes += note_savers(self.list_savers(), best)
-        if "on_save_checkpoint" in self.own_hooks:
+        elif "on_save_checkpoint" in self.own_hooks:
             objections.notes.append("trainer has on_save_checkpoint, which only an export calls")
         if not self.hooks.is_full and objections.validates_every(self.find_period()):
             same = [c for c in self.list_stoppers() if self.stops[id(c)] == self.plan["stop"]]

@@ -38,10 +38,8 @@ HARMLESS = (
     *("enable_checkpointing", "enable_progress_bar", "enable_model_summary", "inference_mode"),
     *("enable_autolog_hparams", "limit_test_batches", "limit_predict_batches", "profiler"),
     *("detect_anomaly", "barebones", "model_registry", "suggest_integrations"),
+    "use_distributed_sampler",  # the adapter compares it with the loader
 )
-
-# These only matter if a batch is spread over several processes or shards.
-OF_PROCESSES = ("sync_batchnorm", "use_distributed_sampler")
 
 BFLOAT16 = ("bf16-mixed", "bf16")
 PRECISIONS = (32, "32", "32-true", *BFLOAT16)
@@ -86,12 +84,13 @@ def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]
                 chosen[name] = value
         elif name in LIMITS:
             objections.add(name, "want what.program.nproc", "each epoch has all examples")
-        elif name not in OF_PROCESSES or is_spread(objections.plan, given):
+        elif name != "sync_batchnorm" or is_spread(objections.plan, given):
             check_argument(objections, library, name, value)
     return chosen
 
 
 def is_spread(plan: Plan, given: dict[str, Any]) -> bool:
+    """Tells whether the examples of one round lie in several shards."""
     processes = plan["nproc"] or count_devices(given)
     return processes > 1 or bool(plan["shards"] > given.get("accumulate_grad_batches", 1))
 
@@ -118,8 +117,7 @@ def check_argument(objections: Objections, library: Any, name: str, value: Any) 
         if not all(isinstance(plugin, environment) for plugin in list_values(value)):
             objections.add(name, "the job has its own precision and checkpoints")
     elif name == "sync_batchnorm":
-        if objections.plan["shards"] > 1:
-            objections.add(name, "a shard sees no other", "each shard has its own statistics")
+        objections.add(name, "a shard sees no other", "each shard has its own statistics")
     else:
         objections.add(name, "an argument that the job does not follow")
 
@@ -132,7 +130,9 @@ def choose_callbacks(objections: Objections, callbacks: list[Any], base: type) -
         names = {c.__name__ for c in kind.__mro__ if "lightning" in c.__module__.partition(".")[0]}
         if objections.is_waived(kind.__name__):
             continue
-        if names.intersection(UNFIT):
+        if "Timer" in names and callback._duration is None:
+            objections.notes.append(f"trainer has a {kind.__name__}, which the job does not call")
+        elif names.intersection(UNFIT):
             reason = "a callback that decides by the clock or by other steps than the job's"
             objections.add(kind.__name__, reason, "it is not called")
         elif not names.intersection(SHOWING):

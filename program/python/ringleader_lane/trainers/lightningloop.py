@@ -126,7 +126,7 @@ class LightningLoop:
         adapter = self.adapter
         if step < adapter.steps:
             adapter.hooks.stopped = "the trainer's should_stop is set"
-        with adapter.hooks.watch_end():
+        with adapter.hooks.watch_end(step):
             self.call_end_hooks()
 
     def call_end_hooks(self) -> None:
@@ -155,10 +155,9 @@ class LightningLoop:
                 self.renew_numbers(step + 1)
         if is_over or self.stops():
             self.end_fit(step + 1)
-        elif ends_epoch:
-            self.begin_epoch(step + 1)
-        else:
-            self.begin_batch(first + len(rounds))
+            return
+        with adapter.hooks.watch_scored(step + 1, "on_train_epoch_start or on_train_batch_start"):
+            self.begin_epoch(step + 1) if ends_epoch else self.begin_batch(first + len(rounds))
 
     def run_round(
         self, index: int, reports: list[Report], gradients: Any, early: EarlyChanges, is_last: bool

@@ -15,6 +15,7 @@ import torch
 from ..runtime.errors import Refused
 from .clocks import Reading
 from .lightningbase import LightningBase
+from .lightningloaders import spread_loader
 
 GATHERED = ("callback_metrics", "logged_metrics", "progress_bar_metrics")
 
@@ -112,6 +113,8 @@ def intercept_logs(library: Any) -> None:
 
 def make_strategy(adapter: LightningBase) -> Any:
     class Strategy(adapter.library.strategies.SingleDeviceStrategy):  # type: ignore[misc,name-defined]
+        has_told = False  # about reduce
+
         @property
         def root_device(self) -> torch.device:
             return next(adapter.network.parameters(), torch.empty(0)).device
@@ -125,13 +128,23 @@ def make_strategy(adapter: LightningBase) -> Any:
                 )
             return tensor[None] if adapter.processes > 1 else tensor
 
+        def reduce(self, tensor: Any, *_: Any, **__: Any) -> Any:
+            if adapter.processes > 1 and adapter.hooks.report is not None and not self.has_told:
+                self.has_told = True
+                adapter.functions.tell_note(
+                    "trainer calls strategy.reduce in a training step, and gets the value of its "
+                    "own shard, which sees no other"
+                )
+            return tensor
+
         def process_dataloader(self, loader: Any) -> Any:
             """The job reads the training data itself, and each of its processes may validate."""
             if isinstance(loader, torch.utils.data.DataLoader):
                 vars(loader).update(persistent_workers=False, pin_memory=False)
                 if adapter.trainer.training:
                     vars(loader).update(num_workers=0)
-            return loader
+            nproc = 0 if adapter.objections.is_waived("sampler") else adapter.plan["nproc"]
+            return spread_loader(adapter.library, adapter.trainer, loader, nproc, adapter.arguments)
 
     return Strategy()
 
@@ -150,6 +163,12 @@ def make_precision(adapter: LightningBase) -> Any:
 
 def make_logger(adapter: LightningBase) -> Any:
     class Logger(adapter.find("loggers.logger", "DummyLogger")):  # type: ignore[misc]
+        @property
+        def save_dir(self) -> str:
+            return str(adapter.trainer.default_root_dir)
+
+        log_dir = save_dir
+
         def log_metrics(self, metrics: dict[str, Any], step: int | None = None) -> None:
             adapter.record_metrics(metrics, step)
 

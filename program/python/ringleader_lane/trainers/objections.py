@@ -12,7 +12,7 @@ from torch.utils import data
 from ..runtime.errors import Refused
 from ..runtime.messages import Plan
 from .batches import Batches
-from .orders import name_order
+from .orders import count_replicas, find_wrapped, name_order
 
 EACH_EPOCH = -1  # as what.validate.every
 DERIVE = "job init --from-trainer writes the trainer's own fields"
@@ -107,6 +107,8 @@ class Objections:
         if batches.drop_last != self.plan["drop_last"]:
             reason = f"want what.program.drop_last: {str(batches.drop_last).lower()}"
             self.add("drop_last", reason, "an epoch ends as the job says")
+        if follows_sampler:
+            self.check_replicas(batches.sampler)
         want, shuffle = "none" if follows_sampler else name_order(loader), self.plan["shuffle"]
         if not want:
             kind = type(batches.sampler).__name__
@@ -122,6 +124,14 @@ class Objections:
                 "each batch is a sample of all data; want what.program.shuffle: all",
                 "a shard has neighbouring examples",
             )
+
+    def check_replicas(self, sampler: Any) -> None:
+        replicas, kind = count_replicas(sampler), type(sampler)
+        is_plain = kind is data.DistributedSampler or find_wrapped(sampler) is not None
+        if replicas > 1 and not (is_plain and replicas == self.plan["nproc"]):
+            want = f"want PyTorch's DistributedSampler for {self.plan['nproc']}, or none"
+            reason = f"a {kind.__name__} for {replicas} processes; {want}"
+            self.add("sampler", reason, "the job draws the examples")
 
     def validates_every(self, period: int | None) -> bool:
         """period has the steps between the trainer's validations; None: they vary."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import itertools
 from collections.abc import Callable
 from typing import Any
 
@@ -26,10 +27,21 @@ class EpochData:
         self.dataset, self.functions = dataset, functions
         self.set_epoch: Callable[[int], None] = lambda _: None
         self.sampler: Any = None  # None: the job has the order
+        self.spread: Any = None  # a DistributedSampler, which deals the sampler's order
+        self.size = 1  # of a batch
         self.length = len(dataset)
         self.order: tuple[int, list[int]] = -1, []  # an epoch, and its indices
         # A sampler that counts its passes: the hash of the first, a copy, and the copy's passes.
         self.advanced: tuple[int, Any, int] | None = None
+
+    def follow_sampler(self, batches: Any, limit: int | None) -> None:
+        """batches is the BatchSampler of a loader. limit shortens an epoch."""
+        self.sampler, self.size = batches.sampler, batches.batch_size
+        self.length = len(self.sampler)
+        if count_replicas(self.sampler) > 1:
+            self.spread, self.length = self.sampler, self.length * self.sampler.num_replicas
+            self.sampler = find_wrapped(self.spread) or range(len(self.spread.dataset))
+        self.length = min(self.length, limit or self.length)
 
     def __len__(self) -> int:
         return self.length
@@ -65,6 +77,7 @@ class EpochData:
                 order = self.make_pass(sampler, earlier)[0]
                 self.functions.report_progress()
             self.advanced = first, sampler, epoch + 1
+        order = (self.deal_order(order, epoch) if self.spread else order)[: self.length]
         if len(order) < self.length:
             raise Refused(
                 f"trainer has a sampler that gives {len(order)} examples in epoch {epoch}; "
@@ -72,6 +85,25 @@ class EpochData:
                 "trainer",
             )
         return order
+
+    def deal_order(self, order: list[int], epoch: int) -> list[int]:
+        """Returns the batches of the processes, round by round."""
+        own = self.spread
+        positions: Any = range(len(order))
+        dealer: Any = data.DistributedSampler(
+            positions, own.num_replicas, 0, own.shuffle, own.seed, own.drop_last
+        )
+        # One pass has the places of all processes in turn.
+        dealer.set_epoch(epoch)
+        dealer.num_replicas, dealer.num_samples = 1, dealer.total_size
+        places, processes = list(dealer), own.num_replicas
+        rounds = range(0, len(places), full := processes * self.size)
+        return [
+            order[place]
+            for at in rounds
+            for rank in range(processes)
+            for place in places[at + rank : at + full : processes]
+        ]
 
     def make_pass(self, sampler: Any, epoch: int) -> tuple[list[int], bool]:
         """Also tells whether the pass has changed the sampler."""
@@ -83,7 +115,7 @@ class EpochData:
         before = self.hash_sampler(sampler)
         with keep_generators():
             seed_libraries(seed)
-            order = list(sampler)[: self.length]
+            order = list(sampler if self.spread else itertools.islice(sampler, self.length))
         return order, self.hash_sampler(sampler) != before
 
     def is_samplers_own(self, value: Any) -> bool:
@@ -115,6 +147,16 @@ class EpochData:
         if isinstance(own.get("generator"), torch.Generator):  # each pass seeds it
             del own["generator"]
         return hash_value(own, [id(self.dataset)])
+
+
+def find_wrapped(sampler: Any) -> Any:
+    """Returns the sampler in a DistributedSamplerWrapper of Lightning, or None."""
+    is_wrapper = type(sampler).__name__ == "DistributedSamplerWrapper"
+    return sampler.dataset._sampler if is_wrapper and "lightning" in sampler.__module__ else None
+
+
+def count_replicas(sampler: Any) -> int:
+    return sampler.num_replicas if isinstance(sampler, data.DistributedSampler) else 1
 
 
 def name_order(loader: Any) -> str:

@@ -21,6 +21,7 @@ from ..torch.tensors import list_tensors, store_tensor
 from .deferred import replace_attributes
 from .libraries import LIGHTNING, is_instance
 from .lightningchecks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
+from .lightningloaders import spread_loader
 from .orders import EpochData, name_order
 
 
@@ -35,10 +36,10 @@ class JobBatches:
         self.request, self.functions, self.loader = request, functions, loader
         self.dataset, self.batch_size = loader.dataset, loader.batch_size
         self.data = EpochData(loader.dataset, functions)
-        if request["plan"]["nproc"] and (
-            not name_order(loader) or request["examples"] < len(self.data)
-        ):
-            self.data.sampler, self.data.length = loader.batch_sampler.sampler, request["examples"]
+        plan, is_short = request["plan"], request["examples"] < len(self.data)
+        has_own_order = not name_order(loader) and "sampler" not in plan["waive"]
+        if plan["nproc"] and (has_own_order or is_short):
+            self.data.follow_sampler(loader.batch_sampler, request["examples"])
         self.seeds: collections.deque[int] = collections.deque()  # of the batches that were read
         self.epoch = 0
         self.tell_epoch: Callable[[int], None] = lambda _: None
@@ -145,6 +146,9 @@ class Reference:
             return plain(*values)
 
         def process_dataloader(loader: Any) -> Any:
+            plan = self.request["plan"]
+            nproc = 0 if "sampler" in plan["waive"] else plan["nproc"]
+            loader = spread_loader(library, trainer, loader, nproc, given)
             if not trainer.training:
                 return loader
             self.batches = JobBatches(self.request, self.functions, loader)

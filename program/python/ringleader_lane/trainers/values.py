@@ -21,6 +21,7 @@ from ..state.keeper import ArrayTable
 from ..state.trees import decode_tree, encode_tree
 from ..torch.settings import get_inline, put_inline
 from .clocks import MARKING, PLAIN, Reading
+from .folder import hide_folder, show_folder
 from .placeholders import LongList, Placeholder, is_placeholder
 from .users import is_users_class
 
@@ -94,7 +95,7 @@ def simplify_value(value: Any, known: Collection[int], for_shards: bool = False)
     """Returns a copy of a structure that encode_tree takes, or raises Unstorable."""
     kind = type(value)
     if kind in SCALARS or issubclass(kind, numpy.generic):
-        return value
+        return hide_folder(value) if kind is str else value
     if kind is Reading:
         return CLOCK
     if id(value) in known or is_placeholder(value):
@@ -171,8 +172,8 @@ class Codec:
 
 def revive_value(value: Any, old: Any, name: str) -> Any:  # noqa: PLR0911  one for each kind
     """Undoes simplify_value. A dict or a list that is there stays, with its class and aliases."""
-    if type(value) is str and value in MARKED:
-        return MARKED[value](name)
+    if type(value) is str:
+        return MARKED[value](name) if value in MARKED else show_folder(value)
     if is_placeholder(old):
         old = None
     if type(value) is dict and STATE in value:

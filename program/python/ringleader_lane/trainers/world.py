@@ -25,7 +25,7 @@ VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
-    asked: ClassVar[set[str]] = set()  # those of VARIABLES that the user's code has read
+    asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
 
 
 def is_user_asking() -> bool:
@@ -46,11 +46,25 @@ def patch_property(kind: type, name: str) -> None:
     setattr(kind, name, property(read))
 
 
+@functools.cache
+def watch_length(kind: Any) -> None:
+    plain = kind.__len__
+
+    def count(loader: Any) -> Any:
+        if is_user_asking():
+            World.asked.add("the length of a Trainer's DataLoader")
+        return plain(loader)
+
+    kind.__len__ = count
+
+
 def patch_libraries(_: Any = None) -> None:
     """Patches those that are imported."""
     for module, (kind, name) in PROPERTIES.items():
         if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
             patch_property(found, name)
+    if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
+        watch_length(sys.modules["accelerate.data_loader"].DataLoaderShard)
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
@@ -66,17 +80,17 @@ def watch_variables() -> Iterator[None]:
 
     def read(environment: Any, name: str) -> Any:
         if name in VARIABLES and is_user_asking():
-            World.asked.add(name)
+            World.asked.add(f"the variable {name}")
         return plain(environment, name)
 
     with replace_attributes(kind, __getitem__=read):
         yield
 
 
-def note_variables(processes: int) -> list[str]:
+def note_asked(processes: int) -> list[str]:
     return [
-        f"trainer reads the variable {name}, which a job does not set, though it stands for "
-        f"{processes} processes; want TrainingArguments.world_size, or Lightning's trainer.world_size"
-        for name in sorted(World.asked)
+        f"trainer reads {what}, which is that of one process, and not of {processes}; want "
+        "TrainingArguments.world_size, or Lightning's trainer.world_size"
+        for what in sorted(World.asked)
         if processes > 1
     ]

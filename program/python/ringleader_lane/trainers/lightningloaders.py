@@ -1,0 +1,30 @@
+"""Gives the loaders of Lightning the samplers that several processes would have."""
+
+from __future__ import annotations
+
+import importlib
+from typing import Any
+
+from torch.utils import data
+
+
+def spread_loader(library: Any, trainer: Any, loader: Any, nproc: int, given: Any) -> Any:
+    """Returns the training's loader of the first process, or a validation's with all examples.
+
+    given has the arguments of the user's Trainer.
+    """
+    batches = getattr(loader, "batch_sampler", None)
+    if nproc < 2 or type(batches) is not data.BatchSampler:
+        return loader
+    own: Any = batches.sampler
+    is_spread = isinstance(own, data.DistributedSampler)
+    if trainer.training and not is_spread and given.get("use_distributed_sampler", True):
+        module = importlib.import_module(f"{library.__name__}.trainer.connectors.data_connector")
+        overfits = trainer.overfit_batches
+        own = module._get_distributed_sampler(loader, True, overfits, num_replicas=nproc, rank=0)
+    elif not trainer.training and type(own) is data.DistributedSampler:
+        own = data.DistributedSampler(own.dataset, 1, 0, own.shuffle, own.seed)
+    else:
+        return loader
+    replace = importlib.import_module(f"{library.__name__}.utilities.data")._update_dataloader
+    return replace(loader, own)
