@@ -15,7 +15,11 @@ ONE_SHARD = {"shards": 1, "size": 8, "nproc": 1}
 TWO_SHARDS = {"shards": 2, "size": 4, "nproc": 1}
 
 HELPERS = """
-import collections, random, numpy, transformers
+import collections, copy, datetime, enum, io, random, numpy, tqdm, transformers
+Pair, Phase = collections.namedtuple("Pair", "k rest"), enum.Enum("Phase", "EARLY LATE")
+def count():
+    count.k = getattr(count, "k", 0) + 1
+    return count.k
 class Plain:
     k = 1.0
     def __init__(self, k): self.k = k
@@ -96,6 +100,36 @@ KEPT = {
         "self.x.append(batch[0].mean()) or 1 + sum(self.x)",
         "pass",
     ),
+    "a named tuple": ("Pair(1.0, 0)", "self.x.k", "self.x = Pair(self.x.k * 0.8, 0)"),
+    "an enum": ("Phase.EARLY", "self.x.value", "self.x = Phase.LATE"),
+    "a function": ("torch.ones", "self.x(()) + 1", "self.x = torch.zeros"),
+    "a function's attribute": write_drawing("0", "1 / count()"),
+    "a parameter's attribute": (
+        "0",
+        "1 / getattr(self.net[0].bias, 'k', 1)",
+        "self.net[0].bias.k = getattr(self.net[0].bias, 'k', 1) + 1",
+    ),
+    "parameters as keys": (
+        "collections.Counter()",
+        "1 / (1 + self.x[self.net[0].bias] + self.x[id(self.net[3].bias)])",
+        "self.x.update([self.net[0].bias, id(self.net[3].bias)])",
+    ),
+    "a view": ("torch.ones(4); self.y = self.x[:2]", "self.y[1]", "self.x *= 0.8"),
+    "a view of a weight": (
+        "[self.net[0].weight.data[1]]",
+        "1 + self.x[0][0]",
+        "self.x[0].mul_(0.8)",
+    ),
+    "a state_dict": (
+        "None",
+        "1",
+        "self.x = self.x or self.net.state_dict(); self.net[0].bias.data += self.x['3.bias'][0]",
+    ),
+    "an earlier gradient": (
+        "torch.zeros(3)",
+        "1",
+        "self.net[3].bias.data += self.x; self.x = self.net[3].bias.grad",
+    ),
     "a new metric": (
         "0",
         "self.right(self.net(batch[0]), batch[1]) >= 0",
@@ -117,6 +151,28 @@ def offer_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_change_reaches_shards_and_checkpoints(place: str) -> None:
     source = write_module(*KEPT[place]) + "\nif 'settings' in globals(): settings.k = 1.0"
     assert fit_program(source, **ONE_SHARD)[0].notes == ""
+
+
+def test_a_table_of_results_reaches_checkpoints() -> None:
+    pytest.importorskip("pandas", reason="make test-versions runs it")
+    hook = "self.x = pandas.concat([self.x, pandas.DataFrame({'k': [2], 'name': ['a']})])"
+    hook += "; self.y = float(1 / self.x.k.sum())"
+    source = write_module("pandas.DataFrame(); self.y = 1.0", "self.y", hook, "import pandas")
+    assert fit_program(source, **ONE_SHARD)[0].notes == ""
+
+
+def test_bars_and_dates_are_no_part_of_the_state() -> None:
+    first = "tqdm.tqdm(file=io.StringIO(), mininterval=0); self.began = datetime.datetime.now()"
+    hook = "self.x.update(); self.took = datetime.datetime.now() - self.began"
+    renewing = "self.x = tqdm.tqdm(file=io.StringIO()); self.began = datetime.datetime.now()"
+    for source in (write_module(first, "1", f"{hook}; {more}") for more in ("pass", renewing)):
+        steady, restarted = Run(source, **ONE_SHARD), Run(source, restarts=(2, 4), **ONE_SHARD)
+        assert (steady.digest, steady.notes) == (restarted.digest, "")
+
+
+def test_what_a_checkpoint_lacks_is_named_before_a_new_process_needs_it() -> None:
+    source = write_module("[None]", "1", "self.x = [copy.deepcopy(self.net)]")
+    assert "keeps model.x, which a checkpoint cannot store" in Run(source, **ONE_SHARD).notes
 
 
 def test_a_sampler_that_counts_its_passes_gives_each_process_its_order() -> None:
@@ -155,8 +211,8 @@ def test_another_change_is_named(place: str) -> None:
 REFUSED = {
     "uses the loader.collate_fn": "self.trainer.train_dataloader.collate_fn = lambda b: 1 / 0",
     "the length of the training data": "data.indices = data.indices[1:]",
-    "the hooks or an unstored buffer of model.net.0": "self.net[0].bias.register_hook(torch.neg)",
-    "the layers, the hooks or an unstored buffer of model.net.1": "self.net[1].__class__ = nn.ReLU",
+    "backward hooks of model.net.0": "self.net[0].bias.register_hook(torch.neg)",
+    "the layers at model.net.1": "self.net[1].__class__ = nn.ReLU",
     "of model.right": "self.right = torchmetrics.Accuracy('multiclass', num_classes=4)",
     "the trainer's min_epochs": "self.trainer.fit_loop.min_epochs = 2",
 }
@@ -177,6 +233,26 @@ def test_a_validation_may_make_a_layer_in_a_job_without_a_state() -> None:
     assert (metric.digest, metric.notes) == (plain.digest, plain.notes)
     assert layer.digest == plain.digest
     assert "model.net.1" in layer.notes
+
+
+def test_caches_and_passing_hooks_of_a_validation_need_no_state() -> None:
+    """Version 0.6 trains this."""
+    source = """
+    mask = None
+    def fill(self, batch):
+        if self.mask is None or len(self.mask) != len(batch[0]):
+            self.mask = torch.ones(len(batch[0]), 1)
+        return batch[0] * self.mask, batch[1]
+    def training_step(self, batch):
+        return super().training_step(self.fill(batch), 0)
+    def validation_step(self, batch):
+        super().validation_step(self.fill(batch), 0)
+    def on_validation_start(self):
+        self.handle = self.net.register_forward_hook(lambda *_: None)
+    def on_validation_end(self):
+        self.handle.remove()"""
+    assert Run(BASE + source).digest == Run(BASE).digest
+    fit_program(BASE + source, **ONE_SHARD)
 
 
 @pytest.mark.parametrize(

@@ -114,7 +114,8 @@ class TorchModel:
                 "the model and each batch are moved to the GPU"
             )
         self.first = {name: t.detach() for name, t in list_tensors(self.network)[0].items()}
-        self.notes += note_views(functions.module, self.network, functions.has("update"))
+        moved = functions.owner.views.list_ids() if functions.has_trainer() else ()
+        self.notes += note_views(functions.module, self.network, functions.has("update"), moved)
         self.gradient = TorchGradient(self.device, is_padded=self.has_recipe)
         self.gradients: dict[str, torch.Tensor] = {}  # .grad of the parameters in this shard
         self.doubts = False  # see ShardRequest

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from types import ModuleType
 from typing import Any
 
@@ -56,15 +56,16 @@ def find_range(array: Any) -> tuple[int, int]:
 
 
 def note_views(
-    module: ModuleType, network: torch.nn.Module, has_update: bool
+    module: ModuleType, network: torch.nn.Module, has_update: bool, moved: Collection[int]
 ) -> Iterator[tuple[str, str]]:
     """Names views of the model's tensors. A job moves the tensors to shared memory, and no view.
 
-    A function update may also write to the tensors that are not trained.
+    A function update may also write to the tensors that are not trained. moved has the ids of
+    views that do move, for the hooks of a trainer.
     """
     stored = list_tensors(network)[0]
     ranges = [(*find_range(t), name) for name, t in stored.items()]
-    named: set[int] = set()
+    named = set(moved)
     for path, array in ArrayFinder(module, network).arrays.items():
         begin, end = find_range(array)
         is_held = has_update and path.startswith("model.")

@@ -28,6 +28,7 @@ from .memory import Key
 from .objections import Objections
 from .orders import EpochData, name_order
 from .owners import DATA, GLOBALS, HOOKS, LAYER
+from .references import Views
 from .world import hide_world, note_asked, patch_libraries
 
 
@@ -52,6 +53,7 @@ class Adapter(abc.ABC):
     batches: Batches
     keeps_modes: bool  # the trainer does not call train() on the network
     count_factor = 1  # of the tokens by which the loss divides; see probe_counting
+    views: Views
     shard_hooks: list[str]  # the user's methods that run in a shard
     parts: Parts  # Only a scheduler that follows the job's validations has a monitor.
 
@@ -149,8 +151,8 @@ class Adapter(abc.ABC):
             data = IndexedData(self.data, lambda: None)
             return self.collate(data.read_examples(list(range(size))))
 
-    def list_step_reads(self, step: int) -> set[Key]:
-        """Returns the attributes that a training step reads. It computes the loss of a shard."""
+    def probe_step(self, step: int) -> tuple[set[Key], float]:
+        """Returns the attributes that a training step reads, and its loss for read_batch."""
         from ..torch.trial import lend_model  # it sets up PyTorch for a job, and not for a script
 
         batch = self.read_batch(step)
@@ -164,9 +166,10 @@ class Adapter(abc.ABC):
             self.hooks.memory.watch_reads() as reads,
             torch.enable_grad(),
         ):
-            self.loss(self.network, batch, step)
+            seed_libraries(0)
+            loss = float(self.loss(self.network, batch, step)["loss"].detach())
         self.hooks.has_computed = True
-        return reads
+        return reads, loss
 
     def step_scheduler(self, scheduler: Any, metric: float | None) -> None:
         scheduler.step(*(() if metric is None else (metric,)))
@@ -228,7 +231,7 @@ class Adapter(abc.ABC):
         objections.refuse()
         objections.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
         objections.notes += self.companions.list_notes(self.loader.collate_fn)
-        memory.known.update(map(id, (*self.network.parameters(), *self.network.buffers())))
+        memory.add_tensors(self.network)
         memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
         self.add_data()
         self.add_owners()
@@ -236,6 +239,9 @@ class Adapter(abc.ABC):
             memory.add_owner(name, layer, LAYER)
         memory.add_owner("the global variable ", self.functions.module, GLOBALS)
         memory.add_held(takes_foreign=self.hooks.is_full)
+        held = memory.list_owners(HOOKS, GLOBALS).values() if self.hooks.is_full else ()
+        self.views = Views(self.network, [o.list_attributes() for o in held])
+        memory.known.update(self.views.list_ids())
         self.hooks.begin()
 
     def add_data(self) -> None:
@@ -252,6 +258,7 @@ class Adapter(abc.ABC):
 
     def loss(self, model: Any, batch: tuple[int, Any], step: int) -> dict[str, Any]:
         self.set_step(step)
+        self.views.follow_model()
         with self.hooks.watch_shard(batch[0]) as report, hide_world():
             mean, count, weight, logged = self.compute_loss(batch[1], report)
         count = batch[0] if count is None else count
@@ -281,6 +288,7 @@ class Adapter(abc.ABC):
     def update(self, model: Any, parts: Parts, step: int, steps_per_epoch: int) -> None:
         metrics = self.functions.metrics  # of a validation after the step before
         self.set_step(step)
+        self.views.follow_model()
         for config in parts[1]:
             if "monitor" in config and metrics:
                 self.step_scheduler(config["scheduler"], metrics[config["monitor"]])
@@ -297,6 +305,7 @@ class Adapter(abc.ABC):
     def report_numbers(self, model: Any, config: Any, step: int) -> dict[str, Any]:
         """Is evaluate. It validates only if the step's update has not."""
         numbers = self.hooks.find_numbers(step)
+        self.views.follow_model()
         if numbers is None and self.has_validation():
             with self.run_hooks():
                 numbers = self.hooks.run_validation(step, lambda: self.validate(step))

@@ -22,7 +22,7 @@ class EarlyChanges:
     def __init__(self, adapter: Adapter, hooks: list[str]) -> None:
         self.adapter, self.hooks = adapter, hooks
         if hooks and adapter.hooks.step_reads is None:
-            adapter.hooks.step_reads = adapter.list_step_reads(adapter.functions.step)
+            adapter.hooks.step_reads = adapter.probe_step(adapter.functions.step)[0]
             adapter.hooks.memory.scan()
         self.before = self.describe() if hooks else None
 

@@ -57,20 +57,24 @@ def describe_structure(adapter: Host) -> dict[str, Any]:
     sized = loader.dataset, getattr(loader.batch_sampler, "sampler", None)
     sizes = [len(x) for x in sized if isinstance(x, Sized)]
     sizes += [getattr(loader.batch_sampler, name, 0) for name in ("batch_size", "drop_last")]
-    return {
-        "the length of the training data or of its batches": sizes,
-        **{
-            f"the layers, the hooks or an unstored buffer of {name}": describe_layer(layer)
-            for name, layer in layers
-        },
-    }
+    found: dict[str, Any] = {"the length of the training data or of its batches": sizes}
+    for name, layer in layers:
+        found |= describe_layer(name, layer)
+    return found
 
 
-def describe_layer(layer: Any) -> Any:
+def describe_layer(name: str, layer: Any) -> dict[str, Any]:
     if is_metric(layer):  # a new one may take the place of one with the same settings
-        public = {n: x for n, x in vars(layer).items() if n[0] != "_" and n != "training"}
-        return type(layer), {n: x for n, x in public.items() if type(x) in (int, float, str)}
+        public = {n: x for n, x in vars(layer).items() if n[0] != "_"}
+        settings = {n: x for n, x in public.items() if type(x) in (int, float, str)}
+        return {f"the settings of {name}": (type(layer), settings)}
     hooks = [layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks]
     hooks += [p._backward_hooks for p in layer._parameters.values() if p is not None]
-    buffers = [describe_value(layer._buffers.get(n), ()) for n in layer._non_persistent_buffers_set]
-    return id(layer), type(layer), [len(x or ()) for x in hooks], buffers
+    return {
+        f"the layers at {name}": (id(layer), type(layer)),
+        f"the forward or backward hooks of {name}": [len(x or ()) for x in hooks],
+        **{
+            f"{name}.{n}, a buffer with persistent=False": describe_value(layer._buffers.get(n), ())
+            for n in sorted(layer._non_persistent_buffers_set)
+        },
+    }

@@ -16,25 +16,24 @@ from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
 from .audit import Audit
-from .effects import describe_model, describe_structure, describe_training, read_rates, write_rates
+from .effects import describe_model, describe_structure, read_rates, write_rates
 from .folder import list_files
 from .host import Host
 from .memory import PREFIX, Key, Memory, name_key
 from .owners import DATA, HOOKS
 from .placeholders import Placeholder, name_hook
-from .values import MISSING, SCALARS, Codec, Unstorable, revive_value, simplify_value
+from .stateless import KEEP_ALL, watch_validation
+from .storing import Codec, Unstorable, revive_value, simplify_value
 from .world import hide_world
 from .writes import (
     apply_write,
     lend_metrics,
     list_updates,
     merge_metric,
-    read_metric,
     record_writes,
 )
 
 Report = dict[str, Any]  # what a shard tells the update
-KEEP_ALL = "what.program.nproc keeps all from the start"
 
 
 class HookState:
@@ -55,7 +54,8 @@ class HookState:
         self.has_computed = False  # shards have run in this process since the last scan
         self.hidden: dict[Key, Any] = {}  # see probe.py; only the batches of a validation get these
         self.first_library: dict[str, Any] = {}
-        self.structure: Any = None
+        self.structure: Any = None  # at the beginning of the update or the validation
+        self.before_batches: Any = None  # the same, before the batches of a validation
         self.audit: Audit | None = None  # from the first update of this process on
         self.first_files: set[str] = set()  # in the folder of a script's outputs
         self.first_batch: int | None = None  # see check_data
@@ -203,6 +203,7 @@ class HookState:
             self.check_structure()
             memory.collect_changes()
             self.check_data()
+            self.note_lost(memory.pending)
             memory.keep_changes()
         epochs, rest = divmod(step + 1, adapter.batches.steps_per_epoch)
         if (not rest and epochs.bit_count() == 1) or step + 1 == adapter.steps or self.stopped:
@@ -222,8 +223,20 @@ class HookState:
             if self.memory.owners[key[0]].kind == DATA:
                 raise refuse_data(name_key(key))
 
+    def has_own_state(self, owner: str) -> bool:
+        return owner in self.callbacks and bool(self.callbacks[owner].state_dict())
+
+    def note_lost(self, keys: set[Key]) -> None:
+        for key in self.memory.list_lost(key for key in keys if not self.has_own_state(key[0])):
+            self.add_note(
+                f"trainer keeps {name_key(key)}, which a checkpoint cannot store, so the job fails "
+                "if a new process reads it; want an object that is made before the first step and "
+                "has state_dict, or numbers, texts and tensors"
+            )
+
     def audit_changes(self) -> None:
         """Looks for what the scans of each step leave out."""
+        self.note_lost(self.memory.kept)
         changed = self.audit.take_changes() if self.audit else []
         for name in map(name_key, changed[:1]):
             self.add_note(
@@ -261,8 +274,9 @@ class HookState:
     def begin_batches(self) -> None:
         """Comes before the batches of a validation, and end_batches after them."""
         if self.memory.owners:
+            self.memory.adopt_metrics(self.adapter.network.named_modules(prefix="model"))
             self.memory.collect_changes()
-            self.check_structure()
+            self.before_batches = self.structure and describe_structure(self.adapter)
             self.swap_hidden()
 
     def swap_hidden(self) -> None:
@@ -274,55 +288,18 @@ class HookState:
         if self.memory.owners:
             self.swap_hidden()
             self.memory.forget_caches()
-            self.structure = self.structure and describe_structure(self.adapter)
+            now = describe_structure(self.adapter) if self.structure else {}
+            for key in (key for key in now if now[key] != self.before_batches.get(key)):
+                self.structure[key] = now[key]  # a forward pass may fill a cache
 
     def run_validation(self, step: int, validate: Callable[[], dict[str, Any]]) -> dict[str, Any]:
         """Returns the numbers of a validation. Each one has the same random numbers."""
         functions = self.adapter.functions
         functions.restore_generators()
         with hide_world():
-            numbers = validate() if self.is_full else self.watch_validation(step, validate)
+            numbers = validate() if self.is_full else watch_validation(self, step, validate)
         seed_libraries(functions.seed ^ 2)
         self.validated = step, numbers
-        return numbers
-
-    def watch_validation(self, step: int, validate: Callable[[], dict[str, Any]]) -> dict[str, Any]:
-        """Makes the state full if a validation leaves something that later code would notice."""
-        adapter, memory = self.adapter, self.memory
-        memory.scan()
-        owners = memory.list_owners(HOOKS)
-        values: dict[str, Any] = {
-            n: read_metric(o.value) if o.is_metric else dict(o.attributes)
-            for n, o in owners.items()
-        }
-        before, self.structure = describe_training(adapter), describe_structure(adapter)
-        with memory.watch_reads() as reads:
-            numbers = validate()
-        self.check_structure()
-        memory.collect_changes()
-        computed = {n for n, m in memory.list_metrics().items() if m._computed is not None}
-        for name in computed:
-            if not owners[name].value._update_count:
-                self.become_full(name)
-        is_noticed = (
-            key in reads or key[0] in computed or key[0] not in owners for key in memory.pending
-        )
-        if any(is_noticed) or describe_training(adapter) != before:
-            self.become_full()
-        assigned = {key for key in memory.pending if not memory.owners[key[0]].is_metric}
-        if assigned and not self.is_full and step < adapter.steps:
-            if assigned & adapter.list_step_reads(step):
-                self.become_full()
-            memory.scan()
-        for key in () if self.is_full else sorted(memory.pending):
-            if type(memory.read_value(key)) in SCALARS and not owners[key[0]].is_metric:
-                self.add_note(
-                    f"trainer sets {name_key(key)} in a validation, and the job drops that, since "
-                    f"the next step does not read it; {KEEP_ALL}"
-                )
-            memory.write_value(key, values[key[0]].get(key[1], MISSING))
-        if not self.is_full:
-            memory.pending = set()
         return numbers
 
     def find_numbers(self, step: int) -> dict[str, Any] | None:

@@ -121,7 +121,8 @@ class TrainerKeeper(TorchKeeper):
         return own[name] + decay * (before[name] - first[name])
 
     def apply_gradient(self) -> float | None:
-        rate = super().apply_gradient()
+        rate, vector = super().apply_gradient(), self.recipe.gradient.vector
+        self.hooks.memory.copy_views(vector.data_ptr(), vector.data_ptr() + vector.nbytes)
         self.view = self.hooks.read_view()
         return rate
 

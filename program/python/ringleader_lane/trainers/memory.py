@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import sys
 from collections.abc import Collection, Iterable, Iterator
 from types import FunctionType, MethodType, ModuleType
@@ -27,19 +28,10 @@ from .owners import (
     is_users_object,
 )
 from .placeholders import Placeholder, is_placeholder
+from .references import add_reference, list_tensors_in, locate_tensors
+from .storing import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
 from .users import is_users_class
-from .values import (
-    LOST,
-    MISSING,
-    SCALARS,
-    STATE,
-    Codec,
-    Unstorable,
-    describe_value,
-    has_state,
-    revive_value,
-    simplify_value,
-)
+from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
 
 Key = tuple[str, str]  # the names of an owner and of its attribute
 
@@ -53,7 +45,9 @@ class Memory:
         self.owners: dict[str, Owner] = {}
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
         self.seen: dict[Key, Any] = {}  # describe_value at the last scan
-        self.first: dict[Key, Any] = {}  # the objects with state_dict that each process has
+        self.first: dict[
+            Key, Any
+        ] = {}  # the arrays and objects with state_dict that each process has
         self.functions: dict[Key, Any] = {}  # that each process has
         self.foreign: set[str] = set()  # the owners that are objects of libraries
         self.given: set[Key] = set()  # their attributes that had a value at the beginning
@@ -69,7 +63,16 @@ class Memory:
         while name in self.owners:
             name += "'"
         self.owners[name] = Owner(value, kind, skipped)
+        add_reference(name, value)
         return name
+
+    def add_tensors(self, network: Any) -> None:
+        """The state has their values anyway. A hook may give a parameter an attribute."""
+        for name, p in network.named_parameters(prefix="model"):
+            self.add_owner(name, p, LAYER)
+        for name, buffer in network.named_buffers(prefix="model"):
+            self.known.add(id(buffer))
+            add_reference(name, buffer)
 
     def add_held(self, takes_foreign: bool) -> None:
         """Adds what the owners refer to. takes_foreign: also the objects of libraries."""
@@ -108,6 +111,7 @@ class Memory:
                 self.known.discard(id(self.owners[name].value))
                 self.known.add(id(layer))
                 self.owners[name] = Owner(layer, HOOKS)
+                add_reference(name, layer)
 
     def list_owners(self, *kinds: str) -> dict[str, Owner]:
         return {name: o for name, o in self.owners.items() if not kinds or o.kind in kinds}
@@ -160,7 +164,7 @@ class Memory:
         self.noticed = set()
         foreign = (key for key in self.seen if key[0] in self.foreign)
         self.given = {key for key in foreign if self.read_value(key) is not None}
-        self.first = {key: v for key in self.seen if has_state(v := self.read_value(key))}
+        self.first = {key: v for key in self.seen if is_lasting(v := self.read_value(key))}
         self.functions = {k: v for k in self.seen if type(v := self.read_value(k)) in FUNCTIONS}
 
     def collect_changes(self) -> None:
@@ -190,16 +194,34 @@ class Memory:
         self.kept |= self.pending
         self.pending = set()
 
+    def list_lost(self, keys: Iterable[Key]) -> list[Key]:
+        """Returns those that a checkpoint cannot store."""
+        return [key for key in sorted(keys) if self.simplify_attribute(key, False) is LOST]
+
+    def copy_views(self, begin: int, end: int) -> None:
+        """Gives the kept tensors that lie between two addresses memory of their own."""
+        for t in (t for key in self.kept for t in list_tensors_in(self.read_value(key))):
+            if begin <= t.data_ptr() < end:
+                t.data = t.detach().clone()
+
     def read_kept(self, codec: Codec, for_shards: bool = False) -> list[Any]:
         """Returns JSON with the values of the kept attributes."""
+        if self.kept and not for_shards:
+            locate_tensors()
         return [[*key, self.encode_value(key, codec, for_shards)] for key in sorted(self.kept)]
 
-    def encode_value(self, key: Key, codec: Codec, for_shards: bool) -> Any:
+    def simplify_attribute(self, key: Key, for_shards: bool) -> Any:
         value = self.read_value(key)
         if key in self.first and value is self.first[key]:
-            value = {STATE: value.state_dict()}
+            value = {STATE: read_state(value)}
         try:
-            return codec.encode(simplify_value(value, self.known, for_shards), name_array(key))
+            return simplify_value(value, self.known, for_shards)
+        except Unstorable:
+            return LOST
+
+    def encode_value(self, key: Key, codec: Codec, for_shards: bool) -> Any:
+        try:
+            return codec.encode(self.simplify_attribute(key, for_shards), name_array(key))
         except Unstorable:
             return LOST
 
@@ -247,6 +269,11 @@ class Memory:
         finally:
             for kind in kinds:
                 del kind.__getattribute__
+
+
+def is_lasting(value: Any) -> bool:
+    """Tells whether a value can take another content. A large array is not held for that."""
+    return has_state(value) or (type(value) in ARRAYS and math.prod(value.shape) <= MAX_SENT)
 
 
 def name_key(key: Key) -> str:

@@ -7,6 +7,7 @@ import contextlib
 import functools
 import io
 import json
+import logging
 import random
 import sys
 import threading
@@ -27,7 +28,10 @@ MAX_LISTED = 64  # parts of a list or a dict in which objects are looked for
 HOOKS, LAYER, DATA, GLOBALS = "hooks", "layer", "data", "globals"
 
 GENERATORS = random.Random, numpy.random.Generator, numpy.random.RandomState, torch.Generator
-RESOURCES = io.IOBase, threading.Thread, type(threading.Lock()), type(threading.RLock())
+RESOURCES = (
+    *(io.IOBase, logging.Logger, torch.utils.hooks.RemovableHandle),
+    *(threading.Thread, type(threading.Lock()), type(threading.RLock())),
+)
 
 # The objects of these packages belong to the trainer's loop, or each call sets them anew.
 MANAGED = (
@@ -44,25 +48,31 @@ def is_metric(value: Any) -> bool:
 
 
 class Places(MutableMapping[str, Any]):
-    """Is vars for an object without a __dict__."""
+    """Is vars for an object that has values outside of its __dict__, which is others."""
 
-    def __init__(self, places: dict[str, Place]) -> None:
-        self.places = places
+    def __init__(self, places: dict[str, Place], others: dict[str, Any]) -> None:
+        self.places, self.others = places, others
 
     def __getitem__(self, name: str) -> Any:
         try:
-            return self.places[name][0]()
+            return self.places[name][0]() if name in self.places else self.others[name]
         except (AttributeError, ValueError):  # of an empty slot, and of an empty cell
             raise KeyError(name) from None
 
     def __setitem__(self, name: str, value: Any) -> None:
-        self.places[name][1](value)
+        if name in self.places:
+            self.places[name][1](value)
+        else:
+            self.others[name] = value
 
     def __delitem__(self, name: str) -> None:
-        self[name] = None
+        if name in self.places:
+            self[name] = None
+        else:
+            del self.others[name]
 
     def __iter__(self) -> Iterator[str]:
-        return (name for name in self.places if name in self)
+        return (name for name in (*self.places, *self.others) if name in self)
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
@@ -96,10 +106,9 @@ def place_attribute(holder: Any, name: str) -> Place:
 
 
 def place_variables(function: FunctionType) -> dict[str, Place]:
-    """Returns the closure of a function, its attributes, and defaults that it can change."""
+    """Returns the closure of a function, and defaults that it can change."""
     cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
     places = {name: place_attribute(cell, "cell_contents") for name, cell in cells}
-    places |= {name: place_attribute(function, name) for name in vars(function)}
     if any(isinstance(value, (list, dict, set)) for value in function.__defaults__ or ()):
         places["defaults"] = place_attribute(function, "__defaults__")
     return {name: place for name, place in places.items() if not name.startswith("__")}
@@ -136,14 +145,14 @@ def open_attributes(value: Any) -> MutableMapping[str, Any]:
     if issubclass(kind, type):
         return ClassAttributes(value)
     if kind is FunctionType:
-        return Places(place_variables(value))
+        return Places(places, vars(value)) if (places := place_variables(value)) else vars(value)
     if kind in GENERATORS:
-        return Places({"state": place_state(value)})
+        return Places({"state": place_state(value)}, {})
     with contextlib.suppress(TypeError):
         return vars(value)  # type: ignore[no-any-return]
     members = (pair for base in kind.__mro__ for pair in vars(base).items())
     slots = [name for name, member in members if type(member) is MemberDescriptorType]
-    return Places({name: place_attribute(value, name) for name in slots})
+    return Places({name: place_attribute(value, name) for name in slots}, {})
 
 
 class Owner:
@@ -193,23 +202,29 @@ def is_users_object(value: Any) -> bool:
 
 def is_users_code(value: Any) -> bool:
     if type(value) is FunctionType:
-        return is_users_module(sys.modules.get(value.__module__)) and bool(place_variables(value))
+        return is_users_module(sys.modules.get(value.__module__))
     if issubclass(type(value), ModuleType):
         return is_users_module(value)
     return issubclass(type(value), type) and is_users_class(value)
 
 
-def is_left_alone(value: Any) -> bool:
-    """Tells whether a library's object is no value: a part of the loop, or a way to the outside."""
+def is_resource(value: Any) -> bool:
+    """Tells whether a library's object is a way to the outside, such as a writer or a bar."""
     kind = type(value)
-    if is_placeholder(value) or issubclass(kind, RESOURCES):
+    if issubclass(kind, RESOURCES):
         return True
-    if is_users_class(kind):
+    if is_users_class(kind) or hasattr(kind, "__getitem__") or hasattr(kind, "__next__"):
         return False
-    if any(f"{base.__module__}.".startswith(MANAGED) for base in kind.__mro__):
+    held = vars(value).values() if "__dict__" in dir(kind) else ()
+    return hasattr(kind, "close") or any(issubclass(type(x), RESOURCES) for x in held)
+
+
+def is_left_alone(value: Any) -> bool:
+    """Tells whether a library's object is a resource, or a part of the trainer's loop."""
+    if is_placeholder(value) or is_resource(value):
         return True
-    held = getattr(value, "__dict__", {}).values() if "__dict__" in dir(kind) else ()
-    return any(issubclass(type(x), RESOURCES) or hasattr(type(x), "flush") for x in held)
+    is_managed = any(f"{base.__module__}.".startswith(MANAGED) for base in type(value).__mro__)
+    return is_managed and not is_users_class(type(value))
 
 
 def is_plain_foreign(value: Any) -> bool:

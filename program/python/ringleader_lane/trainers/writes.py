@@ -15,7 +15,8 @@ import torch
 from .memory import Key, Memory, name_key
 from .owners import HOOKS
 from .placeholders import LongList, is_placeholder
-from .values import ARRAYS, MAX_ITEMS, MAX_SENT, MISSING, Unstorable, revive_value, simplify_value
+from .storing import Unstorable, revive_value, simplify_value
+from .values import ARRAYS, MAX_ITEMS, MAX_SENT, MISSING
 
 Path = tuple[Any, ...]  # a Key, and then keys of dicts
 Write = tuple[str, Path, Any]  # "set", "replace", "add" or "extend", the place, and the value
