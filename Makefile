@@ -137,7 +137,7 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py)
 
 .PHONY: test-trainers
-test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 12 minutes
+test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
 	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py && \
 		$(binary) go test -vet=off -count=1 -timeout 30m ./e2e -run 'TestScript|TestDerivedJob' -scripts
 

@@ -109,6 +109,11 @@ KEPT = {
         "1 / getattr(self.net[0].bias, 'k', 1)",
         "self.net[0].bias.k = getattr(self.net[0].bias, 'k', 1) + 1",
     ),
+    "the optimizer's attribute": (
+        "0; self.y = 1.0",
+        "self.y",
+        "o = self.trainer.optimizers[0]; o.k = getattr(o, 'k', 1) + 1; self.y = 1 / o.k",
+    ),
     "parameters as keys": (
         "collections.Counter()",
         "1 / (1 + self.x[self.net[0].bias] + self.x[id(self.net[3].bias)])",
@@ -251,7 +256,10 @@ def test_caches_and_passing_hooks_of_a_validation_need_no_state() -> None:
         self.handle = self.net.register_forward_hook(lambda *_: None)
     def on_validation_end(self):
         self.handle.remove()"""
-    assert Run(BASE + source).digest == Run(BASE).digest
+    for size in 4, 5:  # the sanity check leaves the size of a shard in the cache, or another one
+        rest = f"\ndef load(): return DataLoader(data, 8), DataLoader(data, {size})"
+        assert Run(BASE + source + rest).digest == Run(BASE).digest
+    assert "model.mask" not in list_notes(BASE + source)
     fit_program(BASE + source, **ONE_SHARD)
 
 

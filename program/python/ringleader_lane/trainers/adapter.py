@@ -232,6 +232,8 @@ class Adapter(abc.ABC):
         objections.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
         objections.notes += self.companions.list_notes(self.loader.collate_fn)
         memory.add_tensors(self.network)
+        if self.hooks.is_full:  # for attributes that hooks add
+            memory.add_owner("optimizer", self.parts[0], GLOBALS, set(vars(self.parts[0])))
         memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
         self.add_data()
         self.add_owners()

@@ -24,6 +24,7 @@ class Watched(Protocol):
     memory: Memory
     is_full: bool
     structure: Any
+    hidden: dict[Key, Any]
 
     def become_full(self, reason: str = "") -> None: ...
     def check_structure(self) -> None: ...
@@ -74,14 +75,15 @@ def drop_caches(state: Watched, step: int, values: Values) -> set[Key]:
     """
     adapter, memory = state.adapter, state.memory
     keys = [k for k in memory.pending if k[0] in values and not memory.owners[k[0]].is_metric]
-    if not keys or state.is_full:
+    if not keys or state.is_full or state.hidden:
         return set()
     old = {key: values[key[0]].get(key[1], MISSING) for key in keys}
     new = {key: memory.read_value(key) for key in keys}
     reads, loss = adapter.probe_step(step)
+    rewritten = memory.scan()
     write_values(memory, old)
     is_same = adapter.probe_step(step)[1] == loss
-    caches = memory.scan() & old.keys() if is_same else set()
+    caches = (rewritten | memory.scan()) & old.keys() if is_same else set()
     write_values(memory, {key: (old if key in caches else new)[key] for key in keys})
     memory.pending -= caches
     return reads
