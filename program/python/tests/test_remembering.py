@@ -170,9 +170,23 @@ def test_bars_and_dates_are_no_part_of_the_state() -> None:
     first = "tqdm.tqdm(file=io.StringIO(), mininterval=0); self.began = datetime.datetime.now()"
     hook = "self.x.update(); self.took = datetime.datetime.now() - self.began"
     renewing = "self.x = tqdm.tqdm(file=io.StringIO()); self.began = datetime.datetime.now()"
-    for source in (write_module(first, "1", f"{hook}; {more}") for more in ("pass", renewing)):
+    opening = "self.files = getattr(self, 'files', None) or [io.StringIO()]"
+    for source in (write_module(first, "1", f"{hook}; {more}") for more in (opening, renewing)):
         steady, restarted = Run(source, **ONE_SHARD), Run(source, restarts=(2, 4), **ONE_SHARD)
         assert (steady.digest, steady.notes) == (restarted.digest, "")
+
+
+@pytest.mark.parametrize(
+    ("value", "is_named"), [("str(os.getpid())", False), ("os.getpid()", True)]
+)
+def test_a_librarys_object_that_only_hooks_use_is_no_part_of_the_state(
+    value: str, is_named: bool
+) -> None:
+    subclass = "import os\nclass Own(transformers.BertConfig): pass"
+    source = write_module("Own(k=0)", "1", f"self.x.k = {value}", subclass)
+    steady, restarted = Run(source, **ONE_SHARD), Run(source, restarts=(4,), **ONE_SHARD)
+    assert steady.digest == restarted.digest
+    assert ("model.x.k" in steady.notes) == is_named
 
 
 def test_what_a_checkpoint_lacks_is_named_before_a_new_process_needs_it() -> None:

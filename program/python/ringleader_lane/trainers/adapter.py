@@ -155,7 +155,7 @@ class Adapter(abc.ABC):
         """Returns the attributes that a training step reads, and its loss for read_batch."""
         from ..torch.trial import lend_model  # it sets up PyTorch for a job, and not for a script
 
-        batch = self.read_batch(step)
+        batch, modes = self.read_batch(step), [(x, x.training) for x in self.network.modules()]
         if (device := self.find_device()).type != "cpu":
             batch = move_batch(batch, device)
         with (
@@ -168,6 +168,8 @@ class Adapter(abc.ABC):
         ):
             seed_libraries(0)
             loss = float(self.loss(self.network, batch, step)["loss"].detach())
+        for layer, mode in modes:
+            layer.training = mode
         self.hooks.has_computed = True
         return reads, loss
 

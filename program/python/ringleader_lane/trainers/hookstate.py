@@ -18,6 +18,7 @@ from ..state.keeper import ArrayTable
 from .audit import Audit
 from .effects import describe_model, describe_structure, read_rates, write_rates
 from .folder import list_files
+from .foreign import ForeignChanges
 from .host import Host
 from .memory import PREFIX, Key, Memory, name_key
 from .owners import DATA, HOOKS
@@ -56,6 +57,7 @@ class HookState:
         self.first_library: dict[str, Any] = {}
         self.structure: Any = None  # at the beginning of the update or the validation
         self.before_batches: Any = None  # the same, before the batches of a validation
+        self.foreign = ForeignChanges(adapter, self.memory)
         self.audit: Audit | None = None  # from the first update of this process on
         self.first_files: set[str] = set()  # in the folder of a script's outputs
         self.first_batch: int | None = None  # see check_data
@@ -202,6 +204,12 @@ class HookState:
         if self.is_full:
             self.check_structure()
             memory.collect_changes()
+            for key in self.foreign.drop_unused(step + 1)[:1]:
+                self.add_note(
+                    f"trainer changes {name_key(key)} in an object of a library that no training "
+                    "step uses, so a worker that resumes has its first value; want it in an "
+                    "attribute of your own"
+                )
             self.check_data()
             self.note_lost(memory.pending)
             memory.keep_changes()

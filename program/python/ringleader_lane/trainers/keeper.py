@@ -22,6 +22,13 @@ from ..torch.recipe import TorchRecipe
 from ..torch.rowkeeper import RowKeeper
 from ..torch.tensors import Tensors
 from .adapter import Adapter, name_curve
+from .memory import name_key
+
+STATE_PARTS = {
+    "validated": "the numbers of the last validation",
+    "callbacks": "the state_dict of a callback",
+    "library": "the trainer's logged values",
+}
 
 
 class TrainerRecipe(TorchRecipe):
@@ -165,10 +172,12 @@ class TrainerKeeper(TorchKeeper):
             )
 
     def make_proof(self, before: dict[str, str]) -> Proof:
-        proof = super().make_proof(before)
-        for owner, name, tree in self.view.get("attributes", ()):
-            proof["state"] = {f"{owner}.{name}": str(hash_text(json.dumps(tree))), **proof["state"]}
-        return proof
+        """Names the part of the hooks' state that differs."""
+        proof, state = super().make_proof(before), self.hooks.read_state(self.make_table(), True)
+        parts = {name_key((owner, name)): tree for owner, name, tree in state.get("attributes", ())}
+        parts |= {words: state.get(key) for key, words in STATE_PARTS.items()}
+        hashes = {name: str(hash_text(json.dumps(tree))) for name, tree in parts.items()}
+        return {**proof, "state": hashes | proof["state"]}
 
 
 class TrainerRowKeeper(TrainerKeeper, RowKeeper):

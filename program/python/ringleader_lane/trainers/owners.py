@@ -197,7 +197,13 @@ def is_users_object(value: Any) -> bool:
         return is_metric(value)
     plain = SimpleNamespace, argparse.Namespace, torch.utils.data.Dataset
     is_code = issubclass(kind, (type, FunctionType, ModuleType))
-    return not is_code and (issubclass(kind, plain) or is_users_class(kind))
+    # A subclass of a library's class has that library's attributes.
+    is_own = is_users_class(kind) and all(is_users_class(k) or is_pythons(k) for k in kind.__mro__)
+    return not is_code and (issubclass(kind, plain) or is_own)
+
+
+def is_pythons(kind: type) -> bool:
+    return kind.__module__.partition(".")[0] in sys.stdlib_module_names
 
 
 def is_users_code(value: Any) -> bool:
@@ -232,8 +238,7 @@ def is_plain_foreign(value: Any) -> bool:
     kind = type(value)
     if kind in GENERATORS:
         return True
-    is_pythons = kind.__module__.partition(".")[0] in sys.stdlib_module_names
-    if is_pythons or issubclass(kind, (type, torch.nn.Module, torch.Tensor)):
+    if is_pythons(kind) or issubclass(kind, (type, torch.nn.Module, torch.Tensor)):
         return False
     # With one of these methods, a class says that its state is something else.
     methods = "__getstate__", "__reduce__", "__reduce_ex__", "state_dict"

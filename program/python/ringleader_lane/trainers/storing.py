@@ -43,10 +43,16 @@ class Unstorable(Exception):
     """A value has a part that no tree can have."""
 
 
+class LostResource(Placeholder):
+    """Is a file or a lock that another process has opened."""
+
+
 def simplify_value(value: Any, known: Collection[int], for_shards: bool = False) -> Any:  # noqa: PLR0911
     """Returns a copy of a structure that encode_tree takes, or raises Unstorable."""
     kind = type(value)
     if is_placeholder(value):
+        if kind is LostResource and not for_shards:
+            return OWN
         raise Unstorable
     if name := name_object(value):
         return name
@@ -161,7 +167,7 @@ def revive_value(value: Any, old: Any, name: str) -> Any:
 
 def revive_text(text: str, old: Any, name: str) -> Any:
     if text == OWN:
-        return old if is_resource(old) else MARKED[LOST](name)
+        return old if is_resource(old) else LostResource(explain_lost(name))
     if text.startswith((OBJECT, ADDRESS, MEMORY, CODE)):
         return MARKED[LOST](name) if (found := find_object(text)) is None else found
     return MARKED[text](name) if text in MARKED else show_folder(text)
@@ -216,14 +222,18 @@ def load_state(into: Any, state: Any) -> Any:
     return into
 
 
+def explain_lost(name: str) -> str:
+    return (
+        f"{name}, which the job cannot store or pass to this process; want numbers, texts and small "
+        "tensors there, a buffer, or an object that is made before the first step"
+    )
+
+
 MARKED: dict[str, Callable[[str], Any]] = {
     CLOCK: lambda _: Reading(1),  # so a duration is wrong once after each new process
     NOW: lambda _: datetime.datetime.now(),
     AWARE_NOW: lambda _: datetime.datetime.now(datetime.timezone.utc),
     DURATION: lambda _: datetime.timedelta(seconds=1),
     LONG: LongList,
-    LOST: lambda name: Placeholder(
-        f"{name}, which the job cannot store or pass to this process; want numbers, texts and small "
-        "tensors there, a buffer, or an object that is made before the first step"
-    ),
+    LOST: lambda name: Placeholder(explain_lost(name)),
 }
