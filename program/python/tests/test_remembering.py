@@ -254,6 +254,22 @@ def test_a_validation_may_make_a_layer_in_a_job_without_a_state() -> None:
     assert "model.net.1" in layer.notes
 
 
+def test_a_scheduler_that_a_training_step_turns_is_named() -> None:
+    """Version 0.6 trains this, without those turns."""
+    base = f"""{BASE}
+    def schedule(self, sgd):
+        self.decay = schedules.ExponentialLR(sgd, 0.5)
+        return [sgd], [self.decay]"""
+    source = f"""{base}
+    def training_step(self, batch):
+        self.decay.step()
+        return super().training_step(batch, 0)"""
+    run = Run(source)
+    assert run.digest == Run(base).digest
+    assert "steps a scheduler in a training step" in run.notes
+    assert "steps a scheduler in a training step" in read_refusal(source, **ONE_SHARD)
+
+
 def test_caches_and_passing_hooks_of_a_validation_need_no_state() -> None:
     """Version 0.6 trains this."""
     source = """

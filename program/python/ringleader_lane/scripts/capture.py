@@ -99,5 +99,5 @@ def capture_call(
         found.parts[-1]["default_root_dir"] = scratch
     else:
         found.trainer.args.output_dir = scratch  # also if the script has assigned it
-    Folder.path = scratch
+    Folder.path, Folder.is_temporary = scratch, True
     return found.parts

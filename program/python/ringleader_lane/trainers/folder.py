@@ -11,6 +11,7 @@ MARK = "\0folder"  # stands for the path in a state
 
 class Folder:
     path: ClassVar[str] = ""  # empty: the program is no script
+    is_temporary: ClassVar[bool] = False
     saved: ClassVar[str] = ""  # see make_checkpoint
 
 
@@ -26,7 +27,7 @@ def make_checkpoint(step: int) -> None:
     """Makes the folder that on_save expects, without its files, and removes the one before."""
     if Folder.saved:
         shutil.rmtree(Folder.saved, ignore_errors=True)
-    if Folder.path:
+    if Folder.is_temporary:
         Folder.saved = os.path.join(Folder.path, f"checkpoint-{step}")
         os.makedirs(Folder.saved, exist_ok=True)
 

@@ -51,6 +51,7 @@ class HookState:
         self.step_reads: set[Key] | None = None  # see EarlyChanges
         self.written: set[Key] = set()  # by the shards of the present update
         self.counters: set[Key] = set()  # that note_counters has named
+        self.has_scheduled = False  # refuse_scheduling has given its note
         self.is_spoiled = False  # an evaluation has changed the state of this process
         self.has_computed = False  # shards have run in this process since the last scan
         self.hidden: dict[Key, Any] = {}  # see probe.py; only the batches of a validation get these
@@ -111,19 +112,28 @@ class HookState:
                 yield report
             report["metrics"] = list_updates(metrics)
         if (now := read_rates(adapter.parts)) != rates:
-            if now["schedulers"] != rates["schedulers"]:
-                raise Refused(
-                    "trainer steps a scheduler in a training step, and so once in each shard; "
-                    "want that in a hook at the end of the batch",
-                    "trainer",
-                )
-            report["rates"] = now
+            if now["schedulers"] == rates["schedulers"]:
+                report["rates"] = now
+            else:
+                self.refuse_scheduling()
             write_rates(adapter.parts, rates)
         if adapter.wishes_stop() != wished:
             report["stop"] = True
             adapter.wish_stop(wished)
         is_needed = self.is_full or report.keys() & {"full", "rates", "stop"}
         self.last_report = self.encode(report, self.make_codec()) if is_needed else None
+
+    def refuse_scheduling(self) -> None:
+        """A job that was not derived from its trainer only gets a note: version 0.6 trains it."""
+        text = (
+            "trainer steps a scheduler in a training step, and a job cannot, since each shard "
+            "would; want that in a hook at the end of the batch"
+        )
+        if self.adapter.plan["nproc"]:
+            raise Refused(text, "trainer")
+        if not self.has_scheduled:
+            self.has_scheduled = True
+            self.adapter.functions.tell_note(text)
 
     def note_counters(self, before: dict[Key, Any]) -> None:
         """Names the numbers that a shard without a state has changed, and that stay in its process."""
@@ -224,6 +234,7 @@ class HookState:
             if self.is_full:
                 raise Refused(f"{text}; want that before the first step", "trainer")
             self.add_note(f"{text}; the job does not keep that")
+        self.structure = now
         self.memory.adopt_metrics(self.adapter.network.named_modules(prefix="model"))
 
     def check_data(self) -> None:
