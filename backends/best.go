@@ -24,8 +24,14 @@ func FindBest(ctx context.Context, store checkpoints.Store) (dir string, notes [
 	return ranked[0].Dir, notes, nil
 }
 
+// Ranked is a checkpoint, with the value of the job's metric.
+type Ranked struct {
+	checkpoints.Found
+	Value float64
+}
+
 // ListBest is FindBest for all checkpoints that have a score. The best one comes first.
-func ListBest(ctx context.Context, store checkpoints.Store) (ranked []checkpoints.Found, notes []string, err error) {
+func ListBest(ctx context.Context, store checkpoints.Store) (ranked []Ranked, notes []string, err error) {
 	found, err := checkpoints.List(ctx, store, "")
 	if err != nil {
 		return nil, nil, WithStoreCode(err)
@@ -40,8 +46,8 @@ func ListBest(ctx context.Context, store checkpoints.Store) (ranked []checkpoint
 	}
 	var unknown []ringleader.Step
 	for _, f := range slices.Backward(found) {
-		if _, known := ranking.Scores[f.Step]; known {
-			ranked = append(ranked, f)
+		if score, known := ranking.Scores[f.Step]; known {
+			ranked = append(ranked, Ranked{f, ranking.Metric.Orient(score)})
 		} else if f.Step >= ranking.Settled {
 			unknown = append(unknown, f.Step)
 		}
@@ -49,7 +55,7 @@ func ListBest(ctx context.Context, store checkpoints.Store) (ranked []checkpoint
 	if len(ranked) == 0 {
 		return nil, nil, exitcode.With(exitcode.Input, errors.New("find the best checkpoint: the curves have the metric of none; want the directory of a step"))
 	}
-	slices.SortStableFunc(ranked, func(a, b checkpoints.Found) int { return ranking.Compare(a.Step, b.Step) })
+	slices.SortStableFunc(ranked, func(a, b Ranked) int { return ranking.Compare(a.Step, b.Step) })
 	first := ranked[0]
 	if len(unknown) > 0 {
 		notes = append(notes, fmt.Sprintf("the steps %v have no score; %s is the best of the others", unknown, first.Dir))

@@ -121,6 +121,17 @@ func TestScriptKeepsItsDigest(t *testing.T) {
 	}
 }
 
+// TestScriptWithUnevenValidations: fit scores the steps 2, 5, 8 and 11, and the job the ends of
+// epochs. Each checkpoint must get its own score, or step 9 would seem best.
+func TestScriptWithUnevenValidations(t *testing.T) {
+	needAllScripts(t)
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
+	if _, stderr, err := runProgram(t, r.lightning("--interval", "2")...); err != nil || !strings.Contains(stderr, "among the ends of epochs") {
+		t.Fatalf("%v, want a note:\n%s", err, stderr)
+	}
+	r.checkResult(t, lightningResult)
+}
+
 // TestScriptsAgreeWithTheirProcesses: the judge is the same script in two processes of its library.
 func TestScriptsAgreeWithTheirProcesses(t *testing.T) {
 	needAllScripts(t)
@@ -166,6 +177,8 @@ func TestScriptsOnTheStrictDevice(t *testing.T) {
 	if text := readFile(t, filepath.Join(r.dir, "job.yaml")); !strings.Contains(text, "device: cuda") {
 		t.Errorf("the job is not for GPUs:\n%s", text)
 	}
+	r = newScriptRun(t, device.Python, "--nproc", "2", "--workers", "1")
+	expectFailure(t, exitcode.Failed, "changes the training examples", r.lightning("--shift")...)
 }
 
 // TestDerivedJobAgreesWithFit: --compare has the trainer as its reference, and sees a waived hook.

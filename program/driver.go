@@ -144,15 +144,20 @@ func (d *Driver) Derive() (Derived, error) {
 
 // Result has the checkpoints of a job that has ended.
 type Result struct {
-	Last ringleader.Step                                   `json:"last"`
-	Best []ringleader.Step                                 `json:"best"` // the best one first
+	Last   ringleader.Step   `json:"last"`
+	Best   []ringleader.Step `json:"best,omitempty"`   // the best one first
+	Scores []float64         `json:"scores,omitempty"` // of those
+
 	Load func(ringleader.Step) (*checkpoints.State, error) `json:"-"`
 }
 
 // Finish gives the script the states that it asks for, one at a time, and waits for its end.
 func (d *Driver) Finish(r Result) error {
-	r.Best = append([]ringleader.Step{}, r.Best...)
-	_ = json.NewEncoder(d.requests).Encode(r) // receive says how a process has ended
+	text, err := json.Marshal(r)
+	if err != nil {
+		return fmt.Errorf("give %s the scores of its checkpoints: %w", d.file, err)
+	}
+	_, _ = d.requests.Write(append(text, '\n')) // receive says how a process has ended
 	for {
 		m, err := d.receive()
 		if errors.Is(err, io.EOF) {

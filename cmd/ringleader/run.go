@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -211,6 +212,7 @@ func (r *runFlags) listResult(cmd *cobra.Command, report *cluster.Report) (progr
 		// Which others the store has depends on the cluster.
 		for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
 			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(store.URL(), f.Dir)
+			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64))) // JSON has no infinity
 		}
 	}
 	urls[result.Last] = report.Checkpoint

@@ -34,18 +34,29 @@ class Level(lightning.LightningModule):
         return torch.optim.SGD(self.parameters(), lr=0.05)
 
 
+def collate(examples: list[torch.Tensor]) -> torch.Tensor:
+    return torch.stack(examples) + options.shift * model.epochs
+
+
 parser = argparse.ArgumentParser()
 parser.add_argument("--out", type=Path)
 parser.add_argument("--epochs", type=int, default=4)
 parser.add_argument("--tag")
 parser.add_argument("--twice", action="store_true")
+parser.add_argument("--interval", type=int, help="batches between two validations")
+parser.add_argument("--shift", action="store_true", help="the data follows a hook")
 options = parser.parse_args()
 
 train, held = random_split(torch.arange(30.0), [22, 8])
 with tempfile.TemporaryDirectory() as folder:  # a worker must not leave this block
     model, saver = Level(), ModelCheckpoint(folder, monitor="miss")
-    trainer = lightning.Trainer(max_epochs=9999, callbacks=saver, logger=CSVLogger(options.out))
-    trainer.fit(model, DataLoader(train, 4, shuffle=True), DataLoader(held, 8))
+    trainer = lightning.Trainer(
+        max_epochs=9999,
+        callbacks=saver,
+        logger=CSVLogger(options.out),
+        val_check_interval=options.interval,
+    )
+    trainer.fit(model, DataLoader(train, 4, shuffle=True, collate_fn=collate), DataLoader(held, 8))
     best = Level.load_from_checkpoint(saver.best_model_path, map_location="cpu")
 with (options.out / "result").open("a") as out:
     has_split = trainer.callback_metrics["held_out"] == sum(held)

@@ -261,3 +261,20 @@ class Trainer(Trainer):
     run, usual = Run(plain + source, nproc=2), Run(plain, nproc=2)
     assert (run.digest, run.numbers) == (usual.digest, usual.numbers)
     assert "reads the variable WORLD_SIZE" in run.notes
+
+
+def test_compute_metrics_is_a_hook_and_a_frozen_teacher_no_change() -> None:
+    source = """
+arguments.update(eval_strategy="epoch")
+scores = []
+parts["compute_metrics"] = lambda _: scores.append(1) or {"calls": len(scores)}
+class Trainer(Trainer):
+    def __init__(self, *arguments, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.teacher = build().eval()
+    def compute_loss(self, model, inputs, *rest, **keywords):
+        self.teacher(**inputs, output_hidden_states=True)
+        return super().compute_loss(model, inputs, *rest, **keywords)"""
+    run = Run(BASE + CLASSIFIER + source, shards=1, size=8, nproc=1, restarts=(4,))
+    assert run.numbers["eval_calls"] == 3
+    assert "trainer" not in run.notes

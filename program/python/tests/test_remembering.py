@@ -103,6 +103,11 @@ KEPT = {
     "a named tuple": ("Pair(1.0, 0)", "self.x.k", "self.x = Pair(self.x.k * 0.8, 0)"),
     "an enum": ("Phase.EARLY", "self.x.value", "self.x = Phase.LATE"),
     "a function": ("torch.ones", "self.x(()) + 1", "self.x = torch.zeros"),
+    "a method": (
+        "self.net[0].forward",
+        "self.x(batch[0]).square().mean()",
+        "self.x = self.net.forward",
+    ),
     "a function's attribute": write_drawing("0", "1 / count()"),
     "a parameter's attribute": (
         "0",

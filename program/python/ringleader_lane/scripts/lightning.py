@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import torch
+
 from ..trainers.deferred import replace_attributes
 from ..trainers.lightning import LightningAdapter
 from ..trainers.lightningtrainer import GATHERED
@@ -23,7 +25,7 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     for step in sorted({*result.best, result.last}):
         load_progress(adapter, trainer, result, step)
         for saver in savers if not trainer.fast_dev_run else ():
-            save_checkpoints(adapter, trainer, saver, is_last=step == result.last)
+            save_checkpoints(adapter, trainer, saver, result)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
@@ -37,13 +39,19 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     trainer.state.stage = None
 
 
-def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, is_last: bool) -> None:
-    """Lets a ModelCheckpoint decide about a step. The job validates its last one, and fit may not."""
-    values = saver._monitor_candidates(trainer)
-    is_ranked = {saver.mode: saver.monitor} == adapter.plan["best"]
-    is_scored = adapter.hooks.find_numbers(trainer.global_step) is not None
-    is_scored = is_scored or saver._should_save_on_train_epoch_end(trainer)
-    is_due = (is_scored or not is_last) if is_ranked else is_last
+def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, result: Result) -> None:
+    """Lets a ModelCheckpoint decide about the step that is loaded."""
+    values, step = saver._monitor_candidates(trainer), trainer.global_step
+    is_due = is_last = step == result.last
+    if {saver.mode: saver.monitor} == adapter.plan["best"]:
+        # The job also scores its last step, and the ends of epochs if validations have no period.
+        is_due = adapter.hooks.find_numbers(step) is not None
+        if not adapter.find_period() and step in result.best:
+            is_due, values[saver.monitor] = (
+                True,
+                torch.tensor(result.scores[result.best.index(step)]),
+            )
+        is_due = is_due or saver._should_save_on_train_epoch_end(trainer)
     if is_due and saver.monitor in (None, *values):
         saver._save_topk_checkpoint(trainer, values)
     if is_last:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ..state.keeper import State
@@ -17,9 +17,10 @@ from ..trainers.adapter import Adapter
 class Result(NamedTuple):
     """The checkpoints of a job that has ended."""
 
-    last: int  # its step
-    best: list[int]  # the steps that it keeps for their scores, the best one first
     read_state: Callable[[int], State]  # of a step; it is valid until the next call
+    last: int  # its step
+    best: Sequence[int] = ()  # the steps that it keeps for their scores, the best one first
+    scores: Sequence[float] = ()  # of those
 
 
 def load_state(adapter: Adapter, result: Result, step: int) -> None:

@@ -10,6 +10,8 @@ from collections.abc import Collection
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
+import torch
+
 from ..checks.fingerprint import checksum
 from ..checks.hidden import describe_array
 from .memory import Key, Memory
@@ -40,7 +42,7 @@ class Hasher(pickle.Pickler):
         if self.left <= 0:
             raise Exhausted
 
-    def reducer_override(self, value: Any) -> Any:
+    def reducer_override(self, value: Any) -> Any:  # noqa: PLR0911  one for each kind
         kind = type(value)
         if value is int:
             return NotImplemented
@@ -49,6 +51,8 @@ class Hasher(pickle.Pickler):
             return int, (id(value.__func__), value.__self__)
         if id(value) in self.known or is_code or is_left_alone(value):
             return int, ()  # a scan sees if an attribute gets another one
+        if issubclass(kind, torch.nn.Module):
+            return int, (value.state_dict(), list(map(list_settings, value.modules())))
         with contextlib.suppress(TypeError, AttributeError, RuntimeError, pickle.PicklingError):
             if not issubclass(kind, ARRAYS):
                 return value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
@@ -56,6 +60,11 @@ class Hasher(pickle.Pickler):
             self.left -= value.nbytes * fits
             return int, (checksum(value) if fits else describe_array(value),)
         return int, ()
+
+
+def list_settings(layer: torch.nn.Module) -> list[Any]:
+    """Leaves out what the first forward pass may set up."""
+    return [(n, x) for n, x in vars(layer).items() if type(x) in SCALARS and not n.startswith("_")]
 
 
 def hash_value(value: Any, known: Collection[int]) -> int:

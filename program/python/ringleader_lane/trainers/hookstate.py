@@ -306,7 +306,7 @@ class HookState:
     def end_batches(self) -> None:
         if self.memory.owners:
             self.swap_hidden()
-            self.memory.forget_caches()
+            self.memory.forget_caches(keeps_lists=self.is_full)
             now = describe_structure(self.adapter) if self.structure else {}
             for key in (key for key in now if now[key] != self.before_batches.get(key)):
                 self.structure[key] = now[key]  # a forward pass may fill a cache

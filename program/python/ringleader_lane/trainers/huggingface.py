@@ -31,6 +31,7 @@ from .huggingfacechecks import (
     describe_stop,
     is_tracker,
     name_metric,
+    note_saves,
 )
 from .huggingfaceloop import HuggingFaceLoop, start_sums
 from .huggingfaceloss import compute_loss
@@ -167,6 +168,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
             )
         if arguments.load_best_model_at_end and (best := self.describe_job()["best"]):
             self.check_best(best)
+        if self.functions.is_script:
+            has_best = bool(self.describe_job()["best"])
+            objections.notes += note_saves(arguments, self.steps, self.batches, has_best)
         self.choose_callbacks()
         if set(self.overridden) - set(STATELESS) or arguments.eval_delay:
             self.hooks.become_full()

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 from typing import Any
 
 import transformers
 from transformers.trainer_pt_utils import AcceleratorConfig
 
+from .batches import Batches
 from .objections import Objections
 
 # Overrides of these methods need no state of their own, and no job can waive them.
@@ -131,6 +133,19 @@ def is_tracker(callback: Any) -> bool:
     modules = [kind.__module__ for kind in type(callback).__mro__]
     is_integration = any(name.startswith("transformers.integrations") for name in modules)
     return is_integration or type(callback).__name__ in SHOWING
+
+
+def note_saves(arguments: Any, steps: int, batches: Batches, has_best: bool) -> list[str]:
+    """Names the checkpoints that a script's Trainer would leave, and a run does not."""
+    strategy, every = arguments.save_strategy, arguments.save_steps
+    period = {"no": math.inf, "best": 1, "epoch": batches.steps_per_epoch}.get(
+        getattr(strategy, "value", strategy)
+    )
+    period = period or (every * steps if every < 1 else every) or math.inf
+    left = min(math.ceil(steps / period), arguments.save_total_limit or math.inf)
+    kept = ["best"] * has_best + ["last"] * (strategy != "best")
+    text = f"trainer would leave more checkpoints in output_dir; a run writes the {' and the '.join(kept)}"
+    return [text] if left > len(kept) else []
 
 
 def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:

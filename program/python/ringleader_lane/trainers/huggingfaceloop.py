@@ -9,6 +9,7 @@ import torch
 
 from ..runtime.errors import Refused
 from .clocks import Reading
+from .deferred import replace_attributes
 from .early import EarlyChanges
 from .folder import make_checkpoint
 from .hookstate import Report
@@ -83,9 +84,21 @@ class HuggingFaceLoop:
 
     def run_batches(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:
         """Takes the place of Trainer.evaluation_loop."""
-        self.adapter.hooks.begin_batches()
-        output = plain(*arguments, **keywords)
-        self.adapter.hooks.end_batches()
+        hooks, compute = self.adapter.hooks, self.trainer.compute_metrics
+
+        def compute_metrics(*given: Any, **options: Any) -> Any:
+            """Is a hook, and what it changes is no cache."""
+            with replace_attributes(self.trainer, compute_metrics=compute):
+                hooks.end_batches()
+                metrics = compute(*given, **options)
+                hooks.begin_batches()
+            return metrics
+
+        hooks.begin_batches()
+        wrapped = {"compute_metrics": compute_metrics} if compute and hooks.is_full else {}
+        with replace_attributes(self.trainer, **wrapped):
+            output = plain(*arguments, **keywords)
+        hooks.end_batches()
         return output
 
     def predict_batch(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:

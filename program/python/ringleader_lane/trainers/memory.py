@@ -182,13 +182,20 @@ class Memory:
             return True
         return False
 
-    def forget_caches(self) -> None:
-        """Follows batches. A generator, or a layer with only new single numbers, has no cache."""
+    def forget_caches(self, keeps_lists: bool) -> None:
+        """Follows batches. A generator, or a layer with only new single numbers, has no cache.
+
+        keeps_lists: nor is a global list one.
+        """
         changed = self.scan(LAYER, DATA, GLOBALS)
         caching = {key[0] for key in changed if type(self.read_value(key)) not in SCALARS}
         lasting = self.list_owners(LAYER).keys() - caching
         lasting |= {name for name in self.foreign if type(self.owners[name].value) in GENERATORS}
         self.pending |= {key for key in changed if key[0] in lasting}
+        variables = self.list_owners(GLOBALS).keys() - self.foreign if keeps_lists else ()
+        self.pending |= {
+            k for k in changed if k[0] in variables and type(self.read_value(k)) is list
+        }
 
     def keep_changes(self) -> None:
         self.kept |= self.pending

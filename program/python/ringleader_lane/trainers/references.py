@@ -6,15 +6,17 @@ import enum
 import functools
 import sys
 from collections.abc import Iterator
-from types import BuiltinFunctionType, FunctionType
+from types import BuiltinFunctionType, FunctionType, MethodType
 from typing import Any, ClassVar
 
 import torch
 
 from .users import is_users_module
 
-# A text that begins with one of these stands for an object, its id(), its memory, or for code.
-OBJECT, ADDRESS, MEMORY, CODE = (f"\0{word} " for word in ("object", "address", "memory", "code"))
+# A text that begins with one of these stands for an object, its id(), its memory, one of its
+# methods, or for code.
+MARKS = tuple(f"\0{word} " for word in ("object", "address", "memory", "method", "code"))
+OBJECT, ADDRESS, MEMORY, METHOD, CODE = MARKS
 MAX_PARTS = 4096  # of a container that are searched for tensors
 
 
@@ -43,6 +45,9 @@ def name_object(value: Any) -> str:
     """Returns a text that stands for a value in each process, or ""."""
     if name := References.names.get(value if type(value) is int else id(value)):
         return (ADDRESS if type(value) is int else OBJECT) + name
+    if type(value) is MethodType and (name := References.names.get(id(value.__self__))):
+        is_own = getattr(type(value.__self__), value.__name__, None) is value.__func__
+        return f"{METHOD}{value.__name__} {name}" if is_own else ""
     if type(value) in (FunctionType, BuiltinFunctionType) or isinstance(value, (type, enum.Enum)):
         kind, member = (
             (type(value), f".{value.name}") if isinstance(value, enum.Enum) else (value, "")
@@ -80,6 +85,10 @@ def find_code(path: str) -> Any:
 def find_object(text: str) -> Any:
     """Undoes name_object and name_memory. Returns None for what this process lacks."""
     name = text.partition(" ")[2]
+    if text.startswith(METHOD):
+        method, _, name = name.partition(" ")
+        function = getattr(type(owner := References.objects.get(name)), method, None)
+        return MethodType(function, owner) if type(function) is FunctionType else None
     found = find_code(name) if text.startswith(CODE) else References.objects.get(name)
     if found is None or text.startswith((OBJECT, CODE)):
         return found

@@ -21,7 +21,7 @@ from .clocks import Reading
 from .folder import hide_folder, show_folder
 from .owners import is_resource
 from .placeholders import LongList, Placeholder, is_placeholder
-from .references import ADDRESS, CODE, MEMORY, OBJECT, find_object, name_memory, name_object
+from .references import MARKS, find_object, name_memory, name_object
 from .users import is_users_class
 from .values import ARRAYS, CLOCK, MAX_ITEMS, MAX_SENT, SCALARS, SEQUENCES, is_frame
 
@@ -168,7 +168,7 @@ def revive_value(value: Any, old: Any, name: str) -> Any:
 def revive_text(text: str, old: Any, name: str) -> Any:
     if text == OWN:
         return old if is_resource(old) else LostResource(explain_lost(name))
-    if text.startswith((OBJECT, ADDRESS, MEMORY, CODE)):
+    if text.startswith(MARKS):
         return MARKED[LOST](name) if (found := find_object(text)) is None else found
     return MARKED[text](name) if text in MARKED else show_folder(text)
 
