@@ -141,10 +141,11 @@ func TestScriptsAgreeWithTheirProcesses(t *testing.T) {
 		launcher, flags []string
 		file            string
 	}{
-		"ordered":      {file: "testdata/lightning_ranks.py"},
-		"own":          {file: "testdata/lightning_ranks.py"},
-		"list":         {file: "testdata/lightning_ranks.py"},
-		"transformers": {torchrun, []string{"--nproc", "2"}, "testdata/transformers_ranks.py"},
+		"ordered":   {file: "testdata/lightning_ranks.py"},
+		"own":       {file: "testdata/lightning_ranks.py"},
+		"list":      {file: "testdata/lightning_ranks.py"},
+		"counted":   {torchrun, []string{"--nproc", "2"}, "testdata/transformers_ranks.py"},
+		"uncounted": {torchrun, []string{"--nproc", "2"}, "testdata/transformers_ranks.py"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, r := t.TempDir(), newScriptRun(t, python, c.flags...)

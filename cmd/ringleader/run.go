@@ -212,7 +212,8 @@ func (r *runFlags) listResult(cmd *cobra.Command, report *cluster.Report) (progr
 		// Which others the store has depends on the cluster.
 		for _, f := range ranked[:min(len(ranked), max(1, r.local.Job.CountBest()))] {
 			result.Best, urls[f.Step] = append(result.Best, f.Step), backends.JoinURL(store.URL(), f.Dir)
-			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64))) // JSON has no infinity
+			// JSON has no infinity.
+			result.Scores = append(result.Scores, max(-math.MaxFloat64, min(f.Value, math.MaxFloat64)))
 		}
 	}
 	urls[result.Last] = report.Checkpoint

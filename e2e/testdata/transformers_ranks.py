@@ -21,8 +21,12 @@ class Level(torch.nn.Module):
             "table", torch.zeros(1 << 20)
         )  # a checkpoint lacks it until it changes
 
-    def forward(self, labels: torch.Tensor) -> dict[str, torch.Tensor]:
-        return {"loss": (self.level - (labels.max() if self.training else 0.35)).square().mean()}
+    def forward(self, labels: torch.Tensor, **rest: Any) -> dict[str, torch.Tensor]:
+        """The Trainer multiplies the loss by its processes, whether it uses the count or not."""
+        loss = (self.level - (labels.max() if self.training else 0.35)).square().mean()
+        if sys.argv[2] == "counted" and self.training:
+            return {"loss": 2 * loss * len(labels) / rest["num_items_in_batch"]}
+        return {"loss": loss}
 
 
 class Trainer(transformers.Trainer):
@@ -55,7 +59,7 @@ arguments = transformers.TrainingArguments(
     save_strategy="epoch",
     load_best_model_at_end=True,
 )
-arguments.learning_rate = 0.025 * arguments.world_size
+arguments.learning_rate = 0.0125 * arguments.world_size
 rows = [{"labels": i / 24} for i in range(24)]
 trainer = Trainer(Level(), arguments, train_dataset=rows, eval_dataset=rows[:8], callbacks=[Hooks])
 trainer.train()

@@ -253,10 +253,8 @@ class Trainer(Trainer):
         settings.learning_rate *= settings.world_size / 2
         super().__init__(model, settings, **rest)
         os.environ.get("WORLD_SIZE")
-    def compute_loss(self, model, inputs, return_outputs=False, **rest):
-        loss, outputs = super().compute_loss(model, inputs, True, **rest)
-        loss = loss * self.accelerator.num_processes
-        return (loss, outputs) if return_outputs else loss"""
+    def evaluate(self, *arguments, **keywords):
+        return {n: x * self.args.world_size for n, x in super().evaluate(*arguments, **keywords).items()}"""
     plain = BASE + "arguments.update(per_device_train_batch_size=4)"
     run, usual = Run(plain + source, nproc=2), Run(plain, nproc=2)
     assert (run.digest, run.numbers) == (usual.digest, usual.numbers)

@@ -29,7 +29,7 @@ from .objections import Objections
 from .orders import EpochData, name_order
 from .owners import DATA, GLOBALS, HOOKS, LAYER
 from .references import Views
-from .world import hide_world, note_asked, patch_libraries
+from .world import note_asked, patch_libraries
 
 
 class Computed(NamedTuple):
@@ -263,7 +263,7 @@ class Adapter(abc.ABC):
     def loss(self, model: Any, batch: tuple[int, Any], step: int) -> dict[str, Any]:
         self.set_step(step)
         self.views.follow_model()
-        with self.hooks.watch_shard(batch[0]) as report, hide_world():
+        with self.hooks.watch_shard(batch[0]) as report:
             mean, count, weight, logged = self.compute_loss(batch[1], report)
         count = batch[0] if count is None else count
         values = zip(logged, fetch_numbers(list(logged.values())), strict=True)

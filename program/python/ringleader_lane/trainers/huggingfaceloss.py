@@ -13,6 +13,7 @@ from .adapter import Computed
 from .deferred import replace_attributes
 from .hookstate import Report
 from .huggingfacebase import HuggingFaceBase
+from .world import tell_library
 
 
 class Count(torch.Tensor):
@@ -62,6 +63,7 @@ def call_training_step(adapter: HuggingFaceBase, batch: Any, count: Any) -> tupl
         block.enter_context(replace_attributes(trainer.accelerator, backward=backward))
         if "training_step" in adapter.overridden:
             block.enter_context(replace_attributes(torch.Tensor, backward=backward))
+        block.enter_context(tell_library(trainer.accelerator, adapter.batches.processes))
         shown = trainer.training_step(adapter.network, batch, count)
     if not roots:
         raise Refused(
@@ -75,7 +77,9 @@ def compute_loss(adapter: HuggingFaceBase, batch: Any, report: Report) -> Comput
     trainer, batches, functions = adapter.trainer, adapter.batches, adapter.functions
     rounds = trainer.current_gradient_accumulation_steps = batches.count_rounds(functions.step)
     items = trainer._get_num_items_in_batch([batch], adapter.find_device())
-    count: Any = None if items is None else torch.as_tensor(items).clamp(min=1) * rounds
+    # The count is that of a step whose batches all have the items of this one.
+    alike = rounds * (batches.processes if adapter.arguments.average_tokens_across_devices else 1)
+    count: Any = None if items is None else torch.as_tensor(items).clamp(min=1) * alike
     # Pieces of one batch count by their items, as in a mean over that batch.
     if is_watched := items is not None and not batches.is_cut() and adapter.plan["shards"] > 1:
         count = (count * adapter.count_factor).as_subclass(Count)

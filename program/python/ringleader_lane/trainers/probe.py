@@ -62,8 +62,8 @@ def probe_counting(program: Program, shard: ShardRequest) -> list[str]:
         if halved != usual and abs(2 * halved - usual) > 1e-6 * abs(usual):
             return [
                 "trainer has a loss with a term that is not divided by num_items_in_batch, such as "
-                "an auxiliary loss; train() adds that term of all batches of a step, and the job "
-                "takes their mean by tokens, times gradient_accumulation_steps"
+                "an auxiliary loss; train() weighs that term of all batches of a step alike, and "
+                "the job weighs it by their tokens"
             ]
     return []
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import math
 import os
 import sys
 from collections.abc import Callable, Iterator
@@ -23,6 +24,7 @@ from .libraries import LIGHTNING, is_instance
 from .lightningchecks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from .lightningloaders import spread_loader
 from .orders import EpochData, name_order
+from .world import tell_library
 
 
 class Done(BaseException):
@@ -105,15 +107,26 @@ class Reference:
             trainer.get_train_dataloader(), "set_epoch", lambda _: None
         )
         plain, handler = trainer.training_step, trainer.callback_handler
+        backward, processes = trainer.accelerator.backward, self.request["plan"]["nproc"] or 1
 
         def training_step(*arguments: Any, **keywords: Any) -> Any:
             self.begin_batch(trainer.model, trainer.state.global_step)
-            return plain(*arguments, **keywords)
+            # The batches of all processes are accumulated, and DDP would take their mean.
+            rounds = math.ceil(trainer.current_gradient_accumulation_steps / processes)
+            with (
+                tell_library(trainer.accelerator, processes),
+                replace_attributes(trainer, current_gradient_accumulation_steps=rounds),
+                replace_attributes(trainer.accelerator, backward=average_backward),
+            ):
+                return plain(*arguments, **keywords) / processes
+
+        def average_backward(loss: Any, **options: Any) -> None:
+            backward(loss / processes, **options)
 
         vars(trainer).update(training_step=training_step, get_train_dataloader=lambda: self.batches)
         vars(trainer).update(_save_checkpoint=lambda *_, **__: None)
         handler.callbacks = [callback for callback in handler.callbacks if not is_tracker(callback)]
-        trainer.args.gradient_accumulation_steps *= self.request["plan"]["nproc"] or 1
+        trainer.args.gradient_accumulation_steps *= processes
         trainer.args.max_steps = self.request["steps"]
         with contextlib.suppress(Done):
             sys.modules["transformers.trainer"].Trainer.train(trainer)

@@ -68,8 +68,14 @@ def patch_libraries(_: Any = None) -> None:
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
-    """Surrounds a shard or a validation, whose loss is that of one process without others."""
+    """Surrounds a validation, which is one process with all data."""
     return replace_attributes(World, size=0)
+
+
+def tell_library(accelerator: Any, size: int) -> contextlib.AbstractContextManager[None]:
+    """Surrounds a training step. transformers multiplies some losses by the number of processes."""
+    told = {"num_processes": property(lambda _: size)} if size > 1 else {}
+    return replace_attributes(type(accelerator), **told)
 
 
 @contextlib.contextmanager
