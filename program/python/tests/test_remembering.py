@@ -204,6 +204,13 @@ def test_a_sampler_that_counts_its_passes_gives_each_process_its_order() -> None
     fit_program(source, **ONE_SHARD)
 
 
+@pytest.mark.parametrize("first", [1, 3])
+def test_a_sampler_must_not_change_within_an_epoch(first: int) -> None:
+    hook = f"self.trainer.train_dataloader.sampler.k += self.global_step >= {first}"
+    source = write_module("0", "1", hook, "loading.update(sampler=Rotating(0))")
+    assert "changes the sampler.k within an epoch" in read_refusal(source, **ONE_SHARD)
+
+
 def test_a_parameter_without_an_optimizer_stays_as_it_is() -> None:
     source = "    def configure_optimizers(self): return optim.SGD(self.net[3].parameters(), 0.3)"
     assert "optimizer without net.0." in fit_program(BASE + source, **ONE_SHARD)[0].notes

@@ -21,7 +21,7 @@ from .batches import Batches
 from .clocks import mark_clocks
 from .companions import Companions
 from .deferred import defer_gpu, replace_attributes
-from .hookstate import HookState, Report
+from .hookstate import SAMPLER, HookState, Report
 from .host import Parts
 from .libraries import blame_versions
 from .memory import Key
@@ -255,7 +255,7 @@ class Adapter(abc.ABC):
         memory.add_owner("collate_fn", loader.collate_fn, DATA)
         memory.add_owner("the loader", loader, DATA, vars(loader).keys() - {"collate_fn"})
         if self.follows_sampler():
-            memory.add_owner("sampler", self.data.sampler, DATA, ("generator",))
+            memory.add_owner(SAMPLER, self.data.sampler, DATA, ("generator",))
 
     def list_schedulers(self) -> list[Any]:
         return [config["scheduler"] for config in self.parts[1]]

@@ -15,7 +15,7 @@ from ..checks.fingerprint import checksum
 from ..runtime.errors import Refused
 from ..runtime.seeds import seed_libraries
 from ..state.keeper import ArrayTable
-from .audit import Audit
+from .audit import Audit, hash_value
 from .effects import describe_model, describe_structure, read_rates, write_rates
 from .folder import list_files
 from .foreign import ForeignChanges
@@ -35,6 +35,7 @@ from .writes import (
 )
 
 Report = dict[str, Any]  # what a shard tells the update
+SAMPLER = "the sampler"  # its name as an owner
 
 
 class HookState:
@@ -61,6 +62,7 @@ class HookState:
         self.foreign = ForeignChanges(adapter, self.memory)
         self.audit: Audit | None = None  # from the first update of this process on
         self.first_files: set[str] = set()  # in the folder of a script's outputs
+        self.sampler_hash: int | None = None  # after the last update
         self.first_batch: int | None = None  # see check_data
 
     def add_note(self, text: str) -> None:
@@ -221,6 +223,7 @@ class HookState:
                     "attribute of your own"
                 )
             self.check_data()
+            self.check_sampler(step + 1)
             self.note_lost(memory.pending)
             memory.keep_changes()
         epochs, rest = divmod(step + 1, adapter.batches.steps_per_epoch)
@@ -241,6 +244,23 @@ class HookState:
         for key in sorted(self.memory.pending) if self.adapter.find_device().type != "cpu" else ():
             if self.memory.owners[key[0]].kind == DATA:
                 raise refuse_data(name_key(key))
+
+    def check_sampler(self, step: int) -> None:
+        """A process that begins within an epoch draws its order from the sampler as it is then."""
+        memory, before = self.memory, self.sampler_hash
+        keys = sorted(k for k in memory.kept | memory.pending if k[0].startswith(SAMPLER))
+        self.sampler_hash = hash_value(list(map(memory.read_value, keys)), memory.known)
+        has_changed = before not in (None, self.sampler_hash) or memory.pending.intersection(keys)
+        if (
+            has_changed
+            and step % self.adapter.batches.steps_per_epoch
+            and step < self.adapter.steps
+        ):
+            raise Refused(
+                f"trainer has a hook that changes {name_key(keys[0])} within an epoch, whose order "
+                "a worker that resumes could then not draw again; want that between two epochs",
+                "trainer",
+            )
 
     def has_own_state(self, owner: str) -> bool:
         return owner in self.callbacks and bool(self.callbacks[owner].state_dict())
