@@ -1,7 +1,8 @@
 """Runs the user's file on the terminal, for ringleader run and job init --from-trainer.
 
 It exchanges lines of JSON with the command: see driver.go. The command sends a request, gets the
-job's fields, and after the job sends the states that are asked for. The script then goes on with the trained model.
+job's fields, and after the job sends each state that the driver asks for. The script then goes on
+with the trained model.
 """
 
 from __future__ import annotations

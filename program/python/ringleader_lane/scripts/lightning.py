@@ -47,10 +47,8 @@ def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, result
         # The job also scores its last step, and the ends of epochs if validations have no period.
         is_due = adapter.hooks.find_numbers(step) is not None
         if not adapter.find_period() and step in result.best:
-            is_due, values[saver.monitor] = (
-                True,
-                torch.tensor(result.scores[result.best.index(step)]),
-            )
+            values[saver.monitor] = torch.tensor(result.scores[result.best.index(step)])
+            is_due = True
         is_due = is_due or saver._should_save_on_train_epoch_end(trainer)
     if is_due and saver.monitor in (None, *values):
         saver._save_topk_checkpoint(trainer, values)

@@ -63,7 +63,7 @@ class HookState:
         self.audit: Audit | None = None  # from the first update of this process on
         self.first_files: set[str] = set()  # in the folder of a script's outputs
         self.sampler_hash: int | None = None  # after the last update
-        self.first_batch: int | None = None  # see check_data
+        self.first_batch: int | None = None  # its hash on a GPU; see audit_changes
 
     def add_note(self, text: str) -> None:
         if text not in self.notes:

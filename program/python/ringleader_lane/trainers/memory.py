@@ -45,9 +45,7 @@ class Memory:
         self.owners: dict[str, Owner] = {}
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
         self.seen: dict[Key, Any] = {}  # describe_value at the last scan
-        self.first: dict[
-            Key, Any
-        ] = {}  # the arrays and objects with state_dict that each process has
+        self.first: dict[Key, Any] = {}  # the values of the beginning that is_lasting accepts
         self.functions: dict[Key, Any] = {}  # that each process has
         self.foreign: set[str] = set()  # the owners that are objects of libraries
         self.given: set[Key] = set()  # their attributes that had a value at the beginning
