@@ -126,8 +126,11 @@ func TestScriptKeepsItsDigest(t *testing.T) {
 func TestScriptWithUnevenValidations(t *testing.T) {
 	needAllScripts(t)
 	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1")
-	if _, stderr, err := runProgram(t, r.lightning("--interval", "2")...); err != nil || !strings.Contains(stderr, "among the ends of epochs") {
-		t.Fatalf("%v, want a note:\n%s", err, stderr)
+	_, stderr, err := runProgram(t, r.lightning("--interval", "2")...)
+	for _, note := range []string{"among the ends of epochs", "writes sample to the folder of its outputs"} {
+		if err != nil || !strings.Contains(stderr, note) {
+			t.Fatalf("%v, want the note %q:\n%s", err, note, stderr)
+		}
 	}
 	r.checkResult(t, lightningResult)
 }

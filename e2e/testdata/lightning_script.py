@@ -28,6 +28,8 @@ class Level(lightning.LightningModule):
 
     def on_train_epoch_end(self) -> None:
         self.epochs += 1
+        if options.interval:
+            Path(self.trainer.default_root_dir, "sample").touch()
         self.trainer.should_stop = self.epochs == options.epochs
 
     def configure_optimizers(self) -> Any:

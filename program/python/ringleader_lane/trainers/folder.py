@@ -33,7 +33,9 @@ def make_checkpoint(step: int) -> None:
 
 
 def list_files() -> set[str]:
-    """Leaves out those of checkpoints."""
+    """Returns those of a temporary folder, apart from checkpoints."""
+    if not Folder.is_temporary:
+        return set()
     paths = (os.path.join(at, name) for at, _, names in os.walk(Folder.path) for name in names)
     relative = (os.path.relpath(path, Folder.path) for path in paths)
     return {path for path in relative if not path.startswith("checkpoint-")}

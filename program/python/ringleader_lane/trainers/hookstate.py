@@ -76,6 +76,7 @@ class HookState:
 
     def begin(self) -> None:
         self.memory.begin()
+        self.first_files = list_files()
         self.first_library = copy.deepcopy(self.adapter.read_library(for_shards=False))
 
     def begin_updates(self) -> None:
@@ -207,7 +208,7 @@ class HookState:
             memory.scan()  # what shards have left are caches
         self.has_computed = False
         if self.audit is None and adapter.may_differ:
-            self.audit, self.first_files = Audit(memory), list_files()
+            self.audit = Audit(memory)
         self.structure = describe_structure(adapter) if self.is_full else None
         rounds: list[list[Report]] = [[] for _ in range(adapter.batches.count_rounds(step))]
         for report in reports:
