@@ -3,9 +3,12 @@
 #
 #   RINGLEADER_BROWSER=$(scripts/browser.sh) go test -run Page ./e2e
 set -euo pipefail
+cd "$(dirname "$0")/.."
 
 find_browser() { command -v chromium || command -v chromium-browser || command -v google-chrome; }
 
+source scripts/lock.sh
+lock .cache/apt
 if ! find_browser >/dev/null; then
   echo "browser.sh: installing chromium with apt-get" >&2
   root=()

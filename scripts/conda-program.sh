@@ -10,6 +10,8 @@ cd "$(dirname "$0")/.."
 program=$1 package=$2 version=$3
 environment="$(realpath -m .cache)/$program-$version"
 
+source scripts/lock.sh
+lock "$environment"
 if [ ! -e "$environment/.complete" ]; then
   [ "${4:-}" != --cached ] || exit 0
   command -v micromamba >/dev/null || {
@@ -17,7 +19,6 @@ if [ ! -e "$environment/.complete" ]; then
     exit 1
   }
   rm -rf "$environment"
-  mkdir -p .cache
   micromamba create --yes --quiet --no-rc --prefix "$environment" --channel conda-forge --override-channels "$package=$version" >&2
   touch "$environment/.complete"
 fi

@@ -11,8 +11,9 @@ cd "$(dirname "$0")/.."
 
 requirements=scripts/cublaslt-requirements.txt
 folder="$(realpath -m .cache)/cublaslt-$(sha256sum <"$requirements" | cut -c1-8)"
+source scripts/lock.sh
+lock "$folder"
 if [ ! -e "$folder" ]; then
-  mkdir -p .cache
   partial=$(mktemp -d "$folder.XXXXXX")
   trap 'rm -rf "$partial"' EXIT
   python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes -d "$partial/wheels" -r "$requirements" >&2

@@ -5,8 +5,11 @@
 #
 #   cuda-loader.sh TOOLKIT DIRECTORY
 set -euo pipefail
-cd "$(dirname "$0")/../device/cuda"
+cd "$(dirname "$0")/.."
+source scripts/lock.sh
+cd device/cuda
 toolkit=$1 directory=$2
+lock "$directory"
 [ ! -e "$directory/libcuda.a" ] || exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

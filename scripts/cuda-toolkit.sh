@@ -18,9 +18,10 @@ done
 
 # The directory name contains a hash of the list of packages.
 folder="$(realpath -m .cache)/cuda-$(sha256sum <"$requirements" | cut -c1-8)"
+source scripts/lock.sh
+lock "$folder"
 if [ ! -e "$folder" ]; then
   command -v python3 >/dev/null || { echo "cuda-toolkit.sh: there is no toolkit of CUDA 12, and no python3 to download one" >&2; exit 1; }
-  mkdir -p .cache
   partial=$(mktemp -d "$folder.XXXXXX")
   trap 'rm -rf "$partial"' EXIT
   python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \

@@ -4,6 +4,8 @@
 #   oneDNN     headers and library, for matrix products on the CPU
 #   libstdc++  for DuckDB, which is written in C++
 set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/lock.sh
 
 die() { echo "deps: $*" >&2; exit 1; }
 
@@ -37,6 +39,7 @@ as_root() {
 main() {
   command -v go >/dev/null || die "Go is missing: install Go 1.26 or newer and put it on the PATH"
   command -v gcc >/dev/null || die "gcc is missing: install a C compiler (Debian, Ubuntu: gcc and libc6-dev)"
+  lock .cache/apt
   local packages
   packages=$(missing_packages)
   [ -n "$packages" ] || return 0

@@ -11,13 +11,14 @@ cd "$(dirname "$0")/.."
 packages=${PACKAGES:-scripts/program-packages.txt}
 environment="$(realpath -m .cache)/torch-$({ cat "$packages"; printf %s "$*"; } | sha256sum | cut -c1-8)"
 
+source scripts/lock.sh
+lock "$environment"
 if [ ! -e "$environment/.complete" ]; then
   command -v micromamba >/dev/null || {
     echo "program-python.sh: micromamba is missing. Install it (https://mamba.readthedocs.io), or set RINGLEADER_TORCH to a Python with the packages of $packages." >&2
     exit 1
   }
   rm -rf "$environment"
-  mkdir -p .cache
   conda=() pypi=()
   for package in $(grep -v '^#' "$packages") "$@"; do
     if [[ $package == *==* ]]; then pypi+=("$package"); else conda+=("$package"); fi

@@ -12,13 +12,14 @@ cd "$(dirname "$0")/.."
 # The directory name contains a hash of the list of packages.
 venv="$(realpath -m .cache)/python-$(sha256sum <"$requirements" | cut -c1-8)"
 
+source scripts/lock.sh
+lock "$venv"
 if [ ! -e "$venv/.complete" ]; then
   command -v python3 >/dev/null || { echo "python-venv.sh: python3 is missing" >&2; exit 1; }
   python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
     { echo "python-venv.sh: python3 is $(python3 -V); the pinned packages need 3.11 or newer" >&2; exit 1; }
   echo "python-venv.sh: installing the packages of ${requirements#"$PWD"/} into ${venv#"$PWD"/}" >&2
   rm -rf "$venv"
-  mkdir -p .cache
   # Debian and Ubuntu have the pip for new environments in a package of its own. Without it, the
   # system's pip can fill the environment.
   if python3 -c 'import ensurepip' 2>/dev/null; then

@@ -16,8 +16,8 @@ key=$({ cat $source/native/* $source/python/*.py "${roots[0]}/version.py"; realp
 folder=$(realpath -m .cache)/strict-device-$key
 
 mkdir -p "$folder"
-exec 9>"$folder/.lock" # the tests of several packages may ask at once
-flock 9
+source scripts/lock.sh
+lock "$folder"
 if [ ! -e "$folder/.complete" ]; then
   paths=()
   for root in "${roots[@]}"; do paths+=(-isystem "$root/include" -L "$root/lib" "-Wl,-rpath,$root/lib"); done

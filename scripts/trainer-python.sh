@@ -10,6 +10,8 @@ packages=scripts/trainer-packages-$1.txt
 base=$(PACKAGES=scripts/program-packages-$1.txt scripts/program-python.sh)
 environment="$(realpath -m .cache)/trainers-$({ cat "$packages"; echo "$base"; } | sha256sum | cut -c1-8)"
 
+source scripts/lock.sh
+lock "$environment"
 if [ ! -e "$environment/.complete" ]; then
   rm -rf "$environment"
   "$base" -m venv --system-site-packages "$environment"

@@ -3,7 +3,10 @@
 # current. The binary embeds it, so workers need no compiler. Its name has the architecture and a
 # hash of the source: Python never loads a library that another build has left.
 set -euo pipefail
-cd "$(dirname "$0")/../program/python/ringleader_lane/step"
+cd "$(dirname "$0")/.."
+source scripts/lock.sh
+lock .cache/words
+cd program/python/ringleader_lane/step
 
 target=$(${CC:-gcc} -dumpmachine)
 library=words-${target%%-*}-$(sha256sum <words.c | cut -c1-16).so

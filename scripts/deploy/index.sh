@@ -5,6 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 lists=(scripts/deploy/project/requirements.txt deploy/uv-requirements.txt)
 index=$(realpath .cache)/deploy/index-$(cat "${lists[@]}" | sha256sum | cut -c1-8)
+source scripts/lock.sh
+lock "$index"
 if [ ! -d "$index" ]; then
   rm -rf "$index.part"
   for list in "${lists[@]}"; do

@@ -4,6 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 minio=$(scripts/minio.sh)
+source scripts/lock.sh
+lock .cache/kubernetes
 mkdir -p .cache/kubernetes
 cd .cache/kubernetes
 
