@@ -172,7 +172,7 @@ test-releases: build ## the part of test-all that opens the files of earlier ver
 	@$(test-releases)
 
 # JOBS selects some of: dense own sparse joint stream columns lightning transformers jax numpy validated
-# pinnerformer.
+# pinnerformer lightning_script transformers_script.
 .PHONY: test-bits
 test-bits: build ## train jobs with the last release, with today's code and with a gang of both, and compare the bits (JOBS="dense joint")
 	@$(test-releases) -v -run TestReleasedBits -jobs '$(JOBS)'

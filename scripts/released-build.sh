@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
 # Prints the path of a build of the last release, which is compiled from git into the cache if
-# necessary.
+# necessary. An argument is the whole hash of another release.
 #
 #   RINGLEADER_RELEASED=$(scripts/released-build.sh) go test ./e2e/releases
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=ba8c9354c7bde7ae2a21d695b5038c7134f7364c
+commit=${1:-cabb23f58aa9162e9313e7245b83dea7841251a9}
 name=${commit:0:8}
 binary=$(realpath -m .cache)/ringleader-$name
 
+source scripts/lock.sh
+lock "$binary"
 if [ ! -x "$binary" ]; then
   echo "released-build.sh: compiling $name" >&2
   git cat-file -e $commit 2>/dev/null || git fetch --quiet origin $commit # a shallow clone lacks it
@@ -17,7 +19,6 @@ if [ ! -x "$binary" ]; then
   trap 'rm -rf "$source"' EXIT
   git archive $commit | tar -xC "$source"
   MAKEFLAGS='' make -C "$source" build VERSION="$name" >&2
-  mkdir -p .cache
   mv "$source/bin/ringleader" "$binary.$$"
   mv "$binary.$$" "$binary"
 fi

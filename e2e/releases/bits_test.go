@@ -22,7 +22,7 @@ import (
 var selectedJobs = flag.String("jobs", "", "the jobs of TestReleasedBits, with blanks between them (default: all)")
 
 var comparedJobs = map[string]struct {
-	job    string
+	job    string // empty for one of scripts
 	python func(*testing.T) string
 }{
 	"dense":        {describeTorchJob("dense"), pythontest.Torch},
@@ -37,6 +37,9 @@ var comparedJobs = map[string]struct {
 	"jax":          {describeTorchJob("tree"), pythontest.Torch},
 	"numpy":        {describePlaneJob("sgd"), pythontest.NumPy},
 	"pinnerformer": {shopJob, pythontest.NumPy},
+
+	"lightning_script":    {"", pythontest.Torch},
+	"transformers_script": {"", pythontest.Torch},
 }
 
 // TestReleasedBits trains each kind of job with the last release, with today's code, and with a
@@ -62,22 +65,28 @@ func TestReleasedBits(t *testing.T) {
 			old := newSite(t, release, t.TempDir(), c.python(t))
 			today := newSite(t, buildToday(t), old.dir, c.python(t))
 			old.copyPrograms()
+			if c.job == "" {
+				compareScript(old, today, name, c.python(t))
+				return
+			}
 			old.writeFile("job.yaml", c.job)
 			if c.job == shopJob {
 				old.importFirstDay()
 			}
-			want := old.recallDigest(c.python(t))
+			want := old.recallResult(c.python(t), fiveShards, func() string {
+				return old.runCommand("checkpoint digest", old.trainAlone("old"))
+			})
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			today.checkDigest(trainTogether(old, today), want)
+			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
 		})
 	}
 }
 
-// recallDigest returns the digest with which the release trains job.yaml alone. It keeps the digest
-// beside the release's binary, under a hash of the site's files, the processor and the Python.
-func (s *site) recallDigest(python string) string {
+// recallResult returns what train gives with the release. It keeps that beside the release's
+// binary, under a hash of the training's arguments, the site's files, the processor and the Python.
+func (s *site) recallResult(python, arguments string, train func() string) string {
 	s.Helper()
 	const script = `import sys, importlib.metadata as m
 print(sys.version, sorted(f"{d.name} {d.version}" for d in m.distributions()))
@@ -85,7 +94,7 @@ print(sorted({line for line in open("/proc/cpuinfo") if line.startswith(("model"
 	machine, err := exec.CommandContext(s.Context(), python, "-c", script).Output()
 	noError(s.T, err)
 	key := sha256.New()
-	fmt.Fprintln(key, s.runCommand("version"), string(machine), fiveShards)
+	fmt.Fprintln(key, s.runCommand("version"), string(machine), arguments)
 	noError(s.T, fs.WalkDir(os.DirFS(s.dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			fmt.Fprintf(key, "%q %q\n", name, s.readFile(name))
@@ -93,14 +102,14 @@ print(sorted({line for line in open("/proc/cpuinfo") if line.startswith(("model"
 		return err
 	}))
 	file := filepath.Join(s.binary+".digests", hex.EncodeToString(key.Sum(nil)))
-	if digest, err := os.ReadFile(file); err == nil {
-		return string(digest)
+	if result, err := os.ReadFile(file); err == nil {
+		return string(result)
 	}
-	digest := s.runCommand("checkpoint digest", s.trainAlone("old"))
+	result := train()
 	if os.MkdirAll(filepath.Dir(file), 0o755) == nil { // the folder may be read-only
-		noError(s.T, atomicfile.WriteFile(file, []byte(digest), 0o644))
+		noError(s.T, atomicfile.WriteFile(file, []byte(result), 0o644))
 	}
-	return digest
+	return result
 }
 
 // fiveShards cannot be divided evenly between two workers, nor between two lanes.
@@ -118,16 +127,16 @@ func (s *site) trainAlone(dir string) string {
 	return dir
 }
 
-// trainTogether trains job.yaml in a cluster that is halfway through an upgrade: the coordinator
+// trainTogether trains a job in a cluster that is halfway through an upgrade: the coordinator
 // and one of two workers are today's, the other worker and the client are old. It returns the
 // job's store.
-func trainTogether(old, today *site) string {
+func trainTogether(old, today *site, job string) string {
 	today.Helper()
 	today.writeFile("token", today.runCommand("token new"))
 	today.startCoordinator()
 	old.environment = today.environment
 	old.startWorker("--dir old-worker")
 	today.startWorker("--lanes 2")
-	old.runCommand("job submit job.yaml --key both --set how.workers.min=2 --set how.workers.max=2" + fiveShards)
+	old.runCommand("job submit --key both --set how.workers.min=2 --set how.workers.max=2 " + job)
 	return today.awaitEnd("both", "succeeded")
 }

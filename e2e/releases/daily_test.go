@@ -52,6 +52,27 @@ func (s *site) recordItemIDs(r *record) {
 	s.recordRuns(r, "ids", strings.NewReplacer("/day0", "/last", "window: 16", "window: 16, item_ids: true").Replace(shopJob))
 }
 
+// recordItemVectors leaves a data set with given item vectors, a model of it, and its embeddings.
+func (s *site) recordItemVectors(r *record) {
+	var lines strings.Builder
+	for item := range 44 {
+		fmt.Fprintf(&lines, `{"id": "i%d", "vector": [1, %d, %d, %d]}`+"\n", item, item%3-1, item%5-2, item%7-3)
+	}
+	s.writeFile("items.json", lines.String())
+	s.runCommand("data import day0.csv --out described --cut end --vectors items.json")
+	s.recordRuns(r, "given", strings.Replace(shopJob, "/day0", "/described", 1))
+	s.runCommand(embedGiven)
+}
+
+const embedGiven = "embed given --data described --out embedded"
+
+// useItemVectors resumes the model of recordItemVectors, and embeds into the release's folder.
+func (s *site) useItemVectors(r *record, sameClass bool) {
+	s.runCommand("data check described")
+	s.checkResumed(r, "given", sameClass)
+	s.runCommand(embedGiven, fmt.Sprint("--full=", !sameClass))
+}
+
 // addNextDay returns the size of the data set that it writes.
 func (s *site) addNextDay(out string) string {
 	return regexp.MustCompile(`\d+ users, \d+ items, \d+ actions`).FindString(s.runCommand("data add day1 day2.csv --out", out))

@@ -5,7 +5,8 @@
 // optimizers, a day of the daily loop, a project and a sweep. Since a71bce78, it also has large
 // tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
 // Since ba8c9354, it also has validations with an early stop, both trainers, a stream of columns,
-// and a kept job.
+// and a kept job. Since cabb23f5, it also has scripts whose hooks keep state, and a data set with
+// item vectors and its embeddings.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/cluster"
-	"github.com/ringleader-dev/ringleader/internal/testkit/pythontest"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
@@ -67,19 +66,15 @@ func (s site) moveTo(machine string) *site {
 	return &s
 }
 
-// TestGangOnMachines: workers of the last release and of today share a gang on two machines,
+// TestGangOnMachines: workers of version 0.6 and of today share a gang on two machines,
 // through a join. When today's replace the old ones, the gang has two levels, and then loses a
 // machine. The bits are those of the release on one worker.
 func TestGangOnMachines(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	release := os.Getenv("RINGLEADER_RELEASED")
-	if release == "" {
-		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
-	}
+	old, today := shareFolder(t)
 	machines := addMachines(t)
-	old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))
-	today := newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
+	old.binary = buildVersion06(t)
 	old.writeFile("noise.py", noise)
 	old.writeFile("job.yaml", noiseJob)
 	old.writeFile("token", old.runCommand("token new"))

@@ -28,6 +28,9 @@ type record struct {
 	// Since 8589448a:
 	TorchClass string // like Class, for the runs of torchJobs
 	NextDay    string // see addNextDay
+
+	// Since cabb23f5:
+	Printed map[string]string // by script: see runScript
 }
 
 // halfway is a step in the middle of an epoch.
@@ -65,8 +68,10 @@ func TestRecord(t *testing.T) {
 	for _, name := range recordedTorchJobs {
 		torch.recordRuns(&r, name, describeTorchJob(name))
 	}
+	torch.recordScripts(&r)
 	s.recordDailyLoop(&r)
 	s.recordItemIDs(&r)
+	s.recordItemVectors(&r)
 	s.recordCluster(&r)
 
 	// The answers come from a restarted coordinator on a copy, as they will in later versions.
@@ -78,13 +83,17 @@ func TestRecord(t *testing.T) {
 	text, err := json.Marshal(r)
 	noError(t, err)
 	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here))
+	s.packArchive("")
+}
 
+// packArchive writes the site's files to testdata, under the commit of its binary and a suffix.
+func (s *site) packArchive(suffix string) {
 	_, commit, _ := strings.Cut(strings.Fields(s.runCommand("version"))[1], "+")
-	archive := filepath.Join("testdata", commit+".tar.gz")
-	out, err := exec.Command("tar", "-C", dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
+	archive := filepath.Join("testdata", commit+suffix+".tar.gz")
+	out, err := exec.Command("tar", "-C", s.dir, "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
 		"--exclude=report.html", "--exclude=*.log", "--exclude=cache", "-czf", archive, ".").CombinedOutput()
 	if err != nil {
-		t.Fatalf("tar: %v\n%s", err, out)
+		s.Fatalf("tar: %v\n%s", err, out)
 	}
 }
 

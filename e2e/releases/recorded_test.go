@@ -50,6 +50,9 @@ func TestRecordedVersions(t *testing.T) {
 					s.checkResumed(r, name, sameClass)
 				}
 			}
+			for name := range r.Printed {
+				s.resumeScript(r, name, sameClass)
+			}
 		})
 		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
 			sameClass := r.Class == s.describeClass(python)
@@ -59,6 +62,9 @@ func TestRecordedVersions(t *testing.T) {
 			if r.Digests["ids"] != "" {
 				s.checkResumed(r, "ids", sameClass)
 				s.runCommand("evaluate ids --data last --no-baselines")
+			}
+			if r.Digests["given"] != "" {
+				s.useItemVectors(r, sameClass)
 			}
 		})
 		run("cluster", pythontest.NumPy, func(s *site, r *record, python string) {
@@ -75,7 +81,12 @@ func TestRecordedVersions(t *testing.T) {
 // there, and TestReleasedBits compares the bits.
 func (s *site) checkResumed(r *record, name string, sameClass bool) {
 	s.Helper()
-	rest := s.resumeRun(name, name+"-half")
+	s.checkEnd(r, name, s.resumeRun(name, name+"-half"), sameClass)
+}
+
+// checkEnd compares the run in the folder rest with the release's run of the same job.
+func (s *site) checkEnd(r *record, name, rest string, sameClass bool) {
+	s.Helper()
 	if sameClass {
 		s.checkDigest(rest, r.Digests[name])
 	}

@@ -3,6 +3,7 @@ package releases
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -68,12 +69,13 @@ func TestReleasedStream(t *testing.T) {
 	}
 }
 
-// TestReleasedStreamWithALogin: the last release has recorded a field of a secret in the names of
+// TestReleasedStreamWithALogin: version 0.6 has recorded a field of a secret in the names of
 // parts. After the secret is replaced, a fork trains only the rows that are left.
 func TestReleasedStreamWithALogin(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
 	old, today := shareFolder(t)
+	old.binary = buildVersion06(t)
 	old.environment = append(old.environment, `LOGIN={"user": "reader", "password": "made-up-first"}`)
 	today.environment = append(today.environment, `LOGIN={"user": "reader", "password": "made-up-second"}`)
 	old.writeFile("tally.py", tally+`
@@ -113,4 +115,13 @@ func shareFolder(t *testing.T) (old, today *site) {
 	}
 	old = newSite(t, release, t.TempDir(), pythontest.NumPy(t))
 	return old, newSite(t, buildToday(t), old.dir, pythontest.NumPy(t))
+}
+
+// buildVersion06 returns a build of version 0.6, for tests of what only that version does.
+func buildVersion06(t *testing.T) string {
+	cmd := exec.CommandContext(t.Context(), "../../scripts/released-build.sh", "ba8c9354c7bde7ae2a21d695b5038c7134f7364c")
+	cmd.Stderr = t.Output()
+	binary, err := cmd.Output()
+	noError(t, err)
+	return strings.TrimSpace(string(binary))
 }
