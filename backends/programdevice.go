@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 )
 
 // A program computes on a GPU with its own library. The state of its job, and the sums, are on the
@@ -49,7 +50,7 @@ func (d programDevice) Name() string { return d.name }
 // Class implements device.Device. It names the compiler and the kernels of the CPU, which updates
 // the state. Workers with unlike GPUs find out when they open a program: its job has the hash of
 // the first gradient.
-func (d programDevice) Class() string { return "cuda/programs/" + path.Base(d.Device.Class()) }
+func (d programDevice) Class() string { return numerics.OnlyPrograms + path.Base(d.Device.Class()) }
 
 // Unwrap implements device.Wrapper.
 func (d programDevice) Unwrap() device.Device { return d.Device }

@@ -94,7 +94,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	}
 	w := schedule.Worker{
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
-		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms,
+		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg),
 	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)

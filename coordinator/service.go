@@ -97,7 +97,7 @@ func (s *service) findJob(ctx context.Context, name string) (*logpb.Job, error) 
 // commandOwnJob proposes a command for a job that the caller may control, and returns the job as it
 // is afterwards.
 func (s *service) commandOwnJob(
-	ctx context.Context, name string, command func(j *logpb.Job, person string) (*logpb.Command, error),
+	ctx context.Context, name string, command func(l *leadership, j *logpb.Job, person string) (*logpb.Command, error),
 ) (*rpcpb.JobInfo, error) {
 	l, err := s.confirmLeader(ctx)
 	if err != nil {
@@ -107,7 +107,7 @@ func (s *service) commandOwnJob(
 	if err != nil {
 		return nil, err
 	}
-	cmd, err := command(j, identity.CallerOf(ctx).Name)
+	cmd, err := command(l, j, identity.CallerOf(ctx).Name)
 	if err != nil {
 		return nil, err
 	}
@@ -121,8 +121,9 @@ func (s *service) commandOwnJob(
 
 // ControlJob implements the service.
 func (s *service) ControlJob(ctx context.Context, req *rpcpb.ControlJobRequest) (*rpcpb.ControlJobResponse, error) {
-	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
+	j, err := s.commandOwnJob(ctx, req.Id, func(l *leadership, j *logpb.Job, person string) (*logpb.Command, error) {
 		c := &logpb.JobControlled{JobId: j.Id, Action: loggedAction(req.Action), Person: person}
+		c.MayMove = req.Action == rpcpb.JobAction_JOB_ACTION_RESUME && l.allowsMove(ctx, j)
 		return &logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: c}}, s.c.admitControl(ctx, j, req.Action)
 	})
 	return &rpcpb.ControlJobResponse{Job: j}, err
@@ -145,7 +146,7 @@ func (c *Coordinator) admitControl(ctx context.Context, j *logpb.Job, action rpc
 
 // RetryJob implements the service.
 func (s *service) RetryJob(ctx context.Context, req *rpcpb.RetryJobRequest) (*rpcpb.RetryJobResponse, error) {
-	j, err := s.commandOwnJob(ctx, req.Id, func(j *logpb.Job, person string) (*logpb.Command, error) {
+	j, err := s.commandOwnJob(ctx, req.Id, func(_ *leadership, j *logpb.Job, person string) (*logpb.Command, error) {
 		c := &logpb.JobRetried{JobId: j.Id, Person: person}
 		return &logpb.Command{Command: &logpb.Command_JobRetried{JobRetried: c}}, s.c.admitRetry(ctx, j, false)
 	})

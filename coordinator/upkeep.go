@@ -23,6 +23,7 @@ const (
 // startUpkeep starts the chores of a term. They end with ctx.
 func (l *leadership) startUpkeep(ctx context.Context) {
 	c := l.c
+	c.leads.Go(func() { c.repeatChore(ctx, "agree on a version", choreEvery, nil, c.agreeOnVersion) })
 	c.leads.Go(func() { c.repeatChore(ctx, "count usage", choreEvery, nil, c.countUsage) })
 	c.leads.Go(func() { c.repeatChore(ctx, "archive jobs", choreEvery, nil, c.archiveJobs) })
 	c.leads.Go(func() { c.repeatChore(ctx, "delete jobs", choreBackoff, l.deletions, l.completeDeletions) })
@@ -58,17 +59,35 @@ func (c *Coordinator) beginUpkeep(ctx context.Context) error {
 	if c.fsm.View().HasUpkeep() {
 		return nil
 	}
-	for _, n := range c.members() {
-		if string(n.ID) == c.disk.id {
-			continue
-		}
-		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < upkeepVersion {
-			return status.Errorf(codes.FailedPrecondition,
-				"coordinator %s does not answer or is of an earlier version; usage and deletion begin when all are upgraded", n.Address)
-		}
+	if address := c.findLaggard(ctx, upkeepVersion); address != "" {
+		return status.Errorf(codes.FailedPrecondition,
+			"coordinator %s does not answer or is of an earlier version; usage and deletion begin when all are upgraded", address)
 	}
 	if _, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_UpkeepBegan{UpkeepBegan: &logpb.UpkeepBegan{}}}); err != nil {
 		return grpcError(err)
 	}
 	return nil
+}
+
+// agreeOnVersion proposes VersionAgreed as soon as all coordinators read this version of the log.
+func (c *Coordinator) agreeOnVersion(ctx context.Context) error {
+	if c.fsm.View().LogVersion() >= logVersion || c.findLaggard(ctx, logVersion) != "" {
+		return nil
+	}
+	_, err := c.proposeOne(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: logVersion}}})
+	return err
+}
+
+// findLaggard returns the address of a coordinator that does not answer or does not read a version
+// of the log, or an empty text.
+func (c *Coordinator) findLaggard(ctx context.Context, version int32) string {
+	for _, n := range c.members() {
+		if string(n.ID) == c.disk.id {
+			continue
+		}
+		if r, err := c.ask.ClusterAt(ctx, string(n.Address)); err != nil || r.LogVersion < version {
+			return string(n.Address)
+		}
+	}
+	return ""
 }

@@ -3,6 +3,7 @@
 #
 #   docker build -f deploy/Dockerfile -t ringleader .
 #   docker build -f deploy/Dockerfile -t ringleader --build-arg PACKAGES='numpy==2.4.6 torch==2.10.0' .
+#   docker build -f deploy/Dockerfile -t ringleader --build-arg CUBLASLT=yes .
 ARG GO=docker.io/library/golang:1.26-bookworm
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 
@@ -24,6 +25,14 @@ ENV PATH=/opt/python/bin:$PATH SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 ENV PATH=$PATH:/usr/local/nvidia/bin LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 COPY deploy/uv-requirements.txt /opt/
 RUN python3 -m venv /opt/python && pip install --no-cache-dir --only-binary :all: --require-hashes -r /opt/uv-requirements.txt
+# cuBLASLt, for built-in models on GPUs. A PyTorch in PACKAGES may replace it by its own version.
+ARG CUBLASLT=no
+COPY deploy/cublaslt-requirements.txt /opt/
+RUN case "${CUBLASLT}" in \
+      yes) pip install --no-cache-dir --no-deps --only-binary :all: --require-hashes -r /opt/cublaslt-requirements.txt ;; \
+      no) ;; \
+      *) echo "CUBLASLT=${CUBLASLT}: want yes or no" >&2; exit 1 ;; \
+    esac
 # The packages for programs that bring no environment.
 ARG PACKAGES=numpy==2.4.6
 RUN uv pip install --no-cache --compile-bytecode --python /opt/python ${PACKAGES}

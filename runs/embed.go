@@ -75,6 +75,9 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
+	if !c.Job.What.HasProgram() {
+		printAdvice(warn, dev)
+	}
 	towers, closeProgram, err := openTowers(ctx, opener, c, data, warn)
 	if err != nil {
 		return nil, err

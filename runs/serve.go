@@ -60,6 +60,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 		return err
 	}
 	defer func() { err = errors.Join(err, dev.Close()) }()
+	printAdvice(warn, dev)
 	host, placement, err := o.openHost(dev)
 	if err != nil {
 		return err
@@ -92,6 +93,13 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	// so the handlers of requests need processors of their own.
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + dev.Lanes())
 	return server.Serve(ctx, l, options, func() { ready(o.url) })
+}
+
+// printAdvice prints a note if a device lacks something for its full speed.
+func printAdvice(warn io.Writer, dev device.Device) {
+	if advice := device.AdviceOf(dev); advice != "" {
+		fmt.Fprintln(warn, "note:", advice)
+	}
 }
 
 // openHost opens the CPU if it computes a part of the network beside a GPU.

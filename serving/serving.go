@@ -162,6 +162,9 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 		return nil, fmt.Errorf("as of %s: no user has an action by then; want a time from %s on",
 			formatTime(o.AsOfMS), formatTime(x.meta.FirstMS))
 	}
+	if err := device.CheckPrecision(o.Device, o.Job.Precision); err != nil {
+		return nil, err
+	}
 	x.towers, err = model.OpenTowers(ctx, model.TowerOptions{
 		Data: o.Data, Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: o.AsOfMS,
 	})

@@ -52,6 +52,12 @@ func (o *Opener) openSource(ctx context.Context, spec job.Spec, host training.Ho
 	if err := backends.CheckKernels(o.Device); err != nil {
 		return nil, err
 	}
+	if err := device.CheckPrecision(o.Device, spec.What.Precision); err != nil {
+		return nil, err
+	}
+	if advice := device.AdviceOf(o.Device); advice != "" && host.Note != nil {
+		host.Note(advice)
+	}
 	return o.openData(ctx, spec.What, host)
 }
 

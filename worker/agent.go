@@ -346,6 +346,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,
 		Programs:       !a.cfg.NoPrograms,
+		Limits:         a.describeLimits(),
 		Label:          a.cfg.Labels.Map(),
 		Holding:        a.currentHolding(),
 	}

@@ -77,7 +77,7 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
 		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.completeStore,
 		Manifest: checkpoints.Manifest{
-			Numerics: a.cfg.Device.Class(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
+			Numerics: g.numericsClass(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
 			Volatile: checkpoints.Volatile{
 				Host: a.cfg.Host, Generation: ringleader.Generation(as.Generation), Program: a.cfg.Program},
 		},

@@ -61,7 +61,7 @@ func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.S
 		} else if err != nil {
 			return nil, err
 		}
-		if m.Job == g.spec.What.Digest() && m.Dir() == f.Dir && (m.Numerics == g.agent.cfg.Device.Class() || g.spec.What.Mixed == "allow") {
+		if m.Job == g.spec.What.Digest() && m.Dir() == f.Dir && (g.hasClassOf(m) || g.spec.What.Mixed == "allow") {
 			own = append(own, &rpcpb.CheckpointInfo{Step: int64(f.Step), Directory: f.Dir, StateDigest: m.State.String(), ManifestSha256: sum})
 		}
 	}

@@ -58,6 +58,9 @@ func (g *generation) loadCheckpoint(ctx context.Context) error {
 	if err == nil && int64(st.Step) != as.ResumeStep {
 		err = fmt.Errorf("it is at step %d, the generation resumes at %d", st.Step, as.ResumeStep)
 	}
+	if err == nil {
+		g.noteOtherClass(manifest)
+	}
 	if err == nil && !g.isFork(st) {
 		return g.replica.LoadState(st)
 	}

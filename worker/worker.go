@@ -66,6 +66,8 @@ type Config struct {
 	Private []string
 	// NoPrograms tells the leader that OpenSource refuses jobs with a what.program; optional.
 	NoPrograms bool
+	// NoKernels tells the leader why OpenSource refuses all other jobs; optional.
+	NoKernels error
 	// versions of the libraries that decide bits, for manifests; optional
 	Libraries map[string]string
 	Program   string // version of the program, for manifests; optional

@@ -97,6 +97,10 @@ func newDevices() *cobra.Command {
 				} else {
 					d["numerics_class"], d["products"] = g.Class, g.Products
 					text += fmt.Sprintf("numerics class %s, products by %s\n", g.Class, g.Products)
+					if g.Limit != nil {
+						d["limit"] = g.Limit.Error()
+						text += fmt.Sprintf("%-8s %v\n", "", g.Limit)
+					}
 				}
 				list = append(list, d)
 			}

@@ -25,6 +25,7 @@ import (
 	"github.com/ringleader-dev/ringleader/cluster"
 	"github.com/ringleader-dev/ringleader/coordinator/client"
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -189,8 +190,11 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	if products := cuda.Products(cfg.Device); products != "" {
 		cfg.Log.Info("device", "name", cfg.Device.Name(), "class", cfg.Device.Class(), "products", products)
 	}
-	if err := backends.CheckKernels(cfg.Device); err != nil {
-		cfg.Log.Info("device", "name", cfg.Device.Name(), "class", cfg.Device.Class(), "limit", err)
+	if cfg.NoKernels = backends.CheckKernels(cfg.Device); cfg.NoKernels != nil {
+		cfg.Log.Info("device", "name", cfg.Device.Name(), "class", cfg.Device.Class(), "limit", cfg.NoKernels)
+	}
+	if err := device.CheckPrecision(cfg.Device, "bfloat16"); err != nil {
+		cfg.Log.Warn("this worker gets no built-in job in bfloat16", "error", err)
 	}
 	w.sources.Device = cfg.Device
 	if cfg.HostDevice, err = backends.OpenProgramHost(cfg.Device, w.device); err != nil {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/internal/history"
-	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -56,13 +55,17 @@ func (r *reconciler) noteWaiting(c *claim, atHand int) {
 
 // describeWorkers says why the workers with the job's labels and device do not serve it.
 func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
-	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.NumericsClass
+	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.kind.class
+	s.NewClass, s.MayMove, s.HasMoved = c.findNewClass(), c.MayMove, c.MovedAfter > 0
 	s.Refusal, _, _ = r.findRefusals(c)
 	for _, p := range c.zone.pools {
 		switch {
 		case p.present == 0 || p.device != c.Demand.Device:
-		case c.NumericsClass != "" && p.class != c.NumericsClass:
+		case s.Class != "" && r.v.State.ClassFor(c.Job, p.class) != s.Class:
 			s.OtherClasses, s.OtherIdle = append(s.OtherClasses, p.class), s.OtherIdle+p.left
+			if why := c.findObstacle(p.ability); why != "" && s.NewClass == "" && state.CanMoveTo(c.Job, p.class) {
+				s.Refusal = cmp.Or(s.Refusal, history.Refusal{Worker: p.sample, Why: why})
+			}
 		case p.sick:
 			s.Sick = history.Refusal{Worker: p.sample, Why: r.v.Excluded[AllJobs][p.sample].Unable}
 		case p.first != nil && p.first != c && p.left > 0:
@@ -74,15 +77,15 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 // findRefusals returns why the first worker that refuses a job does so, and whether all workers do
 // that are present or were a moment ago. own reports whether one of them has a fault of its own.
 func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) {
-	if len(c.excluded) == 0 && !c.Demand.Program {
+	if len(c.excluded) == 0 && !c.Demand.Program && !k.limited {
 		return first, false, false
 	}
 	all = true
 	for _, group := range c.listGroups() {
 		for _, p := range group {
 			x := c.excluded[p.sample]
-			if p.noPrograms && c.Demand.Program {
-				x = Exclusion{Unable: "what.program: " + job.NoPrograms}
+			if why := c.findObstacle(p.ability); why != "" {
+				x = Exclusion{Unable: why}
 			}
 			if p.expected == 0 {
 				continue

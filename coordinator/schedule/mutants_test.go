@@ -27,7 +27,7 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"a plan is carried out", noIdleDisturbance, "plan.go", "if !found ||", "if true || !found ||", 19},
 		{"a refusal is remembered", noIdleDisturbance, "pool.go", "return doubtful", "return usable", 3},
 		{"a refused job is doubted", noIdleDisturbance, "take.go", " || a.isDoubted(c)", "", 10},
-		{"programs need workers that run them", noIdleDisturbance, "pool.go", "p.noPrograms && c.Demand.Program || ", "", 53},
+		{"programs need workers that run them", noIdleDisturbance, "pool.go", `c.findObstacle(p.ability) != "" || `, "", 53},
 		{"no gang changes before its first step", healthySurvive, "allocate.go", ".StoreOnly && c.madeStep", ".StoreOnly", 6},
 		{"a queue keeps its guarantee", sharesHold, "take.go", "keeps >= from.share.guarantee && ", "", 93},
 		{"a guarantee ends other gangs", sharesHold, "take.go", "} else if owed {", "} else if owed && false {", 144},

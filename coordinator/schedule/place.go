@@ -24,13 +24,14 @@ func (k *cluster) newGeneration(c *claim, ids []string) *logpb.Generation {
 		x, y := workers[a], workers[b]
 		return cmp.Or(cmp.Compare(x.Label["rack"], y.Label["rack"]), cmp.Compare(x.Host, y.Host))
 	})
+	class := k.v.State.ClassFor(c.Job, workers[0].NumericsClass)
 	g := &logpb.Generation{
-		Number: before.GetNumber() + 1, NumericsClass: workers[0].NumericsClass, ResizedMs: before.GetResizedMs(), SplitSegments: true,
+		Number: before.GetNumber() + 1, NumericsClass: class, ResizedMs: before.GetResizedMs(), SplitSegments: true,
 	}
 	for _, i := range order {
 		w := workers[i]
 		g.Members = append(g.Members, &logpb.Member{WorkerId: w.Id, Incarnation: w.Incarnation, Address: w.Address, Shards: shards[i]})
-		if g.SplitSegments = g.SplitSegments && w.SplitsSegments; w.NumericsClass != workers[0].NumericsClass {
+		if g.SplitSegments = g.SplitSegments && w.SplitsSegments; k.v.State.ClassFor(c.Job, w.NumericsClass) != class {
 			g.NumericsClass = ""
 		}
 	}
@@ -47,7 +48,7 @@ func (r *reconciler) createGeneration(c *claim, g *logpb.Generation, causes ...h
 	g.Reason = history.Reason(causes)
 	// The result depends on the cluster if a gang has several classes, or another than the one
 	// before.
-	if before := state.Current(c.Job); c.Demand.Mixed && (g.NumericsClass == "" || before != nil && before.NumericsClass != g.NumericsClass) {
+	if before := state.Current(c.Job); c.Demand.Mixed && (g.NumericsClass == "" || before != nil && r.v.State.ClassFor(c.Job, before.NumericsClass) != g.NumericsClass) {
 		g.Reason += history.MixedClasses
 	}
 	if warning := loopbackWarning(g); warning != "" {

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -15,11 +17,11 @@ import (
 // the same jobs exclude them. So a job asks each pool, not each worker, whether it can use it.
 type pool struct {
 	kind
-	noPrograms bool
-	sample     string // one of the workers
-	sick       bool   // the workers get no job for a while
-	present    int    // workers that want to train, also those in gangs
-	expected   int    // present, or away since a moment ago
+	ability
+	sample   string // one of the workers
+	sick     bool   // the workers get no job for a while
+	present  int    // workers that want to train, also those in gangs
+	expected int    // present, or away since a moment ago
 
 	free   []string // by id; those at the front are removed when they are given away
 	left   int      // of free: not given away
@@ -28,7 +30,10 @@ type pool struct {
 }
 
 // kind is the device and the numerics class. Workers of one kind compute the same bits.
-type kind struct{ device, class string }
+type kind struct {
+	device, class string
+	ofProgram     bool // class has only the part that counts for programs
+}
 
 // offer is a worker that a job might get.
 type offer struct {
@@ -54,6 +59,7 @@ type pools struct {
 	byKey    map[string]*pool
 	last     *pool // the newest result of poolOf for a worker without zones and marks
 	key      []byte
+	limited  bool // some workers cannot train all built-in jobs
 }
 
 // findZone returns the zone for a how.where.
@@ -101,8 +107,8 @@ func (k *cluster) markExclusions() {
 }
 
 // poolOf returns the pool of a worker, which it creates for the first one.
-func (k *cluster) poolOf(w *logpb.Worker, noPrograms bool) *pool {
-	own, marks := kind{state.DeviceKind(w.Device), w.NumericsClass}, k.marks[w.Id]
+func (k *cluster) poolOf(w *logpb.Worker, able ability) *pool {
+	own, marks := kind{device: state.DeviceKind(w.Device), class: w.NumericsClass}, k.marks[w.Id]
 	zones := make([]*zone, 0, 8)
 	if len(k.labelled) > 0 {
 		for name, value := range w.Label {
@@ -115,20 +121,19 @@ func (k *cluster) poolOf(w *logpb.Worker, noPrograms bool) *pool {
 		slices.SortFunc(zones, func(a, b *zone) int { return a.number - b.number })
 	}
 	plain := len(zones) == 0 && marks == ""
-	if p := k.last; plain && p != nil && p.kind == own && p.noPrograms == noPrograms {
+	if p := k.last; plain && p != nil && p.kind == own && p.ability == able {
 		return p // as in most clusters; a comparison is faster than a hash
 	}
-	k.key = append(k.key[:0], own.device+"\x00"+own.class+"\x00"+marks+"\x00"...)
-	if noPrograms {
-		k.key[len(k.key)-1]++
-	}
+	k.key = append(k.key[:0], own.device+"\x00"+own.class+"\x00"+marks+"\x00"+able.BuiltIn+"\x00"+able.BFloat16+"\x00"...)
+	k.key = strconv.AppendBool(strconv.AppendBool(k.key, able.noPrograms), able.Stated)
 	for _, z := range zones {
 		k.key = append(k.key, byte(z.number), byte(z.number>>8))
 	}
 	p := k.byKey[string(k.key)]
 	if p == nil {
-		p = &pool{kind: own, noPrograms: noPrograms, sample: w.Id, sick: k.now.Before(k.v.Excluded[AllJobs][w.Id].Until)}
+		p = &pool{kind: own, ability: able, sample: w.Id, sick: k.now.Before(k.v.Excluded[AllJobs][w.Id].Until)}
 		k.byKey[string(k.key)] = p
+		k.limited = k.limited || able.BuiltIn != "" || able.BFloat16 != ""
 		for _, z := range append(zones, k.findZone(nil)) {
 			z.pools = append(z.pools, p)
 		}
@@ -141,7 +146,8 @@ func (k *cluster) poolOf(w *logpb.Worker, noPrograms bool) *pool {
 
 func (k *cluster) offerOf(id string) offer {
 	k.looks++
-	return offer{id, k.poolOf(k.v.State.Worker(id), k.v.Workers[id].NoPrograms)}
+	known := k.v.Workers[id]
+	return offer{id, k.poolOf(k.v.State.Worker(id), known.ability())}
 }
 
 // groupPools sets the groups of all zones, in the order of their numerics classes.
@@ -151,28 +157,33 @@ func (k *pools) groupPools() {
 			return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.device, b.device))
 		})
 		z.groups = map[kind][][]*pool{{}: {z.pools}}
-		for rest := z.pools; len(rest) > 0; {
-			own, n := rest[0].kind, 1
-			for n < len(rest) && rest[n].kind == own {
-				n++
-			}
-			z.groups[own] = [][]*pool{rest[:n]}
-			if anyClass := (kind{own.device, ""}); anyClass != own {
-				z.groups[anyClass] = append(z.groups[anyClass], rest[:n])
-			}
-			rest = rest[n:]
+		z.addGroups(false)
+		z.addGroups(true)
+	}
+}
+
+// addGroups adds the groups for programs, or those for other jobs.
+func (z *zone) addGroups(ofProgram bool) {
+	var kinds []kind
+	members := map[kind][]*pool{}
+	for _, p := range z.pools {
+		own := kind{p.device, numerics.OfJob(p.class, ofProgram), ofProgram}
+		if members[own] == nil {
+			kinds = append(kinds, own)
+		}
+		members[own] = append(members[own], p)
+	}
+	for _, own := range kinds {
+		z.groups[own] = [][]*pool{members[own]}
+		if anyClass := (kind{own.device, "", ofProgram}); anyClass != own {
+			z.groups[anyClass] = append(z.groups[anyClass], members[own])
 		}
 	}
 }
 
 // listGroups returns the lists of pools from which a gang of the job may have its members. The
 // first gang fixes the numerics class, unless the job allows several.
-func (c *claim) listGroups() [][]*pool {
-	if c.Demand.Mixed {
-		return c.zone.groups[kind{}]
-	}
-	return c.zone.groups[kind{c.Demand.Device, c.NumericsClass}]
-}
+func (c *claim) listGroups() [][]*pool { return c.zone.groups[c.kind] }
 
 // findGroup returns the job's group that has a pool, or nil.
 func (c *claim) findGroup(p *pool) []*pool {
@@ -197,7 +208,7 @@ const (
 func (k *cluster) accessOf(c *claim, p *pool) access {
 	x := c.excluded[p.sample]
 	switch {
-	case p.sick || p.noPrograms && c.Demand.Program || k.now.Before(x.Until):
+	case p.sick || c.findObstacle(p.ability) != "" || k.now.Before(x.Until):
 		return barred
 	case x.Unable != "":
 		return doubtful

@@ -37,6 +37,7 @@ func reconcile(k *cluster, to allocation) Decision {
 		switch {
 		case r.isAtTimeLimit(c):
 			r.pauseAtLimit(c)
+		case r.moveJob(c):
 		case c.isQueued():
 			r.startJob(c)
 		case c.hasEnded():

@@ -210,6 +210,8 @@ func (w *world) deliverCommand(c *logpb.Command) {
 		w.printState(c.JobFailed.JobId)
 	case *logpb.Command_StatesDiffered:
 		w.printLine("%s: doubts ranks %v", c.StatesDiffered.JobId, c.StatesDiffered.Doubted)
+	case *logpb.Command_JobMoved:
+		w.printLine("%s: moves to %s", c.JobMoved.JobId, c.JobMoved.NumericsClass)
 	case *logpb.Command_WorkerGone:
 		w.printLine("forget worker %s", c.WorkerGone.WorkerId)
 	}
@@ -274,7 +276,8 @@ func (w *world) runLine(line string) {
 		}
 		return &logpb.Demand{Name: name, Store: "mem://store", Device: cmp.Or(set["device"], old.Device, "cpu"), Shards: 12, Steps: 100, KeepCheckpoints: 3,
 			MinWorkers: int32(num("min", int64(old.MinWorkers))), MaxWorkers: int32(num("max", int64(old.MaxWorkers))), Priority: int32(num("priority", int64(old.Priority))),
-			Program: old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
+			Precision: cmp.Or(set["precision"], old.Precision),
+			Program:   old.Program || set["program"] != "", Mixed: old.Mixed || set["mixed"] != "", MaxRestarts: int32(num("restarts", int64(old.MaxRestarts))),
 			Unpinned: old.Unpinned || set["unpinned"] != "", Builds: old.Builds || set["builds"] != "", Queue: cmp.Or(set["queue"], old.Queue), Where: where, Pausable: old.Pausable || set["preempt"] == "pause", TimeLimitMs: 1000 * num("limit", old.TimeLimitMs/1000)}
 	}
 	switch fields[0] {
@@ -292,7 +295,9 @@ func (w *world) runLine(line string) {
 		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobSubmitted{JobSubmitted: &logpb.JobSubmitted{JobId: words[0], Owner: set["by"], Spec: []byte("{}"), Demand: d, ResumeUrl: set["url"], ResumeStep: num("step", 0)}}}))
 	case "control":
 		a := map[string]logpb.JobAction{"pause": 1, "resume": 2, "cancel": 3}[words[1]]
-		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: words[0], Action: a}}}))
+		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: words[0], Action: a, MayMove: set["move"] != ""}}}))
+	case "agree": // all coordinators are upgraded
+		must(w.applyCommand(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: state.ClassesVersion}}}))
 	case "change": // change JOB [priority=N] [min=N] [max=N] [limit=SECONDS]
 		j := w.s.View().Job(words[0])
 		d := newDemand(j.Id, j.Demand)
@@ -436,5 +441,6 @@ func (w *world) attachWorker(id string, set map[string]string) {
 	if err := w.applyCommand(&logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: worker}}}); err != nil {
 		w.t.Fatal(err)
 	}
-	w.v.Workers[id] = Worker{Incarnation: worker.Incarnation, Attached: true, AttachedAt: w.now, Heard: w.now, NoPrograms: set["programs"] == "no"}
+	w.v.Workers[id] = Worker{Incarnation: worker.Incarnation, Attached: true, AttachedAt: w.now, Heard: w.now, NoPrograms: set["programs"] == "no",
+		Limits: Limits{Stated: set["release"] != "old", BuiltIn: set["builtin"], BFloat16: set["bfloat16"]}}
 }

@@ -30,13 +30,15 @@ type cluster struct {
 // claim is a job that has workers or wants some.
 type claim struct {
 	*logpb.Job
-	share    *share
-	zone     *zone
-	excluded map[string]Exclusion // by worker
-	steady   int                  // members that need no attention
-	madeStep bool                 // its newest gang has made a step
-	gang     *gang                // nil if the job is queued, or all members are steady
-	members  []offer              // see listMembers
+	share     *share
+	zone      *zone
+	kind      kind                 // of the workers that it asks for
+	precision string               // see readPrecision
+	excluded  map[string]Exclusion // by worker
+	steady    int                  // members that need no attention
+	madeStep  bool                 // its newest gang has made a step
+	gang      *gang                // nil if the job is queued, or all members are steady
+	members   []offer              // see listMembers
 	grant
 }
 
@@ -63,7 +65,7 @@ func surveyCluster(now time.Time, v View, policy Policy) *cluster {
 	for w, seat := range v.State.Seats() {
 		known, seen := v.Workers[w.Id]
 		k.settling = k.settling || !seen && leading <= policy.WorkerLease
-		p, present := k.poolOf(w, known.NoPrograms), k.isPresent(&known)
+		p, present := k.poolOf(w, known.ability()), k.isPresent(&known)
 		away := time.Duration(0)
 		if !known.Attached {
 			away = min(leading, now.Sub(known.DetachedAt))
@@ -114,6 +116,9 @@ func (k *cluster) listClaims() {
 			shares[key], k.shares = c.share, append(k.shares, c.share)
 		}
 		c.Job, c.zone, c.excluded, k.claims[i] = j, k.findZone(j.Demand.Where), k.v.Excluded[j.Id], c
+		if !j.Demand.Mixed {
+			c.kind = kind{j.Demand.Device, k.v.State.ClassFor(j, j.NumericsClass), k.v.State.IgnoresKernels(j)}
+		}
 		if len(j.Generations) > 0 {
 			done := k.v.Steps[j.Id]
 			c.madeStep = c.isAfterFirstStep(done.Generation, done.Step) || c.isAfterFirstStep(j.Mark.GetGeneration(), j.Mark.GetStep())

@@ -101,6 +101,7 @@ type Worker struct {
 	Dismissed      bool // the leader has told the draining worker that its state is not needed
 
 	NoPrograms   bool   // the worker refuses jobs with a what.program
+	Limits       Limits // the built-in jobs that it cannot train
 	OtherVersion bool   // than the leader's
 	Accepted     string // the last job for which the worker has prepared without an error
 }

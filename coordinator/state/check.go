@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringleader-dev/ringleader/internal/numerics"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -114,7 +115,8 @@ func checkGenerations(j *logpb.Job) (errs []error) {
 		if err := checkShards(g, int(j.Demand.GetShards())); err != nil {
 			errs = append(errs, fmt.Errorf("generation %d: %w", g.Number, err))
 		}
-		if !j.Demand.GetMixed() && g.NumericsClass != j.NumericsClass {
+		isProgram := j.Demand.GetProgram()
+		if !j.Demand.GetMixed() && g.Number > j.MovedAfter && numerics.OfJob(g.NumericsClass, isProgram) != numerics.OfJob(j.NumericsClass, isProgram) {
 			errs = append(errs, fmt.Errorf("generation %d is of numerics class %q, the job of %q",
 				g.Number, g.NumericsClass, j.NumericsClass))
 		}

@@ -11,6 +11,7 @@ import (
 // changeState changes the state of a job and adds the reason to its history.
 func changeState(j *logpb.Job, at stamp, to logpb.JobState, reason history.Line) {
 	j.State, j.Reason, j.Wish, j.WishReason = to, BoundText(reason.Text), logpb.JobAction_JOB_ACTION_UNSPECIFIED, ""
+	j.MayMove = j.MayMove && to == logpb.JobState_JOB_STATE_QUEUED
 	if Ended(j) {
 		j.EndedMs = max(at.ms, 1)
 	}
@@ -27,7 +28,7 @@ func controlJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error
 	case logpb.JobAction_JOB_ACTION_PAUSE:
 		return pauseJob(j, r, at, c)
 	case logpb.JobAction_JOB_ACTION_RESUME:
-		return resumeJob(j, r, at, c.Person)
+		return resumeJob(j, r, at, c)
 	case logpb.JobAction_JOB_ACTION_CANCEL:
 		return cancelJob(j, r, at, c.Person)
 	case logpb.JobAction_JOB_ACTION_KEEP, logpb.JobAction_JOB_ACTION_UNKEEP:
@@ -58,17 +59,21 @@ func pauseJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error {
 	return nil
 }
 
-func resumeJob(j *logpb.Job, r *Result, at stamp, person string) error {
+func resumeJob(j *logpb.Job, r *Result, at stamp, c *logpb.JobControlled) error {
 	switch {
 	case j.State == logpb.JobState_JOB_STATE_PAUSED:
-		changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Resumed(person))
+		changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Resumed(c.Person))
 	case j.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
 		j.Wish, j.WishReason = logpb.JobAction_JOB_ACTION_UNSPECIFIED, ""
-		addEvent(j, at, history.PauseWithdrawn(person))
+		addEvent(j, at, history.PauseWithdrawn(c.Person))
 	case !Ended(j) && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED:
 		r.Duplicate = true
 	default:
 		return fmt.Errorf("resume: %w: it is %s", ErrState, describeState(j))
+	}
+	if c.MayMove && !j.MayMove {
+		j.MayMove, r.Duplicate = true, false
+		addEvent(j, at, history.MoveAllowed(c.Person))
 	}
 	return nil
 }

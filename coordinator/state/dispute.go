@@ -26,7 +26,7 @@ func (s *State) recordDispute(j *logpb.Job, r *Result, at stamp, d *logpb.Disput
 		return fmt.Errorf("dispute: %w", err)
 	}
 	d = proto.CloneOf(d)
-	a, b, class := s.findDifference(Current(j), d.Digests)
+	a, b, class := s.findDifference(j, d.Digests)
 	members := Current(j).Members
 	d.NumericsClass = class
 	d.Text = BoundText(history.Digests(members[a].WorkerId, d.Digests[a], members[b].WorkerId, d.Digests[b]))
@@ -76,10 +76,10 @@ func IsDisputed(j *logpb.Job, g *logpb.Generation) bool {
 // findDifference returns the ranks of the first two members of one numerics class whose digests
 // differ, and the class. If members differ only between classes, it returns two such members and no
 // class.
-func (s *State) findDifference(g *logpb.Generation, digests []string) (a, b int, class string) {
+func (s *State) findDifference(j *logpb.Job, digests []string) (a, b int, class string) {
 	firsts := map[string]int{}
-	for rank, m := range g.Members {
-		c := s.view.Worker(m.WorkerId).GetNumericsClass()
+	for rank, m := range Current(j).Members {
+		c := s.view.ClassFor(j, s.view.Worker(m.WorkerId).GetNumericsClass())
 		first, found := firsts[c]
 		switch {
 		case !found:

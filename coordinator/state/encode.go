@@ -109,5 +109,6 @@ func (v View) marshalSnapshot() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&logpb.Snapshot{
 		Index: v.Index, Jobs: slices.Collect(v.Jobs()), Workers: slices.Collect(v.Workers()),
 		Revoked: v.revoked, Queues: slices.Collect(v.Queues()), Usage: slices.Collect(v.Usage()), CountedMs: v.countedMs,
-		Secrets: slices.Collect(v.Secrets())})
+		LogVersion: v.logVersion,
+		Secrets:    slices.Collect(v.Secrets())})
 }

@@ -19,6 +19,7 @@ func (s *State) createGeneration(j *logpb.Job, index uint64, at stamp, g *logpb.
 	if !j.Demand.Mixed {
 		j.NumericsClass = g.NumericsClass
 	}
+	j.MayMove = j.MayMove && g.StoreOnly
 	j.Generations = lastN(append(j.Generations, g), MaxGenerations)
 	j.State, j.Reason = logpb.JobState_JOB_STATE_RUNNING, g.Reason
 	addEvent(j, at, history.Generation(g.Number, g.ResumeStep, history.CausesOf(g.Causes, g.Reason), g.Reason))
@@ -52,7 +53,7 @@ func (s *State) checkGang(j *logpb.Job, g *logpb.Generation) error {
 }
 
 func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
-	seen := map[string]bool{}
+	seen, class := map[string]bool{}, s.view.ClassFor(j, g.NumericsClass)
 	for _, m := range g.Members {
 		w := s.view.Worker(m.WorkerId)
 		switch {
@@ -64,7 +65,7 @@ func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
 			return fmt.Errorf("%w: worker %s has been restarted", ErrStale, m.WorkerId)
 		case !Fits(j.Demand, w):
 			return fmt.Errorf("%w: worker %s has device %s, the job wants %s", ErrInvalid, m.WorkerId, w.Device, j.Demand.Device)
-		case !j.Demand.Mixed && w.NumericsClass != g.NumericsClass:
+		case !j.Demand.Mixed && s.view.ClassFor(j, w.NumericsClass) != class:
 			return fmt.Errorf("%w: worker %s is of numerics class %q, the gang of %q",
 				ErrInvalid, m.WorkerId, w.NumericsClass, g.NumericsClass)
 		}
@@ -73,7 +74,7 @@ func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
 		}
 		seen[m.WorkerId] = true
 	}
-	if !j.Demand.Mixed && Current(j) != nil && g.NumericsClass != j.NumericsClass {
+	if !j.Demand.Mixed && Current(j) != nil && class != s.view.ClassFor(j, j.NumericsClass) {
 		return fmt.Errorf("%w: numerics class %q, the job began on %q", ErrInvalid, g.NumericsClass, j.NumericsClass)
 	}
 	return nil

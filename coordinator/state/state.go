@@ -66,8 +66,9 @@ type View struct {
 	queues  table[string, *logpb.Queue]  // by name
 	secrets table[string, *logpb.Secret] // by SecretKey
 
-	usage     table[string, *logpb.Usage] // by usageKey
-	countedMs int64                       // as in logpb.Snapshot
+	usage      table[string, *logpb.Usage] // by usageKey
+	logVersion int32                       // as in logpb.Snapshot
+	countedMs  int64                       // as in logpb.Snapshot
 }
 
 // View returns the present state. Later commands do not change the view.

@@ -30,6 +30,7 @@ type gpu struct {
 	lost     atomic.Bool     // the context cannot be used any more, so nothing can be freed
 	library  *blaslt.Library // nil: this package's kernels compute products
 	products string          // describes what computes products, for users
+	advice   string          // see Advice
 
 	mu     sync.Mutex
 	sizes  map[uintptr]int        // size of each allocation in bytes
@@ -67,7 +68,7 @@ func describeGPU(ordinal int) (Info, error) {
 		info.Problem = err
 		return info, nil
 	}
-	info.Class, info.Products = d.Class(), Products(d)
+	info.Class, info.Products, info.Limit = d.Class(), Products(d), device.CheckPrecision(d, "bfloat16")
 	info.Problem = d.Close()
 	return info, nil
 }
@@ -109,6 +110,9 @@ func Open(ordinal int, o Options) (device.Device, error) {
 	}
 	if err := d.withContext(func() error { return errors.Join(d.loadKernels(), d.openProducts(o.OwnProducts)) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, err), d.releaseAll())
+	}
+	if d.library == nil && !o.OwnProducts {
+		d.advice = withoutLibrary
 	}
 	if d.baseline, err = d.bytesInUse(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", d.name, err), d.releaseAll())
@@ -164,6 +168,12 @@ func (d *gpu) Name() string { return d.name }
 // architecture and a hash of the compiled kernels. If cuBLASLt computes products, its version, the
 // number of multiprocessors and a hash of the algorithms that it selects follow.
 func (d *gpu) Class() string { return d.class }
+
+const withoutLibrary = "the GPU has no cuBLASLt, so slower kernels compute the matrix products; install the wheel's extra [cuda] " +
+	"or the Python package nvidia-cublas-cu12, which changes the numerics class. 'ringleader devices' shows what was tried"
+
+// Advice implements device.Advisor.
+func (d *gpu) Advice() string { return d.advice }
 
 // Lanes returns the number of shards that the device computes concurrently.
 func (d *gpu) Lanes() int { return d.lanes }

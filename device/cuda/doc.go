@@ -53,6 +53,7 @@ type Info struct {
 
 	Class    string // numerics class
 	Products string // what computes matrix products, and if it is not cuBLASLt, the reason
+	Limit    error  // why no built-in model computes in bfloat16 there, or nil
 
 	// Problem is the reason why this process cannot open the GPU, for example that it is full or
 	// that another process uses it exclusively. Class and Products are then empty.

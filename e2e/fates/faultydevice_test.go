@@ -16,7 +16,8 @@ import (
 // device is a CPU with faults that a test injects.
 type device struct {
 	seam.Device
-	class string // reported instead of the CPU's class, if set
+	class         string // reported instead of the CPU's class, if set
+	bfloat16Fault error
 
 	nextNaN       atomic.Bool  // the next gradient gets a NaN
 	nextDigest    atomic.Bool  // the next digest of a state is wrong
@@ -52,6 +53,8 @@ func (c *cluster) openDevice() *device {
 	c.devices = append(c.devices, d)
 	return d
 }
+
+func (d *device) BFloat16Fault() error { return d.bfloat16Fault }
 
 func (d *device) Class() string {
 	if d.class != "" {

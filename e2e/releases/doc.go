@@ -6,7 +6,7 @@
 // tables, a joint loss, a stream, learned item vectors, a secret, outputs and a deleted job.
 // Since ba8c9354, it also has validations with an early stop, both trainers, a stream of columns,
 // and a kept job. Since cabb23f5, it also has scripts whose hooks keep state, and a data set with
-// item vectors and its embeddings.
+// item vectors and its embeddings. A second archive has a cluster with an emulated GPU.
 //
 // TestReleasedBits (make test-bits) trains jobs with a build of the last release and with today's.
 //
@@ -21,4 +21,7 @@
 //	export RINGLEADER_PYTHON=$(scripts/python-venv.sh)
 //	export RINGLEADER_TORCH=$(scripts/program-python.sh)
 //	go test ./e2e/releases -run 'TestRecord$' -record "$PWD/bin/ringleader"
+//	make cuda emulation
+//	export LD_LIBRARY_PATH=$PWD/.cache/cuda-build/emulation
+//	go test ./e2e/releases -run 'TestRecord$' -gpu -record "$PWD/bin/ringleader-cuda"
 package releases

@@ -55,6 +55,10 @@ func TestRecord(t *testing.T) {
 	if *released == "" {
 		t.Skip("only for a release: see the package comment")
 	}
+	if *recordsGPU {
+		recordGPU(t)
+		return
+	}
 	python, dir := pythontest.NumPy(t), t.TempDir()
 	s := newSite(t, *released, dir, python)
 	r := record{Class: s.describeClass(python), Digests: map[string]string{}}

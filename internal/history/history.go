@@ -29,6 +29,8 @@ const (
 	KindPauseWithdrawn    = "pause_withdrawn"
 	KindCancelRequested   = "cancel_requested"
 	KindCancelWithdrawn   = "cancel_withdrawn"
+	KindMoveAllowed       = "move_allowed"
+	KindMoved             = "moved"
 	KindQueued            = "queued"
 	KindPaused            = "paused"
 	KindFinishing         = "finishing"

@@ -127,6 +127,16 @@ func Resumed(person string) Line {
 	return Line{Detail{Kind: KindQueued, Cause: CauseResumed}, "resumed" + byPerson(person)}
 }
 
+// MoveAllowed says that a resume lets a job change its numerics class.
+func MoveAllowed(person string) Line {
+	return Line{Detail{Kind: KindMoveAllowed}, "a move to upgraded workers was allowed" + byPerson(person) + ", since no worker of the job's numerics class is there"}
+}
+
+// Moved says that a job has changed its numerics class.
+func Moved(from, to string) Line {
+	return Line{Detail{Kind: KindMoved}, "moved for good from numerics class " + from + " to " + to}
+}
+
 // Retried says that a failed or cancelled job is queued again.
 func Retried(person string) Line {
 	return Line{Detail{Kind: KindQueued, Cause: CauseRetried}, "retried" + byPerson(person)}

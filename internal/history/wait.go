@@ -85,6 +85,9 @@ type Shortage struct {
 	NoLabels             bool   // no worker has them
 	Keeper, KeeperLabels string // a job that keeps some free workers, and its how.where
 	Class                string // in which the job began
+	NewClass             string // to which it could move
+	HasMoved             bool   // to Class
+	MayMove              bool   // a person has allowed that
 	OtherClasses         []string
 	OtherIdle            int // free workers of the other classes
 	Refusal              Refusal
@@ -147,8 +150,19 @@ func (s *Shortage) describeWorkers() string {
 	}
 	text := fmt.Sprintf("%d of min %d workers with %s%s", s.Have, s.Min, device, prefixed(" and ", s.Labels))
 	if len(s.OtherClasses) > 0 {
-		text += fmt.Sprintf(" of numerics class %s, in which the job began; %d idle of %s",
-			s.Class, s.OtherIdle, joinNames(slices.Compact(s.OtherClasses)))
+		origin := "in which the job began"
+		if s.HasMoved {
+			origin = "to which the job has moved"
+		}
+		text += fmt.Sprintf(" of numerics class %s, %s; %d idle of %s",
+			s.Class, origin, s.OtherIdle, joinNames(slices.Compact(s.OtherClasses)))
+	}
+	if s.NewClass != "" {
+		moves := "ringleader job resume moves it"
+		if s.MayMove {
+			moves = "it moves"
+		}
+		text += "; if no worker of its class is left, " + moves + " for good to " + s.NewClass + ", which computes other last bits"
 	}
 	if s.NoLabels && s.Labels != "" {
 		text += "; no worker has the labels of how.where"

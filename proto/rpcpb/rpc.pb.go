@@ -1425,6 +1425,7 @@ type Register struct {
 	NoPrograms     bool                   `protobuf:"varint,13,opt,name=no_programs,json=noPrograms,proto3" json:"no_programs,omitempty"`                                              // the worker refuses jobs with a what.program; earlier versions do not say
 	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the worker accepts them. Without either field, that is unknown
 	Forks          bool                   `protobuf:"varint,30,opt,name=forks,proto3" json:"forks,omitempty"`                                                                          // the worker knows Assign.fork
+	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1548,6 +1549,13 @@ func (x *Register) GetForks() bool {
 		return x.Forks
 	}
 	return false
+}
+
+func (x *Register) GetLimits() *WorkerLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -3994,7 +4002,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x10rpcpb/load.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xb0\x04\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -4093,7 +4101,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x05noted\x18\x0e \x01(\v2\x18.ringleader.rpc.v1.NotedH\x00R\x05noted\x12R\n" +
 	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x126\n" +
 	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaitingB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\x98\x04\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xd1\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -4109,7 +4117,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\vno_programs\x18\r \x01(\bR\n" +
 	"noPrograms\x12\x1a\n" +
 	"\bprograms\x18\x0e \x01(\bR\bprograms\x12\x14\n" +
-	"\x05forks\x18\x1e \x01(\bR\x05forks\x1a8\n" +
+	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
+	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4463,29 +4472,30 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Load)(nil),                      // 52: ringleader.rpc.v1.Load
 	(*Progress)(nil),                  // 53: ringleader.rpc.v1.Progress
 	(*Waiting)(nil),                   // 54: ringleader.rpc.v1.Waiting
-	(*CheckpointInfo)(nil),            // 55: ringleader.rpc.v1.CheckpointInfo
-	(*Inheritance)(nil),               // 56: ringleader.rpc.v1.Inheritance
-	(*Metric)(nil),                    // 57: ringleader.rpc.v1.Metric
-	(*Clearance)(nil),                 // 58: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 59: ringleader.rpc.v1.JobSecrets
-	(*SubmitJobRequest)(nil),          // 60: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 61: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 62: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 63: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 64: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 65: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 66: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 67: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 68: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 69: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 70: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 71: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 72: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 73: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 74: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 75: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 76: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 77: ringleader.rpc.v1.ListQueuesResponse
+	(*WorkerLimits)(nil),              // 55: ringleader.rpc.v1.WorkerLimits
+	(*CheckpointInfo)(nil),            // 56: ringleader.rpc.v1.CheckpointInfo
+	(*Inheritance)(nil),               // 57: ringleader.rpc.v1.Inheritance
+	(*Metric)(nil),                    // 58: ringleader.rpc.v1.Metric
+	(*Clearance)(nil),                 // 59: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 60: ringleader.rpc.v1.JobSecrets
+	(*SubmitJobRequest)(nil),          // 61: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 62: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 63: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 64: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 65: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 66: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 67: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 68: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 69: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 70: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 71: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 72: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 73: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 74: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 75: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 76: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 77: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 78: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -4510,79 +4520,80 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	54, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
 	21, // 20: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
 	51, // 21: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	0,  // 22: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 23: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	52, // 24: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	24, // 25: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
-	30, // 26: ringleader.rpc.v1.PartsWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	55, // 27: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	30, // 28: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	56, // 29: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
-	55, // 30: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	57, // 31: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	37, // 32: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	38, // 33: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	40, // 34: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	41, // 35: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	42, // 36: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	44, // 37: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	43, // 38: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 39: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	36, // 40: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	35, // 41: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	58, // 42: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	59, // 43: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	39, // 44: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	58, // 45: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	59, // 46: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	55, // 47: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 48: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 49: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	55, // 50: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	49, // 51: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	60, // 52: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	61, // 53: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	62, // 54: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	63, // 55: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	64, // 56: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	65, // 57: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	66, // 58: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	67, // 59: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	68, // 60: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 61: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 62: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 63: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 64: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 65: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 66: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 67: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 68: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	45, // 69: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	47, // 70: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	69, // 71: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	70, // 72: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	71, // 73: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	72, // 74: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	73, // 75: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	74, // 76: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	75, // 77: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	76, // 78: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	77, // 79: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 80: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 81: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 82: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 83: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 84: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 85: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 86: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	34, // 87: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	46, // 88: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	48, // 89: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	71, // [71:90] is the sub-list for method output_type
-	52, // [52:71] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	55, // 22: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
+	0,  // 23: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 24: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	52, // 25: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
+	24, // 26: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
+	30, // 27: ringleader.rpc.v1.PartsWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	56, // 28: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
+	30, // 29: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	57, // 30: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
+	56, // 31: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	58, // 32: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
+	37, // 33: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	38, // 34: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	40, // 35: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	41, // 36: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	42, // 37: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	44, // 38: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	43, // 39: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 40: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	36, // 41: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	35, // 42: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	59, // 43: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	60, // 44: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	39, // 45: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	59, // 46: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	60, // 47: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	56, // 48: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 49: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	24, // 50: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	56, // 51: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	49, // 52: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	61, // 53: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	62, // 54: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	63, // 55: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	64, // 56: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	65, // 57: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	66, // 58: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	67, // 59: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	68, // 60: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	69, // 61: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 62: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 63: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 64: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 65: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 66: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 67: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 68: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 69: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	45, // 70: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	47, // 71: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	70, // 72: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	71, // 73: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	72, // 74: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	73, // 75: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	74, // 76: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	75, // 77: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	76, // 78: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	77, // 79: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	78, // 80: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 81: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 82: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 83: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 84: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 85: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 86: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 87: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	34, // 88: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	46, // 89: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	48, // 90: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	72, // [72:91] is the sub-list for method output_type
+	53, // [53:72] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4593,6 +4604,7 @@ func file_rpcpb_rpc_proto_init() {
 	file_rpcpb_admission_proto_init()
 	file_rpcpb_gang_proto_init()
 	file_rpcpb_job_proto_init()
+	file_rpcpb_limits_proto_init()
 	file_rpcpb_load_proto_init()
 	file_rpcpb_secret_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}

@@ -77,13 +77,11 @@ type CoordinatorServiceClient interface {
 	DrainWorker(ctx context.Context, in *DrainWorkerRequest, opts ...grpc.CallOption) (*DrainWorkerResponse, error)
 	// BackUp streams a consistent copy of the replicated state.
 	BackUp(ctx context.Context, in *BackUpRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackUpResponse], error)
-	// ListTokens lists the tokens that people used since the leader took office, and the revoked
-	// ones.
+	// ListTokens lists the tokens in use since the leader took office, and the revoked ones.
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
 	// RevokeToken makes a person's token worthless. Revoking a token again changes nothing.
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
-	// Attach carries reports from a worker and assignments to it. The worker's first message is
-	// Register.
+	// Attach carries reports from a worker and assignments to it. The worker begins with Register.
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AttachRequest, AttachResponse], error)
 }
 
@@ -322,13 +320,11 @@ type CoordinatorServiceServer interface {
 	DrainWorker(context.Context, *DrainWorkerRequest) (*DrainWorkerResponse, error)
 	// BackUp streams a consistent copy of the replicated state.
 	BackUp(*BackUpRequest, grpc.ServerStreamingServer[BackUpResponse]) error
-	// ListTokens lists the tokens that people used since the leader took office, and the revoked
-	// ones.
+	// ListTokens lists the tokens in use since the leader took office, and the revoked ones.
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
 	// RevokeToken makes a person's token worthless. Revoking a token again changes nothing.
 	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
-	// Attach carries reports from a worker and assignments to it. The worker's first message is
-	// Register.
+	// Attach carries reports from a worker and assignments to it. The worker begins with Register.
 	Attach(grpc.BidiStreamingServer[AttachRequest, AttachResponse]) error
 	mustEmbedUnimplementedCoordinatorServiceServer()
 }

@@ -25,6 +25,9 @@ type retriever struct {
 
 // openRetriever loads a model onto the device, and embeds all items.
 func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *retriever, err error) {
+	if err := device.CheckPrecision(s.Device, m.Job.Precision); err != nil {
+		return nil, err
+	}
 	r := &retriever{Model: m, dev: s.Device}
 	r.towers, err = model.OpenTowers(ctx, model.TowerOptions{
 		Data: c.data, AsOfMS: c.asOfMS, Program: m.OpenTowers, Job: m.Job, Params: m.Params,

@@ -14,9 +14,6 @@ import (
 	"unsafe"
 )
 
-// files lists the supported versions in order of preference.
-var files = []string{"libcublasLt.so.13", "libcublasLt.so.12"}
-
 // Library is a loaded cuBLASLt with a handle for one GPU.
 type Library struct {
 	file   string
@@ -25,10 +22,10 @@ type Library struct {
 }
 
 // Open loads the first installed version that can use the GPU whose context is current. The error
-// has a reason for each version.
+// has a reason for each file.
 func Open() (*Library, error) {
 	var whyNot []string
-	for _, file := range files {
+	for file := range searchFiles {
 		l, err := openLibrary(file)
 		if err == nil {
 			if err = l.statusError("create a handle", C.lt_create(l.calls, &l.handle)); err == nil {
@@ -38,7 +35,7 @@ func Open() (*Library, error) {
 		}
 		whyNot = append(whyNot, err.Error())
 	}
-	return nil, errors.New(strings.Join(whyNot, "; "))
+	return nil, errors.New(strings.Join(whyNot, "; ") + "; found no other in site-packages")
 }
 
 // openLibrary loads a library and finds its functions. Their addresses are in C memory, to which

@@ -1,0 +1,32 @@
+package coordinator
+
+import (
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+func TestLimitsOfEarlierWorkers(t *testing.T) {
+	for class, barred := range map[string]bool{"cuda/programs/gcc-12.2-e057c8a0": true, "cuda/sm_90/9f3a1c20": false} {
+		if l := readLimits(&rpcpb.Register{NumericsClass: class}); l.Stated || (l.BuiltIn != "") != barred {
+			t.Errorf("%s: %+v", class, l)
+		}
+	}
+}
+
+// TestAgreedVersionOutlivesItsLeader: the next leader could not ask the lost one.
+func TestAgreedVersionOutlivesItsLeader(t *testing.T) {
+	testCluster(t, 3, func(t *testing.T, c *cluster) {
+		first := c.waitForLeader()
+		c.waitFor("all agree", func() bool { return first.fsm.View().LogVersion() == logVersion })
+		if first.findLaggard(t.Context(), logVersion+1) == "" {
+			t.Error("all coordinators are said to read a later version")
+		}
+		c.waitForEqualReplicas()
+		c.stopNode(first.Addr())
+		next := c.waitForLeader()
+		if silent, v := next.findLaggard(t.Context(), logVersion), next.fsm.View().LogVersion(); silent != first.Addr() || v != logVersion {
+			t.Errorf("%q does not answer, and the version is %d; want %s and %d", silent, v, first.Addr(), logVersion)
+		}
+	})
+}

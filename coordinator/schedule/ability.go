@@ -1,0 +1,54 @@
+package schedule
+
+import (
+	"cmp"
+
+	"github.com/ringleader-dev/ringleader/job"
+)
+
+// Limits has the reasons why a worker cannot train some built-in jobs. Empty fields bar nothing.
+type Limits struct {
+	Stated   bool   // by the worker, as versions from 0.8 on do
+	BuiltIn  string // bars all of them
+	BFloat16 string // bars those in bfloat16
+}
+
+// ability is what a worker's registration says about the jobs that it can train.
+type ability struct {
+	noPrograms bool
+	Limits
+}
+
+func (w *Worker) ability() ability { return ability{w.NoPrograms, w.Limits} }
+
+// findObstacle returns why a worker can never train the job, or an empty text.
+func (c *claim) findObstacle(a ability) string {
+	switch {
+	case c.Demand.Program && a.noPrograms:
+		return "what.program: " + job.NoPrograms
+	case c.Demand.Program || a.BuiltIn == "" && a.BFloat16 == "":
+		return ""
+	}
+	switch c.readPrecision() {
+	case ownPrecision:
+		return ""
+	case "bfloat16":
+		return cmp.Or(a.BuiltIn, a.BFloat16)
+	}
+	return a.BuiltIn
+}
+
+// ownPrecision stands for a job that is not known to be a built-in one.
+const ownPrecision = "own"
+
+// readPrecision returns what.precision of a built-in job. The demands of earlier versions lack it,
+// and the oldest do not mark programs, so their specs are read.
+func (c *claim) readPrecision() string {
+	if c.precision = cmp.Or(c.precision, c.Demand.Precision); c.precision == "" {
+		c.precision = ownPrecision
+		if spec, err := job.FromCanonical(c.Spec); err == nil && !spec.What.HasProgram() {
+			c.precision = spec.What.Precision
+		}
+	}
+	return c.precision
+}

@@ -1,0 +1,66 @@
+package schedule
+
+import (
+	"time"
+
+	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+// LacksClass reports whether no worker of a job's numerics class is there to train it.
+func LacksClass(now time.Time, v View, policy Policy, j *logpb.Job) bool {
+	k, c := cluster{leased: now.Add(-policy.WorkerLease)}, claim{Job: j, zone: &zone{where: j.Demand.Where}}
+	for id, known := range v.Workers {
+		if w := v.State.Worker(id); w.GetNumericsClass() == j.NumericsClass && k.isPresent(&known) && !known.Draining &&
+			c.zone.contains(w) && c.findObstacle(known.ability()) == "" {
+			return false
+		}
+	}
+	return true
+}
+
+// findNewClass returns the class to which a job could move, or an empty text: the one of its
+// architecture with the most upgraded workers that can train it, if they suffice.
+func (c *claim) findNewClass() (class string) {
+	if !state.IsMovable(c.Job) {
+		return ""
+	}
+	most := c.minSize() - 1
+	for _, group := range c.zone.groups[kind{device: c.Demand.Device}] {
+		able := 0
+		for _, p := range group {
+			if p.Stated && c.findObstacle(p.ability) == "" {
+				able += p.present
+			}
+		}
+		if able > most && state.CanMoveTo(c.Job, group[0].class) {
+			class, most = group[0].class, able
+		}
+	}
+	return class
+}
+
+// expectsClass reports whether a worker of the job's class can train it, or could a moment ago.
+func (c *claim) expectsClass() bool {
+	for _, group := range c.listGroups() {
+		for _, p := range group {
+			if p.expected > 0 && c.findObstacle(p.ability) == "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// moveJob moves a job to another class if a person has allowed that and its own is gone, and
+// reports whether it did. Members that leave store their state first.
+func (r *reconciler) moveJob(c *claim) bool {
+	if !c.MayMove || c.hasWish() || c.countMembers() > 0 || c.expectsClass() || c.hasEnded() && len(r.listDraining(c)) > 0 {
+		return false
+	}
+	class := c.findNewClass()
+	if class != "" {
+		r.addCommand(&logpb.Command{Command: &logpb.Command_JobMoved{JobMoved: &logpb.JobMoved{JobId: c.Id, NumericsClass: class}}})
+	}
+	return class != ""
+}

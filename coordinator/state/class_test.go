@@ -1,0 +1,76 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/proto/logpb"
+)
+
+var gpuClasses = map[string]string{"old": "cuda/sm_90/aa/cublaslt-12", "new": "cuda/sm_90/bb", "ampere": "cuda/sm_80/bb"}
+
+// gpuGang is a generation of the job j in the class of its first worker.
+func gpuGang(number uint64, workers ...string) *logpb.Command {
+	c := generationCommand("j", number, 0, workers...)
+	c.GetGenerationCreated().Generation.NumericsClass = gpuClasses[workers[0]]
+	return c
+}
+
+// beginOnOldGPU returns a state whose job j has begun on the worker old.
+func beginOnOldGPU(t *testing.T, isProgram bool) *checkedState {
+	d := newDemand()
+	d.Program, d.MinWorkers = isProgram, 1
+	m := newCheckedState(t, submitCommand("j", "", d))
+	for id, class := range gpuClasses {
+		c := registerCommand(id)
+		c.GetWorkerRegistered().Worker.NumericsClass = class
+		m.mustApply(c)
+	}
+	m.mustApply(gpuGang(1, "old"))
+	return m
+}
+
+func agreeCommand() *logpb.Command {
+	return &logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: ClassesVersion}}}
+}
+
+// TestProgramIgnoresKernels: an entry that version 0.7 refuses is refused until all coordinators
+// know the new rule, which a snapshot keeps.
+func TestProgramIgnoresKernels(t *testing.T) {
+	m := beginOnOldGPU(t, true)
+	m.mustRefuse(gpuGang(2, "new"), ErrInvalid)
+	m.mustRefuse(gpuGang(2, "old", "new"), ErrInvalid)
+	m.mustApply(agreeCommand())
+	m.State = writeAndReadSnapshot(t, m.State)
+	m.mustApply(gpuGang(2, "old", "new"))
+	m.mustApply(gpuGang(3, "new"))
+	m.mustRefuse(gpuGang(4, "ampere"), ErrInvalid)
+}
+
+func TestMoveNeedsAResume(t *testing.T) {
+	moveTo := func(worker string) *logpb.Command {
+		return &logpb.Command{Command: &logpb.Command_JobMoved{JobMoved: &logpb.JobMoved{JobId: "j", NumericsClass: gpuClasses[worker]}}}
+	}
+	allow := controlCommand("j", logpb.JobAction_JOB_ACTION_RESUME)
+	allow.GetJobControlled().MayMove = true
+	m := beginOnOldGPU(t, false)
+	m.mustApply(agreeCommand())
+	m.mustRefuse(gpuGang(2, "new"), ErrInvalid)
+	m.mustApply(controlCommand("j", logpb.JobAction_JOB_ACTION_RESUME)) // as of version 0.7
+	m.mustRefuse(moveTo("new"), ErrState)
+
+	m.mustApply(allow)
+	m.mustApply(gpuGang(2, "old")) // its class is back
+	m.mustRefuse(moveTo("new"), ErrState)
+
+	m.mustApply(allow)
+	m.mustApply(finishCommand("j", logpb.JobState_JOB_STATE_QUEUED))
+	m.mustApply(controlCommand("j", logpb.JobAction_JOB_ACTION_PAUSE))
+	m.mustRefuse(moveTo("new"), ErrState)
+
+	m.mustApply(allow)
+	m.mustRefuse(moveTo("ampere"), ErrInvalid)
+	m.mustApply(moveTo("new"))
+	m.mustRefuse(moveTo("old"), ErrState)
+	m.mustRefuse(gpuGang(3, "old"), ErrInvalid)
+	m.mustApply(gpuGang(3, "new"))
+}

@@ -1,0 +1,35 @@
+package device
+
+import "fmt"
+
+// SelfChecked is a device that compares its operators in bfloat16 with those in float32.
+type SelfChecked interface {
+	// BFloat16Fault returns an error that names an operator which misses its tolerance, or nil. The
+	// device compares once, and then repeats the answer.
+	BFloat16Fault() error
+}
+
+// CheckPrecision returns an error if no built-in model may compute on a device with this value of
+// what.precision.
+func CheckPrecision(d Device, precision string) error {
+	if checked, ok := As[SelfChecked](d); ok && precision == "bfloat16" {
+		if err := checked.BFloat16Fault(); err != nil {
+			return fmt.Errorf("what.precision bfloat16: %s has failed its check: %w; want float32, or another device", d.Name(), err)
+		}
+	}
+	return nil
+}
+
+// Advisor is a device that may lack something which it needs for its full speed.
+type Advisor interface {
+	// Advice names what is missing and how to get it, or is empty.
+	Advice() string
+}
+
+// AdviceOf returns a note for those who compute a built-in model on a device, or an empty text.
+func AdviceOf(d Device) string {
+	if advisor, ok := As[Advisor](d); ok {
+		return advisor.Advice()
+	}
+	return ""
+}
