@@ -182,10 +182,14 @@ func (c Check) Times(name string, lanes Mat, times I64, periods F64, phases F32)
 func (c Check) Heads(out, qkv Mat, lse F32, seg Segments, heads int) {
 	c.Mat("out", out, out.Rows, out.Cols)
 	c.Mat("qkv", qkv, out.Rows, 3*out.Cols)
-	c.Want(heads > 0 && out.Cols%max(heads, 1) == 0, "heads is %d: want a divisor of the width, %d", heads, out.Cols)
-	c.Segments(seg, out.Rows)
+	c.checkHeads(out.Rows, out.Cols, lse, seg, heads)
+}
+
+func (c Check) checkHeads(tokens, width int, lse F32, seg Segments, heads int) {
+	c.Want(heads > 0 && width%max(heads, 1) == 0, "heads is %d: want a divisor of the width, %d", heads, width)
+	c.Segments(seg, tokens)
 	if c.OK() {
-		CheckVec(c, "lse", lse, out.Rows*heads)
+		CheckVec(c, "lse", lse, tokens*heads)
 	}
 }
 
@@ -246,6 +250,7 @@ func (c Check) AllAction(out F64, dUsers, dItems Mat, a *AllAction) {
 	CheckVec(c, "Weight", a.Weight, tokens)
 	CheckVec(c, "Positive", a.Positive, a.Positive.N)
 	CheckVec(c, "PosBias", a.PosBias, a.Positive.N)
+	c.Want(a.HostPositive == nil || len(a.HostPositive) == a.Positive.N, "HostPositive has %d elements: want %d", len(a.HostPositive), a.Positive.N)
 	c.Want(len(a.Lo) == tokens && len(a.Hi) == tokens, "Lo and Hi have %d and %d elements: want %d", len(a.Lo), len(a.Hi), tokens)
 	if c.OK() {
 		c.checkBands(a)

@@ -115,7 +115,8 @@ type Device interface {
 // and the loss.
 type Precision int
 
-// Products accumulate in float32 in either precision, and everything else is float32.
+// Products accumulate in float32 in either precision, and everything else is float32. Narrow has
+// operators that also keep activations in bfloat16.
 const (
 	Float32  Precision = iota
 	BFloat16           // operands are first rounded to bfloat16, to nearest even
@@ -256,6 +257,8 @@ type AllAction struct {
 	Positive I32     // P: rows of Items, concatenated over segments in order of time
 	PosBias  F32     // P: -log Q of each positive, or 0
 	InvTau   float32 // beta = 1/temperature
+	// HostPositive is Positive on the host. If it is nil, a GPU waits for the lane to read Positive.
+	HostPositive []int32
 }
 
 // Loss has the operator for the training loss.

@@ -90,6 +90,31 @@ func (a *arena) takeMatrix(rows, cols int) device.Mat {
 	return matrixWithin(takeBuffer[float32](a, rows*rowStride(cols)), rows, cols)
 }
 
+func (a *arena) takeMatrix16(rows, cols int) device.Mat16 {
+	return device.Matrix16(takeBuffer[int16](a, rows*cols), rows, cols)
+}
+
+// typedArena hands out activations of one type.
+type typedArena struct {
+	*arena
+	bf16 bool
+}
+
+func (a typedArena) takeActivation(rows, cols int) activation {
+	if a.bf16 {
+		return activation{bf16: a.takeMatrix16(rows, cols)}
+	}
+	return activation{f32: a.takeMatrix(rows, cols)}
+}
+
+// takeEnd returns m as the activation at an end of a tower.
+func (a typedArena) takeEnd(m device.Mat) activation {
+	if a.bf16 {
+		return activation{m, a.takeMatrix16(m.Rows, m.Cols)}
+	}
+	return activation{f32: m}
+}
+
 // matrixWithin returns a matrix with padded rows in the memory of b.
 func matrixWithin(b device.F32, rows, cols int) device.Mat {
 	return device.Mat{Data: b.Slice(0, rows*rowStride(cols)), Rows: rows, Cols: cols, Stride: rowStride(cols)}

@@ -103,7 +103,8 @@ func (r *Runner) embedItemRange(params device.F32, lo, hi int, out []float32) er
 	r.items.endCandidates(r.vectors)
 	err := r.arena.fitBuffers(func() {
 		r.reserveVectors()
-		m.scored, m.items = m.vectors, r.arena.takeTower(n, s.itemHidden, s.dim, false)
+		a := r.itemPart.reserve(&r.arena)
+		m.scored, m.items = a.takeEnd(m.vectors), a.takeTower(n, s.itemHidden, s.dim, false)
 	})
 	if err != nil {
 		return err

@@ -155,9 +155,9 @@ func TestTemperatureIdentity(t *testing.T) {
 	got := float64(s.m.net.logTau.host(grad)[0])
 	r := s.run
 	device.Zero(s.lane, r.lossSums())
-	s.lane.DenseAllAction(r.lossSums(), r.act.users.y, r.act.items.y, &r.loss)
+	s.lane.DenseAllAction(r.lossSums(), r.act.users.y.f32, r.act.items.y.f32, &r.loss)
 	for name, side := range map[string]*towerActivations{"users": &r.act.users, "items": &r.act.items} {
-		unit, d := s.rows(t, side.unit), s.rows(t, side.y)
+		unit, d := s.rows(t, side.unit), s.rows(t, side.y.f32)
 		var sum float64
 		for i := range unit {
 			sum -= float64(unit[i]) * float64(d[i])

@@ -56,14 +56,11 @@ func (p *pass) addLearnedVectors() {
 	}
 }
 
-// beginVectorGradient clears a.dvectors, and returns its rows of the scored items. It returns the
-// zero Mat if no vectors are learned.
-func (p *pass) beginVectorGradient() device.Mat {
-	if !p.m.what.Model.ItemIDs {
-		return device.Mat{}
+// clearVectorGradient clears a.dvectors, if vectors are learned.
+func (p *pass) clearVectorGradient() {
+	if p.m.what.Model.ItemIDs {
+		device.Zero(p.on, p.act.dvectors.Data)
 	}
-	device.Zero(p.on, p.act.dvectors.Data)
-	return p.act.dvectors.RowRange(0, p.act.scored.Rows)
 }
 
 // addLearnedVectorsBackward adds a.dvectors to the gradient of the learned vectors.

@@ -28,7 +28,7 @@ func (p *pass) describeLoss(logTau float64) device.AllAction {
 		Users: a.users.unit, Items: a.items.unit,
 		Pool: in.candidates.pool, PoolBias: in.poolBias, Mask: in.mask, Seg: p.tokens.segments(),
 		Lo: in.targets.lo, Hi: in.targets.hi, Weight: in.weight, Positive: in.target, PosBias: in.bias,
-		InvTau: float32(1 / max(ieee.Exp(logTau), minTemperature)),
+		HostPositive: in.candidates.target, InvTau: float32(1 / max(ieee.Exp(logTau), minTemperature)),
 	}
 }
 

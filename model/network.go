@@ -13,8 +13,7 @@ import (
 //	I  items of the loss      V  of an item vector     F  inner width of a feed-forward layer
 //	J  items of the pass      D  of an embedding       G  inner width of the item tower
 //
-// The gradient of x is called dx. linearAdd also computes the normalisation that the next layer
-// reads, in the same pass over the memory.
+// The gradient of x is called dx. block.go has the blocks of the transformer.
 
 // computeGradient adds the gradient of the shard's loss to p.grad and returns the loss. It ends
 // early if ctx does.
@@ -42,29 +41,27 @@ func (p *pass) computeGradient(ctx context.Context) (loss float64, err error) {
 // embedUsers computes the embeddings of all tokens. Without a gradient, it computes only the
 // embedding of each user's newest token.
 func (p *pass) embedUsers(ctx context.Context) error {
-	n, a := &p.m.net, &p.act
+	n, a, t := &p.m.net, &p.act, p.transformer()
+	t.on.loadWeights()
 
 	// x = drop(input(tokens) + positions)
-	p.computeInput(p.m.wholeInput()) // [T, H]
-	x := p.drop(a.x, a.x, dropInput) // [T, H]
-	p.on.LayerNorm(x, p.norm1(0))    // [T, H]
+	p.computeInput(p.m.wholeInput())   // [T, H]
+	x := p.drop(a.x, a.x, dropInput)   // [T, H]
+	t.on.layerNorm(x, t.normBefore(0)) // [T, H]
 
 	for i := range n.blocks {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		b, w := &a.blocks[i], &n.blocks[i]
-		p.attend(b, x, w, p.attention()) // [T, H]
-		heads := b.heads
+		heads := t.attend(i, x) // [T, H]
 		if i == len(n.blocks)-1 && !p.hasBackward() {
-			x, heads = p.selectNewest(x, heads) // [users, H]
+			x, heads = p.selectNewest(t.on, x, heads) // [users, H]
 		}
-		p.finishBlock(i, b, x, heads, w, p.norm1(i+1)) // [T, H], norm1
-		x = b.out
+		x = t.finishBlock(i, x, heads) // [T, H]
 	}
 
 	// u = l2(down(GELU(up(norm(x)))))
-	p.runTower(&a.users, a.norm.y, n.users) // [T, D]
+	p.runTower(t.on, &a.users, a.norm.y, n.users) // [T, D]
 	return nil
 }
 
@@ -81,17 +78,20 @@ func (p *pass) computeInput(until inputProgress) {
 
 // embedItems computes the embeddings of the items in a.scored.
 func (p *pass) embedItems() {
-	n, a := &p.m.net, &p.act
+	n, a, on := &p.m.net, &p.act, p.itemPart.operators(&p.layers)
+	on.loadWeights()
 
 	// v = l2(down(GELU(up(vector))))
-	p.runTower(&a.items, a.scored, n.items) // [I, D]
+	on.enter(a.scored)
+	p.runTower(on, &a.items, a.scored, n.items) // [I, D]
 }
 
 // runTower computes t.unit = l2(down(GELU(up(x)))).
-func (p *pass) runTower(t *towerActivations, x device.Mat, w tower) {
-	p.linearGELU(t.hidden, t.slope, x, w.up, dropNothing) // [T, F] or [I, G]
-	p.linear(t.y, t.hidden, w.down)                       // [T, D] or [I, D]
-	p.on.L2Norm(t.unit, t.length, t.y)                    // [T, D] or [I, D]
+func (p *pass) runTower(on branchOperators, t *towerActivations, x activation, w tower) {
+	on.linearGELU(t.hidden, t.slope, x, w.up, dropNothing) // [T, F] or [I, G]
+	on.linear(t.y, t.hidden, w.down)                       // [T, D] or [I, D]
+	on.leave(t.y)
+	p.on.L2Norm(t.unit, t.length, t.y.f32) // [T, D] or [I, D]
 }
 
 // computeLoss computes the loss and the gradients of all embeddings.
@@ -99,32 +99,34 @@ func (p *pass) computeLoss(logTau float64) {
 	a := &p.act
 	p.loss = p.describeLoss(logTau)
 	device.Zero(p.on, p.lossSums())
-	p.on.DenseAllAction(p.lossSums(), a.users.dunit, a.items.dunit, &p.loss) // [T, D] and [I, D]
+	p.on.DenseAllAction(p.lossSums(), a.users.dunit.f32, a.items.dunit.f32, &p.loss) // [T, D] and [I, D]
 }
 
 // backward adds the gradients of all parameters but the temperature to p.grad.
 func (p *pass) backward(ctx context.Context) error {
-	n, a := &p.m.net, &p.act
+	n, a, t := &p.m.net, &p.act, p.transformer()
 
 	// v = l2(down(GELU(up(vector)))).
 	if p.m.hasItemTower() {
-		p.runTowerBackward(p.beginVectorGradient(), &a.items, a.scored, n.items)
+		on := p.itemPart.operators(&p.layers)
+		p.clearVectorGradient()
+		p.runTowerBackward(on, a.dscored, &a.items, a.scored, n.items)
+		on.leave(a.dscored)
 		p.finishSpan()
 	}
 
 	// u = l2(down(GELU(up(norm(x)))))
-	p.runTowerBackward(a.dy, &a.users, a.norm.y, n.users) // [T, H]
+	p.runTowerBackward(t.on, a.dy, &a.users, a.norm.y, n.users) // [T, H]
 	dx := a.dx
 	p.on.Zero(dx.Data.Addr, dx.Data.Bytes())
-	p.normBackward(dx, a.dy, a.blocks[len(n.blocks)-1].out, &a.norm, n.norm) // [T, H]
+	dy := t.beginBackward(dx, a.dy) // [T, H]
 	p.finishSpan()
 
 	for i := len(n.blocks) - 1; i >= 0; i-- {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		// [T, H]
-		p.runBlockBackward(i, dx, &a.blocks[i], &n.blocks[i], p.attention(), &a.blockScratch)
+		dy = t.runBlockBackward(i, dx, dy) // [T, H]
 		p.finishSpan()
 	}
 
@@ -138,11 +140,11 @@ func (p *pass) backward(ctx context.Context) error {
 	return nil
 }
 
-// runTowerBackward computes the gradient of x from t.dunit, and writes it to dx unless dx is the
-// zero Mat.
-func (p *pass) runTowerBackward(dx device.Mat, t *towerActivations, x device.Mat, w tower) {
+// runTowerBackward computes the gradient of x from t.dunit, and writes it to dx unless dx is zero.
+func (p *pass) runTowerBackward(on branchOperators, dx activation, t *towerActivations, x activation, w tower) {
 	dhidden := p.act.wideLike(t.hidden)
-	p.on.L2NormBackward(t.dunit, t.dunit, t.unit, t.length)           // [T, D] or [I, D]
-	p.linearGELUBackward(dhidden, t.dunit, t.hidden, t.slope, w.down) // [T, F] or [I, G]
-	p.linearBackward(dx, dhidden, x, w.up)                            // [T, H]
+	p.on.L2NormBackward(t.dunit.f32, t.dunit.f32, t.unit, t.length) // [T, D] or [I, D]
+	on.enterGradient(t.dunit, w.down)
+	on.linearGELUBackward(dhidden, t.dunit, t.hidden, t.slope, w.down, w.up) // [T, F] or [I, G]
+	on.linearBackward(dx, dhidden, x, w.up)                                  // [T, H]
 }

@@ -75,12 +75,6 @@ func (p *layers) linearGELU(y, slope, x device.Mat, l linear, place int) {
 	p.on.LinearGELU(y, slope, x, l.weight.mat(p.params), l.bias.vec(p.params), p.dropoutAt(place))
 }
 
-// linearAdd computes y = residual + drop(linear(x)) and, unless after is zero, the normalisation of
-// y, in one pass over the memory.
-func (p *layers) linearAdd(y, residual, x device.Mat, l linear, place int, after device.Norm) {
-	p.on.LinearAdd(y, residual, x, l.weight.mat(p.params), l.bias.vec(p.params), p.dropoutAt(place), after)
-}
-
 // linearBackward adds the gradients of weight and bias, and writes the gradient of x to dx unless
 // dx is the zero Mat.
 func (p *layers) linearBackward(dx, dy, x device.Mat, l linear) {
@@ -93,30 +87,18 @@ func (p *layers) linearGELUBackward(dx, dy, x, slope device.Mat, l linear) {
 	p.on.LinearBackward(dx, l.weight.mat(p.grad), l.bias.vec(p.grad), dy, x, l.weight.mat(p.params), slope)
 }
 
-// norm1 returns the normalisation in front of the attention of block i. Behind the last block, this
-// is the normalisation in front of the user tower.
-func (p *pass) norm1(i int) device.Norm {
-	if i < len(p.m.net.blocks) {
-		return p.norm(&p.act.blocks[i].norm1, p.m.net.blocks[i].norm1)
-	}
-	return p.norm(&p.act.norm, p.m.net.norm)
-}
-
-func (p *layers) norm(to *normActivations, n norm) device.Norm {
-	return device.Norm{Y: to.y, Gamma: n.gamma.vec(p.params), Beta: n.beta.vec(p.params), Mean: to.mean, RStd: to.rstd}
-}
-
-// normBackward adds the gradient of x to dx.
-func (p *layers) normBackward(dx, dy, x device.Mat, a *normActivations, n norm) {
-	p.on.LayerNormBackward(dx, n.gamma.vec(p.grad), n.beta.vec(p.grad), dy, x, n.gamma.vec(p.params), a.mean, a.rstd)
-}
-
 // selectNewest returns the rows of each user's newest token.
-func (p *pass) selectNewest(x, heads device.Mat) (newestX, newestHeads device.Mat) {
+func (p *pass) selectNewest(on branchOperators, x device.Mat, heads activation) (device.Mat, activation) {
 	p.on.Gather(p.act.newestX, x, p.tokens.dev.newest)
-	p.on.Gather(p.act.newestHeads, heads, p.tokens.dev.newest)
+	on.gather(p.act.newestHeads, heads, p.tokens.dev.newest)
 	return p.act.newestX, p.act.newestHeads
 }
 
-// attention describes the attention of the blocks: causal, within each user.
-func (p *pass) attention() attention { return attention{p.tokens.segments(), p.m.sizes.heads} }
+// transformer returns the blocks of the pass. Their attention is causal, within each user.
+func (p *pass) transformer() *transformer {
+	n, a := &p.m.net, &p.act
+	return &transformer{
+		on: p.userPart.operators(&p.layers), blocks: n.blocks, act: a.blocks, last: normLayer{n.norm, &a.norm},
+		see: attention{p.tokens.segments(), p.m.sizes.heads}, blockScratch: &a.blockScratch,
+	}
+}

@@ -96,12 +96,12 @@ func (r *RankerRunner) reserveTower(requests int) {
 }
 
 func (r *RankerRunner) reserveTransformer(tokens int) {
-	a, m, h := &r.arena, &r.act.tower, r.m.what.Width
+	a, m, h := typedArena{arena: &r.arena}, &r.act.tower, r.m.what.Width
 	s := &sizes{width: h, heads: r.m.what.Heads, ffn: 2 * h}
 	m.joined, m.djoined, m.dnorm = a.takeMatrix(tokens, h), a.takeMatrix(tokens, h), a.takeMatrix(tokens, h)
 	for i := range m.blocks {
 		m.blocks[i] = a.takeBlock(tokens, s, true)
 	}
 	m.norm = a.takeNorm(tokens, s)
-	m.dy, m.dheads, m.wide = a.takeMatrix(tokens, h), a.takeMatrix(tokens, h), takeBuffer[float32](a, tokens*rowStride(3*h))
+	m.blockScratch = a.takeBlockScratch(tokens, s, m.blocks[0].qkv, m.blocks[0].hidden)
 }

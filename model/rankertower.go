@@ -56,8 +56,8 @@ func (p *rankPass) runTower(ctx context.Context) error {
 	if err := p.runTransformer(ctx, x, p.attention()); err != nil {
 		return err
 	}
-	p.on.Gather(a.summary, a.norm.y, p.in.dev.requestRow) // [Q, H]
-	p.linear(a.out, a.summary, n.read)                    // [Q, H]
+	p.on.Gather(a.summary, a.norm.y.f32, p.in.dev.requestRow) // [Q, H]
+	p.linear(a.out, a.summary, n.read)                        // [Q, H]
 	return nil
 }
 
@@ -86,35 +86,38 @@ func (p *rankPass) runTowerBackward(ctx context.Context) error {
 	return nil
 }
 
+// transformer returns the blocks of the tower. A ranker computes in float32.
+func (p *rankPass) transformer(see attention) *transformer {
+	n, a := &p.m.net.tower, &p.act.tower
+	return &transformer{
+		on: plainOperators{&p.layers}, blocks: n.blocks, act: a.blocks, last: normLayer{n.norm, &a.norm},
+		see: see, blockScratch: &a.blockScratch,
+	}
+}
+
 // runTransformer computes a.norm.y from the tokens x.
 func (p *rankPass) runTransformer(ctx context.Context, x device.Mat, see attention) error {
-	n, a := &p.m.net.tower, &p.act.tower
-	p.on.LayerNorm(x, p.norm(&a.blocks[0].norm1, n.blocks[0].norm1))
-	for i := range n.blocks {
+	t := p.transformer(see)
+	t.on.layerNorm(x, t.normBefore(0))
+	for i := range t.blocks {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		after := p.norm(&a.norm, n.norm)
-		if i+1 < len(n.blocks) {
-			after = p.norm(&a.blocks[i+1].norm1, n.blocks[i+1].norm1)
-		}
-		p.runBlock(i, &a.blocks[i], x, &n.blocks[i], see, after)
-		x = a.blocks[i].out
+		x = t.finishBlock(i, x, t.attend(i, x))
 	}
 	return nil
 }
 
 // runTransformerBackward computes a.djoined, the gradient of the tokens, given a.dnorm.
 func (p *rankPass) runTransformerBackward(ctx context.Context, see attention) error {
-	n, a := &p.m.net.tower, &p.act.tower
-	dx, last := a.djoined, len(n.blocks)-1
-	device.Zero(p.on, dx.Data)
-	p.normBackward(dx, a.dnorm, a.blocks[last].out, &a.norm, n.norm)
-	for i := last; i >= 0; i-- {
+	t, a := p.transformer(see), &p.act.tower
+	device.Zero(p.on, a.djoined.Data)
+	dy := t.beginBackward(a.djoined, activation{f32: a.dnorm})
+	for i := len(t.blocks) - 1; i >= 0; i-- {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		p.runBlockBackward(i, dx, &a.blocks[i], &n.blocks[i], see, &a.blockScratch)
+		dy = t.runBlockBackward(i, a.djoined, dy)
 	}
 	return nil
 }

@@ -84,9 +84,9 @@ func (p *rankPass) runTransAct(ctx context.Context, o device.Mat) error {
 		return err
 	}
 	for k := range newestTokens {
-		p.on.Gather(o.Columns(k*h, (k+1)*h), a.norm.y, f.newestOf(k)) // [R, H]
+		p.on.Gather(o.Columns(k*h, (k+1)*h), a.norm.y.f32, f.newestOf(k)) // [R, H]
 	}
-	p.on.MaxRows(a.summary, a.best, a.norm.y, see.segments)        // [R, H]
+	p.on.MaxRows(a.summary, a.best, a.norm.y.f32, see.segments)    // [R, H]
 	p.linear(o.Columns(newestTokens*h, o.Cols), a.summary, n.read) // [R, H]
 	return nil
 }

@@ -22,6 +22,8 @@ type Runner struct {
 	vectors dataset.Vectors // on the host
 	logQ    []float32       // by item
 
+	userPart, itemPart networkPart
+
 	items     itemList
 	learned   learnedItems
 	tokens    tokenInput
@@ -55,11 +57,15 @@ func (m *Model) NewRunner(
 	if m.what.Precision == precisionBFloat16 {
 		lane.SetPrecision(device.BFloat16)
 	}
+	users, items, err := m.chooseParts(dev, lane)
+	if err != nil {
+		return nil, fmt.Errorf("open runner: %w", err)
+	}
 	memory, err := openLaneMemory(dev, lane, slices.Concat(absolutePeriods[:], relativePeriods(), []float64{0, 0}))
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner{laneMemory: memory, m: m, vectors: vectors, logQ: logQ, features: m.features}
+	r := &Runner{laneMemory: memory, m: m, vectors: vectors, logQ: logQ, features: m.features, userPart: users, itemPart: items}
 	r.act.blocks = make([]blockActivations, m.sizes.layers)
 	return r, nil
 }

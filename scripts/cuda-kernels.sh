@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compiles device/cuda/kernels/*.cu into images in kernels/built: machine code for sm_80 and sm_90, and
 # PTX for later architectures. All images load on drivers for CUDA 12.0 and newer. Warnings are errors,
-# and so are register spills of the loss and of attention on sm_90. built/*.txt has the assembler's
+# and so are register spills on sm_90. built/*.txt has the assembler's
 # report about registers, shared memory and spills.
 #
 #   cuda-kernels.sh TOOLKIT
@@ -26,7 +26,7 @@ compile() {
   echo "nvcc $kernels"
   rm -f "$to.txt"
   for arch in 80 90; do
-    "$toolkit/bin/nvcc" -ptx -std=c++17 -O3 -fmad=false -Werror all-warnings -arch=compute_$arch "$kernels" -o "$to.part"
+    "$toolkit/bin/nvcc" -ptx -std=c++17 -O3 -fmad=false -Werror all-warnings -arch=compute_$arch "$kernels" -o "$to.part" || return 1
     sed -i "s/^\.version .*/.version $ptx_version/" "$to.part"
     "$assembler" -v -O3 --warning-as-error -arch=sm_$arch "$to.part" -o "$to.sm_$arch.cubin" 2>>"$to.txt" || { cat "$to.txt" >&2; return 1; }
   done
@@ -37,6 +37,6 @@ printf '%s\0' *.cu | xargs -0 -P "$(nproc)" -I {} bash -c 'compile {}'
 awk '/Compiling entry/ { name = $7; arch = $9 } /spill stores/ { spills = $5 + $9 } /Used .* registers/ { print name, arch, $0, "spilled bytes: " spills }' \
   /dev/null built/*.txt | sed "s/ptxas[^:]*: //; s/'//g" | sort | column -t -l 3
 
-# Attention and the loss are slow if they spill registers.
+# Kernels are slow if they spill registers.
 awk '/Compiling entry/ { name = $7; arch = $9 } /spill stores/ && arch ~ /sm_90/ && $5 + $9 > 0 { print "cuda-kernels.sh: " name " spills " $5 + $9 " bytes on sm_90"; bad = 1 } END { exit bad }' \
-  built/attention*.txt built/loss*.txt >&2
+  built/*.txt >&2

@@ -15,8 +15,8 @@ import (
 func newBench() *cobra.Command {
 	return newGroup("bench", "Measure training steps, sums, checkpoints, recovery and servers on this machine", "",
 		"  ringleader bench step\n  ringleader bench train --data demo-run/data",
-		benchStep(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(), benchCheckpoint(),
-		benchRecovery(), benchReplay(), benchSchedule(), benchServe(), benchPlacements())
+		benchStep(), benchCounts(), benchTrain(), benchImport(), benchShare(), benchLoss(), benchAllreduce(),
+		benchCheckpoint(), benchRecovery(), benchReplay(), benchSchedule(), benchServe(), benchPlacements())
 }
 
 // addBenchFlags adds the flags of benchmarks that compute steps.
@@ -27,7 +27,7 @@ func addBenchFlags(cmd *cobra.Command, o *bench.Common) {
 }
 
 func benchStep() *cobra.Command {
-	var o bench.StepOptions
+	o := bench.StepOptions{Preset: bench.PeerPreset, DType: "float32", Device: "cpu"}
 	cmd := &cobra.Command{
 		Use:   "step",
 		Short: "Time training steps on generated data",
@@ -39,17 +39,38 @@ with 4096 negatives. The other presets train full windows of generated users.`,
 		Example: "  ringleader bench step --threads 2 --json step.json\n" +
 			"  ringleader bench step --preset small --shards 4",
 	}
-	f := cmd.Flags()
-	f.StringVar(&o.Preset, "preset", bench.PeerPreset,
-		"NAME: workload to measure: "+strings.Join(bench.StepPresets(), ", "))
-	f.StringVar(&o.DType, "dtype", "float32", "TYPE: precision of matrix products: float32, bfloat16")
-	f.StringVar(&o.Device, "device", "cpu", "DEVICE: "+backends.DeviceNames)
-	f.IntVar(&o.Shards, "shards", 0, "N: shards of a step (default: one for each thread)")
-	f.IntVar(&o.Users, "users", 0, "N: users of each shard (default: the preset's; peer has 16 in all shards together)")
-	f.BoolVar(&o.Witness, "witness", false,
+	addWorkloadFlags(cmd, &o)
+	cmd.Flags().BoolVar(&o.Witness, "witness", false,
 		"also hash the optimizer's moments before the update, as a gang of two does")
 	addBenchFlags(cmd, &o.Common)
 	return reportCommand(cmd, &o, bench.MeasureSteps)
+}
+
+// addWorkloadFlags adds the flags that describe a generated step. o has their defaults.
+func addWorkloadFlags(cmd *cobra.Command, o *bench.StepOptions) {
+	f := cmd.Flags()
+	f.StringVar(&o.Preset, "preset", o.Preset, "NAME: workload to measure: "+strings.Join(bench.StepPresets(), ", "))
+	f.StringVar(&o.DType, "dtype", o.DType, "TYPE: precision of matrix products: float32, bfloat16")
+	f.StringVar(&o.Device, "device", o.Device, "DEVICE: "+backends.DeviceNames)
+	f.IntVar(&o.Shards, "shards", 0, "N: shards of a step (default: one for each thread)")
+	f.IntVar(&o.Users, "users", 0, "N: users of each shard (default: the preset's; peer has 16 in all shards together)")
+	f.IntVar(&o.Items, "items", 0, "N: items of the catalogue (default: 20000)")
+}
+
+func benchCounts() *cobra.Command {
+	o := bench.StepOptions{Preset: "pinnerformer", DType: "bfloat16", Device: "cuda:0"}
+	o.Threads, o.Opener = 1, opener
+	cmd := &cobra.Command{
+		Use:   "counts",
+		Short: "Count the launches, bytes and products of a training step on a GPU",
+		Long: `
+The step is that of bench step, with one thread. A launch is a kernel, a fill or
+a product of cuBLASLt, and counts the bytes of each of its tensors once. Counts
+are not times.`,
+		Example: "  ringleader bench counts\n  ringleader bench counts --items 300000 --json counts.json",
+	}
+	addWorkloadFlags(cmd, &o)
+	return reportCommand(cmd, &o, bench.CountStep)
 }
 
 func benchTrain() *cobra.Command {

@@ -2,32 +2,10 @@
 
 package cuda
 
-import "github.com/ringleader-dev/ringleader/device"
-
-// tile is the number of rows and columns of a product's tiles.
-const tile = 64
-
-// queueProduct queues dst = alpha*op(a)*op(b) + beta*dst for validated matrices.
-func (o op) queueProduct(dst device.Mat, alpha float32, a device.Mat, transA bool, b device.Mat, transB bool, beta float32) {
-	o.multiply(dst, alpha, operand{Mat: a}, transA, operand{Mat: b}, transB, beta)
-}
-
-// multiply queues a product of operands, which may have copies in bfloat16. It uses cuBLASLt if
-// possible, and otherwise the kernel gemm.
-func (o op) multiply(dst device.Mat, alpha float32, a operand, transA bool, b operand, transB bool, beta float32) {
-	if o.queueLibraryProduct(dst, alpha, a, transA, b, transB, beta) {
-		return
-	}
-	inner, aRows, aInners, bCols, bInners := a.Cols, a.Stride, 1, 1, b.Stride
-	if transA {
-		inner, aRows, aInners = a.Rows, 1, a.Stride
-	}
-	if transB {
-		bCols, bInners = b.Stride, 1
-	}
-	o.launchKernel("gemm", grid{ceilDiv(dst.Cols, tile), ceilDiv(dst.Rows, tile)}, 256, dst, dst.Rows, dst.Cols, inner, a.Data, aRows, aInners, b.Data, bCols, bInners,
-		alpha, beta, o.l.bf16)
-}
+import (
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
+)
 
 // elementGrid returns the grid of kernels in which each thread computes one element of a matrix.
 func elementGrid(m device.Mat) grid { return grid{m.Rows, ceilDiv(m.Cols, 256)} }
@@ -50,7 +28,7 @@ func (l *lane) Linear(y, x, w device.Mat, bias device.F32) {
 	}
 	o.queueProduct(y, 1, x, false, w, true, 0)
 	if bias.N != 0 {
-		o.launchKernel("add_bias", elementGrid(y), 256, y, y.Cols, bias)
+		o.launch(elementGrid(y), kernel.AddBias(y, y.Cols, bias))
 	}
 }
 
@@ -61,7 +39,7 @@ func (l *lane) LinearGELU(y, slope, x, w device.Mat, bias device.F32, drop devic
 	o.OptionalMat("slope", slope, y.Rows, y.Cols)
 	o.Dropout(drop)
 	o.queueProduct(y, 1, x, false, w, true, 0)
-	o.launchKernel("gelu", elementGrid(y), 256, y, slope, y.Cols, bias, drop)
+	o.launch(elementGrid(y), kernel.Gelu(y, slope, y.Cols, bias, drop))
 }
 
 // LinearAdd also normalises the sum, if that is wanted.
@@ -74,7 +52,7 @@ func (l *lane) LinearAdd(y, residual, x, w device.Mat, bias device.F32, drop dev
 		o.Norm(y, norm)
 	}
 	o.queueProduct(y, 1, x, false, w, true, 0)
-	o.launchKernel("add_residual", elementGrid(y), 256, y, residual, y.Cols, bias, drop)
+	o.launch(elementGrid(y), kernel.AddResidual(y, residual, y.Cols, bias, drop))
 	if !norm.Y.IsZero() {
 		o.queueLayerNorm(y, norm)
 	}
@@ -84,22 +62,23 @@ func (l *lane) LinearAdd(y, residual, x, w device.Mat, bias device.F32, drop dev
 func (l *lane) LinearBackward(dx, dw device.Mat, dbias device.F32, dy, x, w, slope device.Mat) {
 	o := l.beginOp("LinearBackward")
 	o.Check.LinearBackward(dx, dw, dbias, dy, x, w, slope)
-	o.reserveScratch(columnPartBytes(dy), o.copyBytes(dy))
+	var parts device.F64
+	var gradient kernel.Matrix // for both products
+	o.fitScratch(func(s *scratch) { parts, gradient = takeColumnParts(s, dy), o.takeOperand(s, kernel.Of(dy)) })
 	if dbias.N != 0 {
-		parts := takeColumnParts(o, dy)
-		o.launchKernel("column_sums", columnGrid(dy), 256, parts, dy, dy.Rows, dy.Cols)
+		o.launch(columnGrid(dy), kernel.ColumnSums(parts, dy, dy.Rows, dy.Cols))
 		o.queueAddParts(dbias, parts)
 	}
-	gradient := o.copyOperand(&o.l.scratch, dy) // for both products
+	o.fillOperand(gradient, kernel.Of(dy))
 	if !dw.IsZero() {
-		o.multiply(dw, 1, gradient, true, operand{Mat: x}, false, 1)
+		o.multiply(product{dst: kernel.Of(dw), a: gradient, transA: true, b: kernel.Of(x), alpha: 1, beta: 1})
 	}
 	if dx.IsZero() {
 		return
 	}
-	o.multiply(dx, 1, gradient, false, operand{Mat: w}, false, 0)
+	o.multiply(product{dst: kernel.Of(dx), a: gradient, b: kernel.Of(w), alpha: 1})
 	if !slope.IsZero() {
-		o.launchKernel("scale_by", elementGrid(dx), 256, dx, slope, dx.Cols)
+		o.launch(elementGrid(dx), kernel.ScaleBy(dx, slope, dx.Cols))
 	}
 }
 
@@ -110,16 +89,14 @@ const partRows = 256
 // columnGrid returns the grid of kernels that sum columns.
 func columnGrid(m device.Mat) grid { return grid{ceilDiv(m.Cols, 32), ceilDiv(m.Rows, partRows)} }
 
-func columnPartBytes(m device.Mat) int { return 8 * m.Cols * ceilDiv(m.Rows, partRows) }
-
 // takeColumnParts returns scratch memory for the parts of the sums of m's columns.
-func takeColumnParts(o op, m device.Mat) device.F64 {
-	return takeScratch[float64](o, m.Cols*ceilDiv(m.Rows, partRows))
+func takeColumnParts(s *scratch, m device.Mat) device.F64 {
+	return take[float64](s, m.Cols*ceilDiv(m.Rows, partRows))
 }
 
 // queueAddParts adds the parts of columns' sums to a vector.
 func (o op) queueAddParts(to device.F32, parts device.F64) {
-	o.launchKernel("add_parts", vectorGrid(to.N), 256, to, parts, parts.N/max(to.N, 1), to.N)
+	o.launch(vectorGrid(to.N), kernel.AddParts(to, parts, parts.N/max(to.N, 1), to.N))
 }
 
 // Add adds two matrices.
@@ -128,14 +105,14 @@ func (l *lane) Add(dst, a, b device.Mat) {
 	o.Mat("dst", dst, dst.Rows, dst.Cols)
 	o.Mat("a", a, dst.Rows, dst.Cols)
 	o.Mat("b", b, dst.Rows, dst.Cols)
-	o.launchKernel("add", elementGrid(dst), 256, dst, a, b, dst.Cols)
+	o.launch(elementGrid(dst), kernel.Add(dst, a, b, dst.Cols))
 }
 
 // Multiply computes dst = a*b + c, element by element.
 func (l *lane) Multiply(dst, a, b, c device.Mat) {
 	o := l.beginOp("Multiply")
 	o.Check.Multiply(dst, a, b, c)
-	o.launchKernel("multiply", elementGrid(dst), 256, dst, a, b, c, dst.Cols)
+	o.launch(elementGrid(dst), kernel.Multiply(dst, a, b, c, dst.Cols))
 }
 
 // Dropout applies a dropout mask.
@@ -144,14 +121,14 @@ func (l *lane) Dropout(y, x device.Mat, drop device.Dropout) {
 	o.Mat("y", y, y.Rows, y.Cols)
 	o.Mat("x", x, y.Rows, y.Cols)
 	o.Dropout(drop)
-	o.launchKernel("dropout", elementGrid(y), 256, y, x, y.Cols, drop)
+	o.launch(elementGrid(y), kernel.Dropout(y, x, y.Cols, drop))
 }
 
 // rowGrid returns the grid of kernels in which each warp computes one row, with 4 warps per block.
 func rowGrid(rows int) grid { return grid{ceilDiv(rows, 4), 1} }
 
 func (o op) queueLayerNorm(x device.Mat, n device.Norm) {
-	o.launchKernel("layer_norm", rowGrid(x.Rows), 128, n.Y, x, x.Rows, x.Cols, n.Gamma, n.Beta, n.Mean, n.RStd)
+	o.launch(rowGrid(x.Rows), kernel.LayerNorm(n.Y, x, x.Rows, x.Cols, n.Gamma, n.Beta, n.Mean, n.RStd))
 }
 
 // LayerNorm normalises rows.
@@ -166,12 +143,12 @@ func (l *lane) LayerNorm(x device.Mat, norm device.Norm) {
 func (l *lane) LayerNormBackward(dx device.Mat, dgamma, dbeta device.F32, dy, x device.Mat, gamma, mean, rstd device.F32) {
 	o := l.beginOp("LayerNormBackward")
 	o.NormBackward(dx, dgamma, dbeta, dy, x, gamma, mean, rstd)
-	o.reserveScratch(columnPartBytes(x), columnPartBytes(x))
-	gammaParts, betaParts := takeColumnParts(o, x), takeColumnParts(o, x)
-	o.launchKernel("layer_norm_weights", columnGrid(x), 256, gammaParts, betaParts, dy, x, x.Rows, x.Cols, mean, rstd)
+	var gammaParts, betaParts device.F64
+	o.fitScratch(func(s *scratch) { gammaParts, betaParts = takeColumnParts(s, x), takeColumnParts(s, x) })
+	o.launch(columnGrid(x), kernel.LayerNormWeights(gammaParts, betaParts, dy, x, x.Rows, x.Cols, mean, rstd))
 	o.queueAddParts(dgamma, gammaParts)
 	o.queueAddParts(dbeta, betaParts)
-	o.launchKernel("layer_norm_backward", rowGrid(x.Rows), 128, dx, dy, x, x.Rows, x.Cols, gamma, mean, rstd)
+	o.launch(rowGrid(x.Rows), kernel.LayerNormBackward(dx, dy, x, x.Rows, x.Cols, gamma, mean, rstd))
 }
 
 // L2Norm scales rows to length 1.
@@ -180,7 +157,7 @@ func (l *lane) L2Norm(y device.Mat, norm device.F32, x device.Mat) {
 	o.Mat("x", x, x.Rows, x.Cols)
 	o.Mat("y", y, x.Rows, x.Cols)
 	device.CheckVec(o.Check, "norm", norm, x.Rows)
-	o.launchKernel("l2_norm", rowGrid(x.Rows), 128, y, norm, x, x.Rows, x.Cols)
+	o.launch(rowGrid(x.Rows), kernel.L2Norm(y, norm, x, x.Rows, x.Cols))
 }
 
 // L2NormBackward reads the output of L2Norm.
@@ -190,5 +167,5 @@ func (l *lane) L2NormBackward(dx, dy, y device.Mat, norm device.F32) {
 	o.Mat("dy", dy, y.Rows, y.Cols)
 	o.Mat("dx", dx, y.Rows, y.Cols)
 	device.CheckVec(o.Check, "norm", norm, y.Rows)
-	o.launchKernel("l2_norm_backward", rowGrid(y.Rows), 128, dx, dy, y, norm, y.Rows, y.Cols)
+	o.launch(rowGrid(y.Rows), kernel.L2NormBackward(dx, dy, y, norm, y.Rows, y.Cols))
 }

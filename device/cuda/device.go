@@ -32,6 +32,9 @@ type gpu struct {
 	products string          // describes what computes products, for users
 	advice   string          // see Advice
 
+	report func(device.Launch) // see ReportLaunches
+	check  selfCheck
+
 	mu     sync.Mutex
 	sizes  map[uintptr]int        // size of each allocation in bytes
 	pinned map[unsafe.Pointer]int // size of each allocation of pinned host memory

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
 
 // openFaulty opens an emulated device with the given settings, such as injected faults. Other
@@ -114,7 +115,7 @@ func TestRefused(t *testing.T) {
 	}
 	m := device.Matrix(x, 2, 4)
 	// more threads than a block of any GPU has
-	l.(*lane).beginOp("Add").launchKernel("add", grid{1, 1}, 4096, m, m, m, m.Cols)
+	l.(*lane).beginOp("Add").launch(grid{1, 1}, kernel.Add(m, m, m, m.Cols).WithThreads(4096))
 	if err := l.Sync(); err == nil || !strings.Contains(err.Error(), "the driver refuses the call: ") {
 		t.Errorf("the lane's error is %v", err)
 	}

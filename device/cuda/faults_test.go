@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,36 +15,13 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 )
 
-// fault replaces an expression that occurs once in a file of kernels.
-type fault struct {
-	name         string
-	scenario     string // of devicetest, which must fail
-	file         string
-	right, wrong string
-}
-
-// faults change results only at large sizes, and access no memory out of bounds.
-var faults = []fault{
-	{"first column of a head's tile", "AttentionPublished", "attention.cu", "blockIdx.y % parts * TILE", "0"},
-	{"head of a block", "AttentionPublished", "attention.cu", "blockIdx.y / parts", "blockIdx.y % heads"},
-	{"last step of a head's mean", "AttentionPublished", "attention.cu", "g[c] * o[c]", "g[c % 128] * o[c]"},
-	{"warp of a transposed fragment", "BFloat16Published", "tile.cuh", "column + 8 * i + lane / 16 * 8", "8 * i + lane / 16 * 8"},
-	{"second pair of transposed fragments", "BFloat16Published", "tile.cuh", "column + 8 * i + lane / 16 * 8", "column + lane / 16 * 8"},
-	{"second tile of rounded rows", "BFloat16Published", "tile.cuh", "b + r * ldb + k", "b + r * ldb + k % TILE"},
-	{"late negatives", "DenseAllActionLong", "loss.cu", "p[n] + bias[n]", "p[n] + bias[n % 2048]"},
-	{"late positives", "DenseAllActionLong", "loss.cu", "pos_bias[j]", "pos_bias[j % 1024]"},
-	{"late columns of an embedding", "DenseAllActionPublished", "loss.cu", "du[r * dim + c]", "du[r * dim + c % 128]"},
-	{"late columns of a layer norm", "LayerNorm", "norm.cu", "beta[c]", "beta[c % 512]"},
-	{"late columns of an L2 norm", "L2Norm", "norm.cu", "x[r * ldx + c] / s", "x[r * ldx + c % 128] / s"},
-	{"second block of a residual", "LinearAdd", "linear.cu", "residual[r * ldr + c]", "residual[r * ldr + c % 256]"},
-	{"ninth part of a column sum", "LinearTall", "linear.cu", "parts[p * cols + c]", "parts[p % 8 * cols + c]"},
-	{"late steps of an update", "AdamW", "update.cu", "__fmul_rn(beta1, m[i])", "__fmul_rn(beta1, m[i % (1 << 20)])"},
-}
+var faults = slices.Concat(sizeFaults, softmaxFaults, orderFaults, maskFaults)
 
 // faultVariable selects a fault by its index. One library has all faults.
 const faultVariable = "RINGLEADER_KERNEL_FAULT"
 
-// TestPlantedFaults checks that the conformance suite finds each fault by a wrong value.
+// TestPlantedFaults checks that the conformance suite finds each fault: by a wrong value or, except
+// for sizeFaults and softmaxFaults, by a report of the emulation. All kernels are watched.
 func TestPlantedFaults(t *testing.T) {
 	planted := os.Getenv("RINGLEADER_PLANTED")
 	if planted == "" {
@@ -51,47 +29,102 @@ func TestPlantedFaults(t *testing.T) {
 	}
 	slowtest.Mark(t)
 	library := buildFaults(t, filepath.Dir(planted))
-	run := func(t *testing.T, fault int, scenarios ...string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout", "5m", "-test.run", "^TestOwnProducts$/^("+strings.Join(scenarios, "|")+")$")
-		// The kernels of a preloaded library replace those of the emulated device.
-		cmd.Env = append(os.Environ(), "LD_PRELOAD="+library, fmt.Sprintf("%s=%d", faultVariable, fault))
+	// The kernels of a preloaded library replace those of the emulated device.
+	with := func(fault int) []string {
+		return []string{"LD_PRELOAD=" + library, fmt.Sprintf("%s=%d", faultVariable, fault)}
+	}
+	run := func(t *testing.T, fault int, tests string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout", "10m", "-test.run", tests)
+		cmd.Env = append(os.Environ(), with(fault)...)
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	var scenarios []string
+	scenarios := []string{"Narrow.*"}
 	for i, f := range faults {
 		scenarios = append(scenarios, f.scenario)
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			out, err := run(t, i, f.scenario)
-			if err == nil || !strings.Contains(out, "--- FAIL: TestOwnProducts/"+f.scenario) || !strings.Contains(out, ": element ") {
-				t.Errorf("%s with %s in place of %s: want a wrong element in %s, got:\n%s", f.file, f.wrong, f.right, f.scenario, out)
+			out, err := run(t, i, "^TestOwnProducts$/^"+f.scenario+"$")
+			found := strings.Contains(out, ": element ") || i >= len(sizeFaults)+len(softmaxFaults) && wrongAccess.MatchString(out)
+			if err == nil || !strings.Contains(out, "--- FAIL: TestOwnProducts/"+f.scenario) || !found {
+				t.Errorf("%s with %s in place of %s: want a failure of %s, got:\n%s", f.file, f.wrong, f.right, f.scenario, out)
+			}
+		})
+	}
+	for name, operator := range startFaults {
+		t.Run("at the start "+name, func(t *testing.T) {
+			t.Parallel()
+			out, _ := run(t, slices.IndexFunc(faults, func(f fault) bool { return f.name == name }), "^TestSelfCheck$/library")
+			if !strings.Contains(out, operator+" in bfloat16 differs") {
+				t.Errorf("want a verdict that names %s, got:\n%s", operator, out)
 			}
 		})
 	}
 	t.Run("no fault", func(t *testing.T) {
 		t.Parallel()
-		if out, err := run(t, -1, scenarios...); err != nil {
+		if out, err := run(t, -1, "^Test(OwnProducts|SelfCheck)$/^(library|"+strings.Join(scenarios, "|")+")$"); err != nil {
 			t.Errorf("%v:\n%s", err, out)
 		}
 	})
+	t.Run("counts", func(t *testing.T) {
+		t.Parallel()
+		checkCounts(t, with(-1))
+	})
+}
+
+var wrongAccess = regexp.MustCompile(`emulation: kernel |overwrote guard word`)
+
+// TestEachBarrierHasAFault fails if a kernel gets a barrier or a wait that no fault removes.
+func TestEachBarrierHasAFault(t *testing.T) {
+	if os.Getenv("RINGLEADER_PLANTED") == "" {
+		t.Skip("RINGLEADER_PLANTED is not set: run make test-cuda")
+	}
+	for _, file := range orderedFiles {
+		text := readFile(t, filepath.Join("kernels", file))
+		for _, at := range regexp.MustCompile(`__sync(threads|warp)|await_copies|commit_copies`).FindAllStringIndex(text, -1) {
+			if !slices.ContainsFunc(orderFaults, func(f fault) bool { return f.file == file && f.wrong == nothing && f.locate(t, text).lo == at[0] }) {
+				t.Errorf("%s:%d: no fault removes this", file, 1+strings.Count(text[:at[0]], "\n"))
+			}
+		}
+	}
+}
+
+// locate returns the place of the fault's expression in the text of its file.
+func (f fault) locate(t *testing.T, text string) span {
+	t.Helper()
+	pattern := regexp.QuoteMeta(f.right)
+	if !strings.Contains(pattern, "«") {
+		pattern = "«" + pattern + "»"
+	}
+	found := regexp.MustCompile(strings.NewReplacer(" ", `\s+`, "«", "(", "»", ")").Replace(pattern)).FindAllStringSubmatchIndex(text, -1)
+	if len(found) != 1 {
+		t.Fatalf("%s has %q %d times, want once: adapt the list of faults to the kernel", f.file, f.right, len(found))
+	}
+	return span{found[0][2], found[0][3]}
 }
 
 // buildFaults compiles a copy of the kernels with all faults, and returns the library's file.
 func buildFaults(t *testing.T, emulation string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("kernels")); err != nil {
-		t.Fatal(err)
-	}
-	replaceOnce(t, filepath.Join(dir, "common.cuh"), "#pragma once\n",
-		fmt.Sprintf("#pragma once\n#include <stdlib.h>\nstatic const int chosen_fault = atoi(getenv(%q));\n", faultVariable))
+	sources, _ := filepath.Glob("kernels/*.cu*") // the pattern is valid
 	var files []string
-	for i, f := range faults {
-		file := filepath.Join(dir, f.file)
-		replaceOnce(t, file, f.right, fmt.Sprintf("(chosen_fault == %d ? %s : %s)", i, f.wrong, f.right))
-		if filepath.Ext(file) == ".cu" && !slices.Contains(files, file) {
-			files = append(files, file)
+	for _, source := range sources {
+		name, text := filepath.Base(source), readFile(t, source)
+		for i, f := range faults {
+			if f.file == name {
+				at := f.locate(t, text)
+				text = fmt.Sprintf("%s(chosen_fault == %d ? (%s) : (%s))%s", text[:at.lo], i, f.wrong, text[at.lo:at.hi], text[at.hi:])
+			}
+		}
+		if name == "common.cuh" {
+			text += fmt.Sprintf("#include <stdlib.h>\nstatic const int chosen_fault = atoi(getenv(%q));\n", faultVariable)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if filepath.Ext(name) == ".cu" {
+			files = append(files, filepath.Join(dir, name))
 		}
 	}
 	toolkit, err := exec.CommandContext(t.Context(), "../../scripts/cuda-toolkit.sh").Output()
@@ -106,16 +139,11 @@ func buildFaults(t *testing.T, emulation string) string {
 	return library
 }
 
-func replaceOnce(t *testing.T, file, from, to string) {
+func readFile(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(string(text), from); n != 1 {
-		t.Fatalf("%s has %q %d times, want once: adapt the list of faults to the kernel", filepath.Base(file), from, n)
-	}
-	if err := os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	return string(text)
 }

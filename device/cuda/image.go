@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"gorgonia.org/cu"
+
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
 
 // scripts/cuda-kernels.sh compiles the images: NAME.sm_80.cubin and NAME.sm_90.cubin with machine
@@ -20,20 +22,6 @@ import (
 var images embed.FS
 
 const imageDir = "kernels/built"
-
-// kernelNames lists the kernels of each image.
-var kernelNames = map[string][]string{
-	"attention": {"attention_lse", "attention", "attention_mean", "attention_backward_q", "attention_backward_kv"},
-	"gather":    {"gather", "scatter_add", "scatter_add_parts", "max_rows", "max_rows_backward"},
-	"gemm":      {"gemm", "to_bfloat16"},
-	"linear":    {"add_bias", "gelu", "add_residual", "scale_by", "add", "multiply", "dropout", "clear", "column_sums", "add_parts"},
-	"loss":      {"loss_derivatives", "loss_spread", "loss_sum"},
-	"norm":      {"layer_norm", "layer_norm_backward", "layer_norm_weights", "l2_norm", "l2_norm_backward"},
-	"time":      {"encode_time", "encode_time_backward"},
-	"update": {"to_fixed", "from_fixed", "raise_exponents", "to_blocks16", "to_blocks32", "from_blocks16", "from_blocks32",
-		"squared_norm", "add_pairs", "adamw", "momentum", "hash", "sum_words"},
-	integerImage: {"add_words"},
-}
 
 // integerImage has kernels that only add integers. No compiler can change their bits, so the image
 // is no part of the numerics class.
@@ -64,7 +52,7 @@ func (d *gpu) loadKernels() error {
 		return err
 	}
 	h := sha256.New()
-	for _, name := range slices.Sorted(maps.Keys(kernelNames)) {
+	for _, name := range slices.Sorted(maps.Keys(kernel.Images)) {
 		image, err := images.ReadFile(path.Join(imageDir, name+suffix))
 		if err != nil {
 			return err
@@ -86,9 +74,9 @@ func (d *gpu) loadImage(name, image string) error {
 		return fmt.Errorf("load kernels %s: %w", name, err)
 	}
 	d.modules = append(d.modules, m)
-	for _, kernel := range kernelNames[name] {
-		if d.kernels[kernel], err = m.Function(kernel); err != nil {
-			return fmt.Errorf("find kernel %s in %s: %w", kernel, name, err)
+	for _, function := range kernel.Images[name] {
+		if d.kernels[function], err = m.Function(function); err != nil {
+			return fmt.Errorf("find kernel %s in %s: %w", function, name, err)
 		}
 	}
 	return nil

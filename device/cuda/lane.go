@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda/blaslt"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
 
 // stagingBytes is the size of a lane's pinned buffer. Uploads pass through this buffer, so that the
@@ -29,10 +30,11 @@ type lane struct {
 	bf16     bool // operands of products are bfloat16
 	staging  []byte
 	staged   int // number of staging bytes that pending copies may still read
-	// address of an int32 on the device, which kernels set if an index is out of range
-	bad     uintptr
+	// an int32 on the device, which kernels set if an index is out of range
+	bad     device.I32
 	scratch scratch // of the current operator
-	product scratch // of the current product with cuBLASLt: copies of its matrices
+	product scratch // of the current product: copies of its matrices
+	bands   bands   // of the current loss
 
 	plans     map[blaslt.Shape]*blaslt.Plan // nil: cuBLASLt has no algorithm for the shape
 	workspace uintptr                       // workspace of cuBLASLt
@@ -47,7 +49,8 @@ func (l *lane) openStream() (err error) {
 		return fmt.Errorf("make a stream: %w", err)
 	}
 	if l.staging, err = allocatePinned(stagingBytes); err == nil {
-		l.bad, err = l.dev.allocateZeroed(4)
+		l.bad.N = 1
+		l.bad.Addr, err = l.dev.allocateZeroed(4)
 	}
 	if err = errors.Join(err, l.progress.open()); err != nil {
 		return errors.Join(err, l.releaseMemory())
@@ -60,7 +63,7 @@ func (l *lane) releaseMemory() error {
 	var errs []error
 	l.dropPlans()
 	errs = append(errs, l.progress.close())
-	for _, addr := range []uintptr{l.bad, l.scratch.addr, l.product.addr, l.workspace} {
+	for _, addr := range []uintptr{l.bad.Addr, l.scratch.addr, l.product.addr, l.workspace} {
 		if addr != 0 {
 			errs = append(errs, cu.MemFree(cu.DevicePtr(addr)))
 		}
@@ -68,7 +71,7 @@ func (l *lane) releaseMemory() error {
 	if l.staging != nil {
 		errs = append(errs, cu.MemFreeHost(unsafe.Pointer(&l.staging[0])))
 	}
-	l.bad, l.scratch, l.product, l.workspace, l.staging = 0, scratch{}, scratch{}, 0, nil
+	l.bad.Addr, l.scratch, l.product, l.workspace, l.staging = 0, scratch{}, scratch{}, 0, nil
 	return errors.Join(append(errs, l.stream.Destroy())...)
 }
 
@@ -82,7 +85,7 @@ func (l *lane) Sync() error {
 		if err := l.waitForStream(); err != nil {
 			return err
 		}
-		return cu.MemcpyDtoH(unsafe.Pointer(&bad), cu.DevicePtr(l.bad), 4)
+		return cu.MemcpyDtoH(unsafe.Pointer(&bad), cu.DevicePtr(l.bad.Addr), 4)
 	})
 	switch {
 	case err != nil:
@@ -187,6 +190,7 @@ func (l *lane) Zero(dst uintptr, bytes int) {
 	o.checkCopy(dst, dst, bytes)
 	if o.OK() && bytes > 0 {
 		o.queueWork(func() error { return cu.MemsetD8Async(cu.DevicePtr(dst), 0, int64(bytes), l.stream) })
+		o.reportLaunch(kernel.Call{Name: "fill", Written: bytes})
 	}
 }
 

@@ -34,7 +34,7 @@ func TestPeak(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("64 MiB", 64*mib)
-	l.(*lane).beginOp("test").reserveScratch(16 * mib) // allocates 24 MiB
+	onlyScratch[int8](l.(*lane).beginOp("test"), 16*mib) // allocates 24 MiB
 	if err := l.Sync(); err != nil {
 		t.Fatal(err)
 	}

@@ -4,11 +4,11 @@ package cuda
 
 import (
 	"errors"
-	"unsafe"
 
 	"gorgonia.org/cu"
 
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
 
 // scratch is device memory of a lane that grows as needed. Each operator, or each product, uses it
@@ -19,24 +19,23 @@ type scratch struct {
 	taken int // bytes that have been taken from the beginning
 }
 
-// reserveScratch ensures that takeScratch can return buffers of these sizes to the current
-// operator.
-func (o op) reserveScratch(bytes ...int) { o.reserveIn(&o.l.scratch, bytes...) }
+// fitScratch calls reserve, which takes all buffers of the operator and queues no work. If the
+// memory must grow, it calls reserve again.
+func (o op) fitScratch(reserve func(s *scratch)) { o.fitInto(&o.l.scratch, reserve) }
 
-// takeScratch returns n elements of the reserved scratch memory.
-func takeScratch[T device.Number](o op, n int) device.Buf[T] { return takeFrom[T](&o.l.scratch, n) }
+// onlyScratch returns n elements to an operator that needs no other buffer.
+func onlyScratch[T device.Number](o op, n int) (b device.Buf[T]) {
+	o.fitScratch(func(s *scratch) { b = take[T](s, n) })
+	return b
+}
 
-// reserveIn ensures that takeFrom can return buffers of these sizes. If the memory must grow, it
-// loses its content.
-func (o op) reserveIn(s *scratch, bytes ...int) {
-	need := 0
-	for _, n := range bytes {
-		need += padBytes(n)
-	}
-	if !o.OK() || need <= s.room {
+func (o op) fitInto(s *scratch, reserve func(s *scratch)) {
+	s.taken = 0
+	reserve(s)
+	if !o.OK() || s.taken <= s.room {
 		return
 	}
-	need += need / 2 // avoids an allocation at each step of slowly growing batches
+	need := s.taken + s.taken/2 // avoids an allocation at each step of slowly growing batches
 	err := o.l.dev.withContext(func() (err error) {
 		if s.addr != 0 {
 			if err = errors.Join(o.l.waitForStream(), cu.MemFree(cu.DevicePtr(s.addr))); err != nil {
@@ -52,23 +51,21 @@ func (o op) reserveIn(s *scratch, bytes ...int) {
 	if err != nil {
 		o.Fail("scratch memory: %w", err)
 	}
+	s.taken = 0
+	reserve(s)
 }
 
-func padBytes(bytes int) int { return (bytes + 255) / 256 * 256 }
-
-// takeFrom returns the next n elements of reserved memory, aligned to 256 bytes.
-func takeFrom[T device.Number](s *scratch, n int) device.Buf[T] {
-	var z T
-	addr := s.addr + uintptr(s.taken)
-	s.taken += padBytes(n * int(unsafe.Sizeof(z)))
-	return device.Buf[T]{Addr: addr, N: n}
+// take returns the next n elements, aligned to 256 bytes.
+func take[T device.Number](s *scratch, n int) device.Buf[T] {
+	b := device.Buf[T]{Addr: s.addr + uintptr(s.taken), N: n}
+	s.taken += roundUp(b.Bytes(), 256)
+	return b
 }
 
-// uploadScratch uploads src to scratch memory.
-func uploadScratch[T device.Number](o op, dst device.Buf[T], src []T) {
-	taken := o.l.scratch.taken
-	if o.OK() && len(src) > 0 {
-		device.Upload(o.l, dst, src)
-	}
-	o.l.scratch.taken = taken // Upload has started an operator of its own
+// takeMatrix returns a matrix whose rows begin at multiples of 16 bytes.
+func (s *scratch) takeMatrix(rows, cols int, bf16 bool) kernel.Matrix {
+	m := kernel.Matrix{Rows: rows, Cols: cols, BFloat16: bf16}
+	m.Stride = roundUp(cols, 16/m.ElementBytes())
+	m.Addr = take[int8](s, rows*m.Stride*m.ElementBytes()).Addr
+	return m
 }

@@ -2,7 +2,10 @@
 
 package cuda
 
-import "github.com/ringleader-dev/ringleader/device"
+import (
+	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
+)
 
 // Gather copies rows by index. Sync reports an index out of range.
 func (l *lane) Gather(dst, src device.Mat, index device.I32) {
@@ -19,14 +22,13 @@ func (l *lane) GatherAdd(dst, src device.Mat, index device.I32) {
 }
 
 func (o op) queueGather(dst, src device.Mat, index device.I32, add bool) {
-	o.launchKernel("gather", elementGrid(dst), 256, dst, dst.Cols, src, src.Rows, index, add, o.l.bad)
+	o.launch(elementGrid(dst), kernel.Gather(dst, dst.Cols, chosenRows(src, dst.Rows), src.Rows, index, add, o.l.bad))
 }
 
 // ScatterAdd adds rows of src to the indexed rows of dst.
 func (l *lane) ScatterAdd(dst, src device.Mat, index device.I32) {
 	o := l.beginOp("ScatterAdd")
 	o.Rows("src", src, "dst", dst, index)
-	o.reserveScratch(scatterScratchBytes(dst, src.Rows))
 	o.queueScatterAdd(dst, src, index)
 }
 
@@ -41,18 +43,12 @@ func scatterParts(dst device.Mat, rows int) (parts, partLength int) {
 	return max(ceilDiv(rows, max(partLength, 1)), 1), partLength
 }
 
-func scatterScratchBytes(dst device.Mat, rows int) int {
-	parts, _ := scatterParts(dst, rows)
-	return 4 * (parts - 1) * dst.Rows * dst.Cols
-}
-
-// queueScatterAdd needs scatterScratchBytes of scratch memory.
 func (o op) queueScatterAdd(dst, src device.Mat, index device.I32) {
 	parts, partLength := scatterParts(dst, src.Rows)
-	sums := takeScratch[float32](o, (parts-1)*dst.Rows*dst.Cols)
-	o.launchKernel("scatter_add", grid{dst.Rows, parts}, 256, dst, dst.Cols, dst.Rows, src, src.Rows, index, o.l.bad, sums, partLength)
+	sums := onlyScratch[float32](o, (parts-1)*dst.Rows*dst.Cols)
+	o.launch(grid{dst.Rows, parts}, kernel.ScatterAdd(dst, dst.Cols, dst.Rows, src, src.Rows, index, o.l.bad, sums, partLength))
 	if parts > 1 {
-		o.launchKernel("scatter_add_parts", elementGrid(dst), 256, dst, dst.Cols, sums, parts-1)
+		o.launch(elementGrid(dst), kernel.ScatterAddParts(dst, dst.Cols, sums, parts-1))
 	}
 }
 
@@ -61,21 +57,21 @@ func (l *lane) MaxRows(dst device.Mat, best device.I32, src device.Mat, seg devi
 	o := l.beginOp("MaxRows")
 	o.MaxRows(dst, best, src, seg)
 	device.CheckVec(o.Check, "seg.Dev", seg.Dev, len(seg.Host))
-	o.launchKernel("max_rows", elementGrid(dst), 256, dst, dst.Cols, best, src, seg.Dev)
+	o.launch(elementGrid(dst), kernel.MaxRows(dst, dst.Cols, best, src, seg.Dev))
 }
 
 // MaxRowsBackward adds to the rows that had the maxima. Sync reports a row out of range.
 func (l *lane) MaxRowsBackward(dsrc, dy device.Mat, best device.I32) {
 	o := l.beginOp("MaxRowsBackward")
 	o.MaxRowsBackward(dsrc, dy, best)
-	o.launchKernel("max_rows_backward", elementGrid(dy), 256, dsrc, dsrc.Rows, dy, dy.Cols, best, o.l.bad)
+	o.launch(elementGrid(dy), kernel.MaxRowsBackward(dsrc, dsrc.Rows, dy, dy.Cols, best, o.l.bad))
 }
 
 // EncodeTime encodes timestamps as waves of several periods.
 func (l *lane) EncodeTime(dst device.Mat, times device.I64, periods device.F64, phases device.F32, logScale float32) {
 	o := l.beginOp("EncodeTime")
 	o.Times("dst", dst, times, periods, phases)
-	o.launchKernel("encode_time", grid{dst.Rows, ceilDiv(dst.Cols, 128)}, 128, dst, times, periods.N, periods, phases, logScale)
+	o.launch(grid{dst.Rows, ceilDiv(dst.Cols, 128)}, kernel.EncodeTime(dst, times, periods.N, periods, phases, logScale))
 }
 
 // EncodeTimeBackward adds to dphases.
@@ -83,14 +79,14 @@ func (l *lane) EncodeTimeBackward(dphases device.F32, dy device.Mat, times devic
 	o := l.beginOp("EncodeTimeBackward")
 	o.Times("dy", dy, times, periods, phases)
 	device.CheckVec(o.Check, "dphases", dphases, phases.N)
-	o.launchKernel("encode_time_backward", grid{phases.N, 1}, 128, dphases, dy, dy.Rows, times, periods, phases)
+	o.launch(grid{phases.N, 1}, kernel.EncodeTimeBackward(dphases, dy, dy.Rows, times, periods, phases))
 }
 
 // Attention works within each segment. Element t*heads+h of lse belongs to token t and head h.
 func (l *lane) Attention(out, qkv device.Mat, lse device.F32, seg device.Segments, heads int) {
 	o := l.beginAttention("Attention", out, qkv, lse, seg, heads)
-	o.launchKernel("attention_lse", grid{ceilDiv(out.Rows, tile), heads}, 256, lse, qkv, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16)
-	o.launchKernel("attention", headTiles(out, heads), 256, out, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16)
+	o.launch(grid{ceilDiv(out.Rows, tile), heads}, kernel.AttentionLse(lse, qkv, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16))
+	o.launch(headTiles(out, heads), kernel.Attention(out, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16))
 }
 
 // headTiles returns the grid of kernels in which each block computes 64 tokens and 64 columns of a
@@ -104,14 +100,10 @@ func (l *lane) AttentionBackward(dqkv, dout, out, qkv device.Mat, lse device.F32
 	o := l.beginAttention("AttentionBackward", out, qkv, lse, seg, heads)
 	o.Mat("dout", dout, out.Rows, out.Cols)
 	o.Mat("dqkv", dqkv, qkv.Rows, qkv.Cols)
-	o.reserveScratch(4 * lse.N)
-	if !o.OK() {
-		return
-	}
-	mean := takeScratch[float32](o, lse.N)
-	o.launchKernel("attention_mean", grid{ceilDiv(out.Rows, 4), heads}, 128, mean, dout, out, out.Rows, out.Cols, heads)
-	o.launchKernel("attention_backward_q", headTiles(out, heads), 256, dqkv, mean, dout, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16)
-	o.launchKernel("attention_backward_kv", headTiles(out, heads), 256, dqkv, mean, dout, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16)
+	mean := onlyScratch[float32](o, lse.N)
+	o.launch(grid{ceilDiv(out.Rows, 4), heads}, kernel.AttentionMean(mean, dout, out, out.Rows, out.Cols, heads))
+	o.launch(headTiles(out, heads), kernel.AttentionBackwardQ(dqkv, mean, dout, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16))
+	o.launch(headTiles(out, heads), kernel.AttentionBackwardKv(dqkv, mean, dout, qkv, lse, seg.Dev, seg.Count(), out.Rows, out.Cols, heads, seg.Mutual, l.bf16))
 }
 
 func (l *lane) beginAttention(name string, out, qkv device.Mat, lse device.F32, seg device.Segments, heads int) op {

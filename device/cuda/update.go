@@ -4,6 +4,7 @@ package cuda
 
 import (
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 	"github.com/ringleader-dev/ringleader/exact"
 )
 
@@ -16,7 +17,7 @@ func (l *lane) ToFixed(acc device.I64, x device.F32, limit float32, bad device.I
 	device.CheckVec(o.Check, "acc", acc, x.N)
 	device.CheckVec(o.Check, "x", x, x.N)
 	device.CheckRoom(o.Check, "bad", bad, 3)
-	o.launchKernel("to_fixed", vectorGrid(x.N), 256, acc, x, x.N, limit, bad)
+	o.launch(vectorGrid(x.N), kernel.ToFixed(acc, x, x.N, limit, bad))
 }
 
 // FromFixed converts acc to floats.
@@ -24,7 +25,7 @@ func (l *lane) FromFixed(x device.F32, acc device.I64, divisor float64) {
 	o := l.beginOp("FromFixed")
 	device.CheckVec(o.Check, "acc", acc, x.N)
 	device.CheckVec(o.Check, "x", x, x.N)
-	o.launchKernel("from_fixed", vectorGrid(x.N), 256, x, acc, x.N, divisor)
+	o.launch(vectorGrid(x.N), kernel.FromFixed(x, acc, x.N, divisor))
 }
 
 // RaiseExponents implements exact.RaiseExponents.
@@ -32,7 +33,7 @@ func (l *lane) RaiseExponents(exponents device.I8, x device.F32) {
 	o := l.beginOp("RaiseExponents")
 	device.CheckVec(o.Check, "x", x, x.N)
 	device.CheckVec(o.Check, "exponents", exponents, exact.Blocks(x.N))
-	o.launchKernel("raise_exponents", vectorGrid(x.N), 256, exponents, x, x.N)
+	o.launch(vectorGrid(x.N), kernel.RaiseExponents(exponents, x, x.N))
 }
 
 // ToBlocks16 converts x and adds it to acc. bad has three elements.
@@ -40,7 +41,7 @@ func (l *lane) ToBlocks16(acc device.I16, x device.F32, exponents device.I8, fra
 	o := l.beginOp("ToBlocks16")
 	device.CheckBlocks(o.Check, acc, x, exponents, fraction, 15)
 	device.CheckRoom(o.Check, "bad", bad, 3)
-	o.launchKernel("to_blocks16", vectorGrid(x.N), 256, acc, x, x.N, exponents, fraction, bad)
+	o.launch(vectorGrid(x.N), kernel.ToBlocks16(acc, x, x.N, exponents, fraction, bad))
 }
 
 // ToBlocks32 converts x and adds it to acc. bad has three elements.
@@ -48,28 +49,28 @@ func (l *lane) ToBlocks32(acc device.I32, x device.F32, exponents device.I8, fra
 	o := l.beginOp("ToBlocks32")
 	device.CheckBlocks(o.Check, acc, x, exponents, fraction, 31)
 	device.CheckRoom(o.Check, "bad", bad, 3)
-	o.launchKernel("to_blocks32", vectorGrid(x.N), 256, acc, x, x.N, exponents, fraction, bad)
+	o.launch(vectorGrid(x.N), kernel.ToBlocks32(acc, x, x.N, exponents, fraction, bad))
 }
 
 // FromBlocks16 converts acc to floats.
 func (l *lane) FromBlocks16(x device.F32, acc device.I16, exponents device.I8, fraction int, divisor float64) {
 	o := l.beginOp("FromBlocks16")
 	device.CheckBlocks(o.Check, acc, x, exponents, fraction, 15)
-	o.launchKernel("from_blocks16", vectorGrid(x.N), 256, x, acc, x.N, exponents, fraction, divisor)
+	o.launch(vectorGrid(x.N), kernel.FromBlocks16(x, acc, x.N, exponents, fraction, divisor))
 }
 
 // FromBlocks32 converts acc to floats.
 func (l *lane) FromBlocks32(x device.F32, acc device.I32, exponents device.I8, fraction int, divisor float64) {
 	o := l.beginOp("FromBlocks32")
 	device.CheckBlocks(o.Check, acc, x, exponents, fraction, 31)
-	o.launchKernel("from_blocks32", vectorGrid(x.N), 256, x, acc, x.N, exponents, fraction, divisor)
+	o.launch(vectorGrid(x.N), kernel.FromBlocks32(x, acc, x.N, exponents, fraction, divisor))
 }
 
 // SumWords adds the words to sum.
 func (l *lane) SumWords(sum device.I64, words uintptr, n, bytes int) {
 	o := l.beginOp("SumWords")
 	o.Words(sum, words, n, bytes)
-	o.launchKernel("sum_words", hashGrid(n), 256, sum, words, n, bytes)
+	o.launch(hashGrid(n), kernel.SumWords(device.U64(sum), device.I8{Addr: words, N: n * bytes}, n, bytes))
 }
 
 var _ device.WordAdder = (*lane)(nil)
@@ -79,7 +80,7 @@ func (l *lane) AddWords(dst, src uintptr, n, bytes int) {
 	o := l.beginOp("AddWords")
 	o.WordVector(dst, n, bytes)
 	o.WordVector(src, n, bytes)
-	o.launchKernel("add_words", vectorGrid(n), 256, dst, src, n, bytes)
+	o.launch(vectorGrid(n), kernel.AddWords(device.I8{Addr: dst, N: n * bytes}, device.I8{Addr: src, N: n * bytes}, n, bytes))
 }
 
 // normBlock is the number of elements of a leaf of exact.SquaredNorm's tree.
@@ -90,14 +91,14 @@ func (l *lane) SquaredNorm(x device.F32) float64 {
 	o := l.beginOp("SquaredNorm")
 	device.CheckVec(o.Check, "x", x, x.N)
 	n := ceilDiv(x.N, normBlock)
-	o.reserveScratch(8*n, 8*n)
+	var from, to device.F64
+	o.fitScratch(func(s *scratch) { from, to = take[float64](s, n), take[float64](s, n) })
 	if !o.OK() || n == 0 {
 		return 0
 	}
-	from, to := takeScratch[float64](o, n), takeScratch[float64](o, n)
-	o.launchKernel("squared_norm", grid{n, 1}, 256, from, x, x.N)
-	for ; n > 1; n = ceilDiv(n, 2) {
-		o.launchKernel("add_pairs", vectorGrid(ceilDiv(n, 2)), 256, to, from, n)
+	o.launch(grid{n, 1}, kernel.SquaredNorm(from, x, x.N))
+	for ; n > 1; n = ceilDiv(n, 256) {
+		o.launch(vectorGrid(n), kernel.AddPairs(to.Slice(0, ceilDiv(n, 256)), from.Slice(0, n), n))
 		from, to = to, from
 	}
 	var sum [1]float64
@@ -120,7 +121,7 @@ func (l *lane) AdamW(p, m, v, g device.F32, a device.AdamW, h device.Hashes) {
 	device.CheckVec(o.Check, "v", v, p.N)
 	device.CheckVec(o.Check, "g", g, p.N)
 	device.CheckRoom(o.Check, "h.Sums", h.Sums, 2)
-	o.launchKernel("adamw", hashGrid(p.N), 256, p, m, v, g, p.N, a.LR, a.Beta1, a.Beta2, a.Eps, a.Decay, a.Correction1, a.Correction2, a.Scale, h.Sums, h.First, h.Size)
+	o.launch(hashGrid(p.N), kernel.Adamw(p, m, v, g, p.N, a.LR, a.Beta1, a.Beta2, a.Eps, a.Decay, a.Correction1, a.Correction2, a.Scale, h.Sums, h.First, h.Size))
 }
 
 // Momentum updates p and m and adds the hashes of their words to h.Sums.
@@ -130,22 +131,21 @@ func (l *lane) Momentum(p, m, g device.F32, a device.Momentum, h device.Hashes) 
 	device.CheckVec(o.Check, "m", m, p.N)
 	device.CheckVec(o.Check, "g", g, p.N)
 	device.CheckRoom(o.Check, "h.Sums", h.Sums, 2)
-	o.launchKernel("momentum", hashGrid(p.N), 256, p, m, g, p.N, a.LR, a.Scale, a.L2, a.Decay,
-		a.Direction.Moment, a.Direction.Gradient, a.Next.Moment, a.Next.Gradient, a.Sign, h.Sums, h.First, h.Size)
+	o.launch(hashGrid(p.N), kernel.Momentum(p, m, g, p.N, a.LR, a.Scale, a.L2, a.Decay,
+		a.Direction.Moment, a.Direction.Gradient, a.Next.Moment, a.Next.Gradient, a.Sign, h.Sums, h.First, h.Size))
 }
 
 // Hash implements exact.HashFloats. It waits for the lane, and returns 0 after an error.
 func (l *lane) Hash(x device.F32, first uint64) uint64 {
 	o := l.beginOp("Hash")
 	device.CheckVec(o.Check, "x", x, x.N)
-	o.reserveScratch(8)
+	sum := onlyScratch[uint64](o, 1)
 	if !o.OK() || x.N == 0 {
 		return 0
 	}
-	sum := takeScratch[int64](o, 1)
 	device.Zero(l, sum)
-	o.launchKernel("hash", hashGrid(x.N), 256, sum, x, x.N, first)
-	var got [1]int64
+	o.launch(hashGrid(x.N), kernel.Hash(sum, device.U32(x), x.N, first))
+	var got [1]uint64
 	device.Download(l, got[:], sum)
-	return uint64(got[0])
+	return got[0]
 }

@@ -60,10 +60,13 @@ func scenarios() []scenario {
 		{"Attention", testAttention, true},
 		{"AttentionLong", testAttentionLong, true},
 		{"AttentionPublished", testAttentionPublished, true},
+		{"AttentionRange", testAttentionRange, false},
 		{"DenseAllAction", testDenseAllAction, true},
 		{"DenseAllActionLarge", testDenseAllActionLarge, true},
 		{"DenseAllActionPublished", testDenseAllActionPublished, true},
 		{"DenseAllActionLong", testDenseAllActionLong, true},
+		{"DenseAllActionRange", testDenseAllActionRange, true},
+		{"DenseAllActionChunks", testDenseAllActionChunks, true},
 		{"DenseAllActionMasked", testDenseAllActionMasked, true},
 		{"DenseAllActionEmpty", testDenseAllActionEmpty, true},
 		{"DenseAllActionFrozen", testDenseAllActionFrozen, true},
@@ -79,9 +82,22 @@ func scenarios() []scenario {
 	}
 }
 
+// scenariosOf returns the scenarios of all operators that a device has.
+func scenariosOf(d device.Device) []scenario {
+	if _, ok := device.As[device.NarrowDevice](d); ok {
+		return append(scenarios(), narrowScenarios()...)
+	}
+	return scenarios()
+}
+
 // Run tests a device. It calls open several times and closes each device.
 func Run(t *testing.T, open func(t testing.TB) device.Device) {
-	runScenarios(t, open, scenarios())
+	d := open(t)
+	list := scenariosOf(d)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	runScenarios(t, open, list)
 	RunManagement(t, open)
 }
 

@@ -185,6 +185,14 @@ func testDenseAllActionLarge(e *env) {
 	e.newProblem(shape{segments: slices.Repeat([]int{100}, 16), positives: slices.Repeat([]int{70}, 16), dim: 3, pool: 20, items: 30}).checkLoss(e, 0)
 }
 
+// testDenseAllActionChunks has more positives than a GPU takes at a time. Bands overlap across the
+// border of two chunks, and some positives are in no band.
+func testDenseAllActionChunks(e *env) {
+	p := e.newProblem(shape{segments: []int{4, 2}, positives: []int{2400, 100}, dim: 3, pool: 6, items: 90})
+	p.lo, p.hi = []int32{0, 5, 10, 2300, 2400, 2450}, []int32{8, 40, 2200, 2350, 2420, 2500}
+	p.checkLoss(e, 1)
+}
+
 // testDenseAllActionMasked checks that loss and gradients are 0 if the whole pool is masked.
 func testDenseAllActionMasked(e *env) {
 	p := e.newProblem(shape{segments: []int{5}, positives: []int{6}, dim: 4, pool: 40, items: 50, maskAll: true})

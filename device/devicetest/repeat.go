@@ -28,7 +28,7 @@ func testRepeatable(t *testing.T, open func(t testing.TB) device.Device, list []
 // Bits returns the bits of all results of each scenario. Tests compare devices with them.
 func Bits(t *testing.T, d device.Device) map[string][]uint64 {
 	t.Helper()
-	return recordBits(t, d, placement{}, scenarios())
+	return recordBits(t, d, placement{}, scenariosOf(d))
 }
 
 // recordBits runs scenarios on one lane, so that leftovers of one scenario may affect the next.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,10 @@ type StepOptions struct {
 	Shards  int    // 0: one for each thread
 	Users   int    // of each shard; 0: the preset's
 	Witness bool   // also hash the moments before the update, as a member of a gang of two does
+	Items   int    // of the catalogue; 0: defaultItems
 }
+
+const defaultItems = 20000
 
 // StepPresets returns the workloads that MeasureSteps knows.
 func StepPresets() []string { return append([]string{PeerPreset}, job.Presets()...) }
@@ -40,11 +44,19 @@ func (o *StepOptions) checkOptions() error {
 	if o.Users < 0 || o.Users > 1<<16 {
 		errs = append(errs, fmt.Errorf("--users %d: allowed: 1 to 65536, or 0 for the preset's", o.Users))
 	}
+	if o.Items != 0 && (o.Items < 100 || o.Items > 1<<24 || o.Preset == PeerPreset) {
+		errs = append(errs, fmt.Errorf("--items %d: allowed: 100 to 16777216, with another preset than %s", o.Items, PeerPreset))
+	}
 	return errors.Join(errs...)
 }
 
 // MeasureSteps times training steps on generated data.
-func MeasureSteps(ctx context.Context, o StepOptions) (_ *StepReport, err error) {
+func MeasureSteps(ctx context.Context, o StepOptions) (*StepReport, error) {
+	return withWorkload(ctx, o, func(w *workload) (*StepReport, error) { return w.measureSteps(ctx, &o.Common) })
+}
+
+// withWorkload opens the device and the workload, and returns what measure reports.
+func withWorkload[R any](ctx context.Context, o StepOptions, measure func(*workload) (*R, error)) (_ *R, err error) {
 	if err := o.checkOptions(); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
@@ -63,7 +75,7 @@ func MeasureSteps(ctx context.Context, o StepOptions) (_ *StepReport, err error)
 	}
 	defer w.close()
 	w.engine.WatchMemory(o.Witness)
-	return w.measureSteps(ctx, &o.Common)
+	return measure(w)
 }
 
 func (o *StepOptions) openWorkload(ctx context.Context, dev *timed.Device) (*workload, error) {
@@ -105,7 +117,7 @@ func (o *StepOptions) openSynthetic(ctx context.Context, dev *timed.Device, what
 	dir := temp.Path
 	data := filepath.Join(dir, "data")
 	meta, err := synth.Write(data, synth.Options{
-		Users: what.Shards * what.UsersPerShard, Items: 20000, Actions: windows * what.Model.Window, Topics: 16,
+		Users: what.Shards * what.UsersPerShard, Items: cmp.Or(o.Items, defaultItems), Actions: windows * what.Model.Window, Topics: 16,
 		Dim: min(what.Model.Width, 256), Days: windows * what.Loss.HorizonDays, Holdout: -1, Seed: 1,
 	})
 	if err != nil {

@@ -56,6 +56,15 @@ func (w *workload) trainStep(ctx context.Context) error {
 	return err
 }
 
+// warmUp draws the first parameters, and trains the steps that allocate memory.
+func (w *workload) warmUp(ctx context.Context) error {
+	err := w.engine.InitialiseState()
+	for i := 0; i < warmUpSteps && err == nil; i++ {
+		err = w.trainStep(ctx)
+	}
+	return err
+}
+
 // stepSize is the amount of work in a step.
 type stepSize struct {
 	users, tokens int
@@ -97,13 +106,8 @@ func (w *workload) measureSteps(ctx context.Context, o *Common) (_ *StepReport, 
 		Parameters: w.model.Size(), Steps: o.Steps, Negatives: w.what.Negatives.InBatch + w.what.Negatives.Random,
 		Class: w.dev.Class(), Processor: processorName(), Program: o.Program,
 	}
-	if err := w.engine.InitialiseState(); err != nil {
+	if err := w.warmUp(ctx); err != nil {
 		return nil, err
-	}
-	for range warmUpSteps {
-		if err := w.trainStep(ctx); err != nil {
-			return nil, err
-		}
 	}
 	if err := w.timeSteps(ctx, r); err != nil {
 		return nil, err

@@ -133,6 +133,9 @@ func (l *memoryLane) DenseAllAction(out device.F64, users, items device.Mat, a *
 	}
 }
 
+// Narrow implements device.NarrowLane.
+func (l *memoryLane) Narrow() device.Narrow { return device.AsNarrow(l.Lane) }
+
 // AddWords implements device.WordAdder.
 func (l *memoryLane) AddWords(dst, src uintptr, n, bytes int) {
 	device.AddWords(l.Lane, dst, src, n, bytes)

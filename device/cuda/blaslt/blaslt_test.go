@@ -20,8 +20,8 @@ func TestDescribe(t *testing.T) {
 			if version, major := l.Version(), strings.TrimPrefix(file, "libcublasLt.so."); !strings.HasPrefix(version, major+".") {
 				t.Errorf("version %s: want %s.x.y", version, major)
 			}
-			for i := range 8 {
-				s := Shape{Rows: 24, Cols: 40, Inner: 56, StrideA: 64, StrideB: 64, StrideC: 43, TransA: i&1 != 0, TransB: i&2 != 0, BFloat16: i&4 != 0}
+			for i := range 16 {
+				s := Shape{Rows: 24, Cols: 40, Inner: 56, StrideA: 64, StrideB: 64, StrideC: 43, TransA: i&1 != 0, TransB: i&2 != 0, BFloat16: i >= 4, Rounded: i >= 8, Bias: i >= 12}
 				p, err := l.describeProduct(s)
 				if err != nil {
 					t.Errorf("%+v: %v", s, err)

@@ -23,9 +23,11 @@ const ResultAlignment = 16
 // Shape has everything except the numbers that decides the bits of C = alpha*op(A)*op(B) + beta*C
 // for row-major matrices. C is Rows x Cols, its sums have Inner terms, and op optionally
 // transposes. The operands are either float32 and multiplied in float32, or bfloat16 with addresses
-// and strides that are multiples of 16 bytes. Sums and C are float32.
+// and strides that are multiples of 16 bytes. Sums are float32.
 type Shape struct {
 	Rows, Cols, Inner         int
 	StrideA, StrideB, StrideC int // elements
 	TransA, TransB, BFloat16  bool
+	Rounded                   bool // with BFloat16: C is bfloat16, and not float32
+	Bias                      bool // a vector of the type of C is added to each row
 }

@@ -46,7 +46,7 @@ func typicalProducts() []Shape {
 }
 
 // layerProducts returns the three products of a linear layer (forward, gradient of the input,
-// gradient of the weight) in both precisions.
+// gradient of the weight) in both precisions, and the first two with results in bfloat16.
 func layerProducts(tokens, in, out int) (all []Shape) {
 	for _, bf16 := range []bool{false, true} {
 		all = append(all,
@@ -54,5 +54,7 @@ func layerProducts(tokens, in, out int) (all []Shape) {
 			Shape{Rows: tokens, Cols: in, Inner: out, StrideA: out, StrideB: in, StrideC: in, BFloat16: bf16},
 			Shape{Rows: out, Cols: in, Inner: tokens, StrideA: out, StrideB: in, StrideC: in, TransA: true, BFloat16: bf16})
 	}
-	return all
+	forward, backward := all[3], all[4]
+	forward.Rounded, forward.Bias, backward.Rounded = true, true, true
+	return append(all, forward, backward)
 }

@@ -27,9 +27,12 @@ int lt_describe(struct lt_plan *p, const struct lt_calls *c, const struct lt_sha
   int status = c->MatmulDescCreate(&p->desc, half ? LT_COMPUTE_32F : LT_COMPUTE_32F_PEDANTIC, LT_R_32F);
   if (!status) status = c->MatmulDescSetAttribute(p->desc, LT_DESC_TRANSA, &s->op_a, sizeof s->op_a);
   if (!status) status = c->MatmulDescSetAttribute(p->desc, LT_DESC_TRANSB, &s->op_b, sizeof s->op_b);
+  if (!status) status = c->MatmulDescSetAttribute(p->desc, LT_DESC_EPILOGUE, &s->epilogue, sizeof s->epilogue);
+  // The selection may look at the alignment of the bias, so it gets an address with the least one.
+  if (!status && s->epilogue == LT_EPILOGUE_BIAS) status = lt_set_bias(p, s->align_d);
   if (!status) status = c->MatrixLayoutCreate(&p->a, type, swap_a ? s->inner : s->rows, swap_a ? s->rows : s->inner, s->lda);
   if (!status) status = c->MatrixLayoutCreate(&p->b, type, swap_b ? s->cols : s->inner, swap_b ? s->inner : s->cols, s->ldb);
-  if (!status) status = c->MatrixLayoutCreate(&p->d, LT_R_32F, s->rows, s->cols, s->ldd);
+  if (!status) status = c->MatrixLayoutCreate(&p->d, s->type_d, s->rows, s->cols, s->ldd);
   if (!status) status = c->MatmulPreferenceCreate(&p->preference);
   if (!status) status = c->MatmulPreferenceSetAttribute(p->preference, LT_PREF_MAX_WORKSPACE, &workspace, sizeof workspace);
   if (!status) status = c->MatmulPreferenceSetAttribute(p->preference, LT_PREF_REDUCTION_SCHEMES, &schemes, sizeof schemes);
@@ -66,6 +69,8 @@ void lt_drop(struct lt_plan *p) {
   if (p->d) p->calls->MatrixLayoutDestroy(p->d);
   if (p->desc) p->calls->MatmulDescDestroy(p->desc);
 }
+
+int lt_set_bias(struct lt_plan *p, uintptr_t bias) { return p->calls->MatmulDescSetAttribute(p->desc, LT_DESC_BIAS_POINTER, &bias, sizeof bias); }
 
 int lt_run(const struct lt_plan *p, uintptr_t d, float alpha, uintptr_t a, uintptr_t b, float beta, uintptr_t workspace, void *stream) {
   return p->calls->Matmul(p->handle, p->desc, &alpha, (const void *)a, p->a, (const void *)b, p->b, &beta, (const void *)d, p->d, (void *)d, p->d,

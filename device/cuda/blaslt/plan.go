@@ -61,6 +61,13 @@ func (l *Library) describeProduct(s Shape) (*Plan, error) {
 		rows: C.int64_t(s.Cols), cols: C.int64_t(s.Rows), inner: C.int64_t(s.Inner),
 		lda: C.int64_t(s.StrideB), ldb: C.int64_t(s.StrideA), ldd: C.int64_t(s.StrideC),
 		op_a: transposeFlag(s.TransB), op_b: transposeFlag(s.TransA), kind: C.LT_FLOAT32, align_ab: 4, align_d: ResultAlignment,
+		type_d: C.LT_R_32F, epilogue: C.LT_EPILOGUE_DEFAULT,
+	}
+	if s.Rounded {
+		shape.type_d = C.LT_R_16BF
+	}
+	if s.Bias {
+		shape.epilogue = C.LT_EPILOGUE_BIAS
 	}
 	if s.BFloat16 {
 		shape.kind, shape.align_ab = C.LT_BFLOAT16, 16
@@ -78,6 +85,12 @@ func transposeFlag(yes bool) C.int32_t {
 		return C.LT_OP_T
 	}
 	return C.LT_OP_N
+}
+
+// SetBias sets the vector that later calls of Run add, for a shape with Bias. Its device address is
+// a multiple of ResultAlignment.
+func (p *Plan) SetBias(bias uintptr) error {
+	return p.library.statusError("set a bias", C.lt_set_bias(p.c, C.uintptr_t(bias)))
 }
 
 // Run queues c = alpha*op(a)*op(b) + beta*c on a stream (a CUstream). The context must be current.

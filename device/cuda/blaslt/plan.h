@@ -7,7 +7,7 @@
 const char *lt_open(const char *file, struct lt_calls *calls);
 
 // Operand types. With LT_FLOAT32, products are computed in full float32. With LT_BFLOAT16, sums are
-// float32. d is always float32.
+// float32.
 enum { LT_FLOAT32, LT_BFLOAT16 };
 
 struct lt_shape {
@@ -15,6 +15,8 @@ struct lt_shape {
   int64_t lda, ldb, ldd;
   int32_t op_a, op_b; // LT_OP_N, LT_OP_T
   int32_t kind;
+  int32_t type_d;   // LT_R_32F, or with LT_BFLOAT16 also LT_R_16BF
+  int32_t epilogue; // LT_EPILOGUE_DEFAULT, LT_EPILOGUE_BIAS
   uint32_t align_ab, align_d; // guaranteed alignment of addresses in bytes
 };
 
@@ -36,6 +38,9 @@ void lt_drop(struct lt_plan *plan);
 // number of parts of a sum and so on. Attributes that the library does not know are 0.
 enum { LT_ATTRIBUTES = LT_ALGO_CLUSTER_SHAPE + 1 };
 void lt_algorithm_attributes(const struct lt_plan *plan, uint32_t attributes[LT_ATTRIBUTES]);
+
+// lt_set_bias sets the device address of the bias for later products.
+int lt_set_bias(struct lt_plan *plan, uintptr_t bias);
 
 // lt_run queues a product on a stream. Addresses are device addresses. The workspace has the size
 // that was passed to lt_describe.

@@ -12,13 +12,15 @@ here=$PWD
 flags=(-std=c++17 -O2 -fPIC -ffp-contract=off -fno-strict-aliasing -Wall -Wextra -Werror -Wno-unknown-pragmas -I"$here/../include" -I"$toolkit/include" -I"$here")
 
 # library LIBRARY.so KERNELS.cu...: its symbols are hidden, because its kernels may have the names of the device's.
+# Its kernels are watched: see watch.h.
+watched=('-fsanitize=thread,alignment' --param=tsan-instrument-func-entry-exit=0 -fno-threadsafe-statics -O1)
 library() {
   local to=$1 file
   shift
   mkdir -p "$to.parts"
   for file; do ./register.sh "$file" >"$to.parts/$(basename "$file" .cu).cpp"; done
-  (cd "$to.parts" && printf '%s\0' ./*.cpp | xargs -0 -P 0 -n 1 g++ "${flags[@]}" -fvisibility=hidden -DRINGLEADER_EMULATED -c)
-  g++ -shared "$to.parts"/*.o -o "$to" -L"$out" -lcuda
+  (cd "$to.parts" && printf '%s\0' ./*.cpp | xargs -0 -P "$(nproc)" -n 1 g++ "${flags[@]}" "${watched[@]}" -fvisibility=hidden -DRINGLEADER_EMULATED -c)
+  g++ "${flags[@]}" -fvisibility=hidden -shared watched/hooks.cpp "$to.parts"/*.o -o "$to" -L"$out" -lcuda
   rm -r "$to.parts"
 }
 [ $# -le 2 ] || { library "${@:3}"; exit; }

@@ -26,6 +26,9 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "threads=reversed") return c.threads_reversed = true;
   if (setting == "sums=whole") return c.whole_sums = true;
   if (setting == "copies=counted") return c.counts_copies = true;
+  if (setting == "kernels=counted") return c.counts_kernels = true;
+  if (setting == "kernels=skipped") return c.skips_kernels = true;
+  if (setting == "products=declined") return c.declines_products = true;
   if (setting == "work=late") return c.late = true;
   if (setting == "mode=exclusive") return c.exclusive = true;
   if (setting == "devices=none") return c.devices = 0, true;

@@ -12,12 +12,16 @@
 // 	sums=whole          cuBLASLt selects algorithms that do not split sums
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
 // 	copies=counted      report the bytes that were copied from and to the device when a context ends
+// 	kernels=counted     report what each launch has done: see watch.h
+// 	kernels=skipped     run no kernel, product or fill, so that a step of any size takes no time
+// 	products=declined   cuBLASLt has no algorithm for any shape
 #pragma once
 #include <cstddef>
 
 namespace emulation {
 struct Configuration {
   bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false, exclusive = false;
+  bool counts_kernels = false, skips_kernels = false, declines_products = false;
   size_t memory = size_t(4096) << 20;
   int devices = 1, major = 9, minor = 0, driver = 13000;
   long fail = 0; // 0: never

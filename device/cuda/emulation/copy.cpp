@@ -123,7 +123,7 @@ template <class T> static CUresult fill(CUdeviceptr to, T value, size_t n, CUstr
   if (call.refused) return call.refused;
   if (to % sizeof(T) || !within(to, n * sizeof(T), "fill")) return CUDA_ERROR_INVALID_VALUE;
   return submit(call.context, stream, [=] {
-    std::fill_n(static_cast<T *>(pointer(to)), n, value);
+    if (!configuration().skips_kernels) std::fill_n(static_cast<T *>(pointer(to)), n, value);
     return CUDA_SUCCESS;
   });
 }

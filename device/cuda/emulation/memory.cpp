@@ -36,8 +36,11 @@ uintptr_t allocate(void *owner, size_t bytes, bool host) {
   uintptr_t start = arena_next;
   if (mprotect(reinterpret_cast<void *>(start), pages, PROT_READ | PROT_WRITE)) return 0;
   arena_next += pages + page;
-  std::memset(reinterpret_cast<void *>(start), poison, pages);
   uintptr_t address = start + pages - room(bytes);
+  auto fill = [](uintptr_t from, uintptr_t to) { std::memset(reinterpret_cast<void *>(from), poison, to - from); };
+  // Without kernels, the memory stays 0, and only the pages that are copied to exist.
+  if (configuration().skips_kernels) fill(start, address), fill(address + bytes, start + pages);
+  else fill(start, start + pages);
   allocations[address] = {address, bytes, owner, host, false};
   if (!host) in_use[owner] += room(bytes);
   return address;
@@ -86,6 +89,8 @@ bool within(uintptr_t address, size_t bytes, const char *what) {
   report("%s of %zu bytes at %p: %s", what, bytes, reinterpret_cast<void *>(address), describe(address));
   return false;
 }
+
+bool in_arena(uintptr_t address) { return address < arena_end && address >= arena_end - arena_bytes; }
 
 bool pinned(const void *address) {
   auto a = holding(reinterpret_cast<uintptr_t>(address));

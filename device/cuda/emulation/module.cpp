@@ -12,6 +12,7 @@
 #include "configuration.h"
 #include "fault.h"
 #include "registry.h"
+#include "watch.h"
 
 using namespace emulation;
 
@@ -128,6 +129,7 @@ CUresult CUDAAPI cuOccupancyMaxActiveBlocksPerMultiprocessor(int *n, CUfunction,
 namespace emulation {
 // run_grid runs all blocks of a launch.
 static CUresult run_grid(const char *name, Body body, dim3 grid, dim3 block, unsigned shared) {
+  if (configuration().skips_kernels) return CUDA_SUCCESS;
   begin_launch(name, grid, block, shared);
   set_in_kernel(true);
   bool good = true;
@@ -138,6 +140,7 @@ static CUresult run_grid(const char *name, Body body, dim3 grid, dim3 block, uns
     good = run_block(body);
   }
   set_in_kernel(false);
+  report_counts(name);
   return good ? CUDA_SUCCESS : CUDA_ERROR_ILLEGAL_ADDRESS;
 }
 

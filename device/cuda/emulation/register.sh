@@ -5,7 +5,9 @@
 set -euo pipefail
 file=$1
 declared=$(grep -c '__global__' "$file" || true)
-kernels=$(sed -nE 's/^extern "C" __global__ void (__launch_bounds__\(([0-9]+)[^)]*\) )?([A-Za-z0-9_]+)\(.*/\3 \2/p' "$file")
+# clang-format breaks the line before a kernel's name.
+kernels=$(sed -zE 's/(__launch_bounds__\([^)]*\))\s+/\1 /g' "$file" |
+  sed -nE 's/^extern "C" __global__ void (__launch_bounds__\(([0-9]+)[^)]*\) )?([A-Za-z0-9_]+)\(.*/\3 \2/p')
 found=$(grep -c . <<<"$kernels" || true)
 [ "$declared" = "$found" ] || {
   echo "$file: $declared times __global__, but $found kernels of the form: extern \"C\" __global__ void [__launch_bounds__(NUMBER)] NAME(" >&2

@@ -9,7 +9,7 @@
 
 namespace emulation {
 // An inaccessible page follows the shared memory, up to its alignment.
-constexpr size_t page = 4096, most = 256 << 10, alignment = 128;
+constexpr size_t page = 4096, most = most_shared, alignment = 128;
 static char *memory;
 static size_t bytes;
 
@@ -22,6 +22,11 @@ void begin_shared(unsigned size) {
     }
   }
   bytes = (size + alignment - 1) / alignment * alignment;
+}
+
+bool in_shared(const void *address, size_t size) {
+  auto at = reinterpret_cast<uintptr_t>(address), begin = reinterpret_cast<uintptr_t>(dynamic_shared());
+  return at >= begin && at + size <= begin + bytes;
 }
 
 void poison_shared() { std::memset(memory + most - bytes, 0xff, bytes); }

@@ -66,7 +66,7 @@ __device__ __forceinline__ bool contains(const Range &range, int row, int64_t ot
 
 // lse[t*heads+h] = the log of the sum of exponentials. Grid (ceil(tokens/64), heads), 256 threads.
 extern "C" __global__ void __launch_bounds__(256, 2) attention_lse(float *lse, const float *qkv, int64_t ldq, const int32_t *segments, int64_t count, int64_t tokens,
-    int64_t width, int64_t heads, int mutual, int bf16) {
+    int64_t width, int64_t heads, bool mutual, bool bf16) {
   __shared__ ProductMemory memory;
   __shared__ FloatTile exchange;
   __shared__ Range range;
@@ -111,7 +111,7 @@ __device__ __forceinline__ void store_tile(float *to, int64_t ld, int64_t t0, co
 // out_t = sum over j of p_tj * v_j, where p_tj = exp(score - lse_t). Grid (ceil(tokens/64), heads *
 // ceil(d/64)), 256 threads.
 extern "C" __global__ void __launch_bounds__(256, 1) attention(float *out, int64_t ldo, const float *qkv, int64_t ldq, const float *lse, const int32_t *segments, int64_t count,
-    int64_t tokens, int64_t width, int64_t heads, int mutual, int bf16) {
+    int64_t tokens, int64_t width, int64_t heads, bool mutual, bool bf16) {
   __shared__ ChainMemory memory;
   __shared__ Range range;
   int x = static_cast<int>(threadIdx.x) % 16, y = static_cast<int>(threadIdx.x) / 16;
@@ -151,7 +151,7 @@ extern "C" __global__ void __launch_bounds__(128) attention_mean(float *mean, co
 // dq_t = scale * sum over j of p_tj * (<dout_t, v_j> - mean_t) * k_j. Grid (ceil(tokens/64), heads
 // * ceil(d/64)), 256 threads.
 extern "C" __global__ void __launch_bounds__(256) attention_backward_q(float *dqkv, int64_t ldd, const float *mean, const float *dout, int64_t ldg, const float *qkv,
-    int64_t ldq, const float *lse, const int32_t *segments, int64_t count, int64_t tokens, int64_t width, int64_t heads, int mutual, int bf16) {
+    int64_t ldq, const float *lse, const int32_t *segments, int64_t count, int64_t tokens, int64_t width, int64_t heads, bool mutual, bool bf16) {
   __shared__ ChainMemory memory;
   __shared__ Range range;
   int x = static_cast<int>(threadIdx.x) % 16, y = static_cast<int>(threadIdx.x) / 16;
@@ -179,7 +179,7 @@ extern "C" __global__ void __launch_bounds__(256) attention_backward_q(float *dq
 // dv_t = sum over i of p_it * dout_i, and dk_t = scale * sum of p_it * (<dout_i, v_t> - mean_i) *
 // q_i, over the tokens that see t. Grid as above.
 extern "C" __global__ void __launch_bounds__(256) attention_backward_kv(float *dqkv, int64_t ldd, const float *mean, const float *dout, int64_t ldg, const float *qkv,
-    int64_t ldq, const float *lse, const int32_t *segments, int64_t count, int64_t tokens, int64_t width, int64_t heads, int mutual, int bf16) {
+    int64_t ldq, const float *lse, const int32_t *segments, int64_t count, int64_t tokens, int64_t width, int64_t heads, bool mutual, bool bf16) {
   __shared__ ChainMemory memory;
   __shared__ Range range;
   int x = static_cast<int>(threadIdx.x) % 16, y = static_cast<int>(threadIdx.x) / 16;

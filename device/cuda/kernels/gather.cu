@@ -4,8 +4,8 @@
 
 // dst[i,:] = src[index[i],:], or += if add is set. Grid (rows, ceil(cols/256)), 256 threads: one
 // thread per element. Memory-bound: reads and writes each element once.
-extern "C" __global__ void __launch_bounds__(256) gather(float *dst, int64_t ldd, int64_t cols, const float *src, int64_t lds, int64_t src_rows, const int32_t *index,
-    int add, int32_t *bad) {
+extern "C" __global__ void __launch_bounds__(256) gather(INOUT float *dst, int64_t ldd, int64_t cols, const float *src, int64_t lds, int64_t src_rows, const int32_t *index,
+    bool add, int32_t *bad) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   int32_t at = index[r];
   if (at < 0 || at >= src_rows) {
@@ -21,7 +21,7 @@ extern "C" __global__ void __launch_bounds__(256) gather(float *dst, int64_t ldd
 // columns. The first part is added to dst itself, and the others to `parts`, from where
 // scatter_add_parts adds them. One thread writes each element, so the result is deterministic
 // without atomics.
-extern "C" __global__ void __launch_bounds__(256) scatter_add(float *dst, int64_t ldd, int64_t cols, int64_t dst_rows, const float *src, int64_t lds, int64_t rows,
+extern "C" __global__ void __launch_bounds__(256) scatter_add(INOUT float *dst, int64_t ldd, int64_t cols, int64_t dst_rows, const float *src, int64_t lds, int64_t rows,
     const int32_t *index, int32_t *bad, float *parts, int64_t part_rows) {
   __shared__ uint32_t votes[8];
   int t = static_cast<int>(threadIdx.x);
@@ -47,7 +47,7 @@ extern "C" __global__ void __launch_bounds__(256) scatter_add(float *dst, int64_
 
 // dst += each of the parts, in order. Grid (dst_rows, ceil(cols/256)), 256 threads: one thread per
 // element.
-extern "C" __global__ void __launch_bounds__(256) scatter_add_parts(float *dst, int64_t ldd, int64_t cols, const float *parts, int64_t count) {
+extern "C" __global__ void __launch_bounds__(256) scatter_add_parts(INOUT float *dst, int64_t ldd, int64_t cols, const float *parts, int64_t count) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c >= cols) return;
   float s = dst[r * ldd + c];
@@ -77,7 +77,7 @@ extern "C" __global__ void __launch_bounds__(256) max_rows(float *dst, int64_t l
 
 // dsrc[best[s,c],c] += dy[s,c]. Grid (segments, ceil(cols/256)), 256 threads: one thread per element.
 // Segments have different rows, so no two threads write the same element.
-extern "C" __global__ void __launch_bounds__(256) max_rows_backward(float *dsrc, int64_t lds, int64_t rows, const float *dy, int64_t ldy, int64_t cols, const int32_t *best,
+extern "C" __global__ void __launch_bounds__(256) max_rows_backward(INOUT float *dsrc, int64_t lds, int64_t rows, const float *dy, int64_t ldy, int64_t cols, const int32_t *best,
     int32_t *bad) {
   int64_t s = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c >= cols) return;

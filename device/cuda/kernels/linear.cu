@@ -3,13 +3,13 @@
 #include "scalar.cuh"
 
 // y = y + bias.
-extern "C" __global__ void __launch_bounds__(256) add_bias(float *y, int64_t ldy, int64_t cols, const float *bias) {
+extern "C" __global__ void __launch_bounds__(256) add_bias(INOUT float *y, int64_t ldy, int64_t cols, const float *bias) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c < cols) y[r * ldy + c] = y[r * ldy + c] + bias[c];
 }
 
 // y = dropout(GELU(t)) and, if slope is not null, slope = dropout(GELU'(t)), where t = y + bias.
-extern "C" __global__ void __launch_bounds__(256) gelu(float *y, int64_t ldy, float *slope, int64_t lds, int64_t cols, const float *bias, uint64_t key,
+extern "C" __global__ void __launch_bounds__(256) gelu(INOUT float *y, int64_t ldy, float *slope, int64_t lds, int64_t cols, const float *bias, uint64_t key,
     uint32_t threshold, float keep) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c >= cols) return;
@@ -19,14 +19,14 @@ extern "C" __global__ void __launch_bounds__(256) gelu(float *y, int64_t ldy, fl
 }
 
 // y = residual + dropout(y + bias).
-extern "C" __global__ void __launch_bounds__(256) add_residual(float *y, int64_t ldy, const float *residual, int64_t ldr, int64_t cols, const float *bias,
+extern "C" __global__ void __launch_bounds__(256) add_residual(INOUT float *y, int64_t ldy, const float *residual, int64_t ldr, int64_t cols, const float *bias,
     uint64_t key, uint32_t threshold, float keep) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c < cols) y[r * ldy + c] = residual[r * ldr + c] + apply_dropout(y[r * ldy + c] + bias[c], key, threshold, keep, r * cols + c);
 }
 
 // y = y * s.
-extern "C" __global__ void __launch_bounds__(256) scale_by(float *y, int64_t ldy, const float *s, int64_t lds, int64_t cols) {
+extern "C" __global__ void __launch_bounds__(256) scale_by(INOUT float *y, int64_t ldy, const float *s, int64_t lds, int64_t cols) {
   int64_t r = blockIdx.x, c = static_cast<int64_t>(blockIdx.y) * 256 + threadIdx.x;
   if (c < cols) y[r * ldy + c] = y[r * ldy + c] * s[r * lds + c];
 }
@@ -74,7 +74,7 @@ extern "C" __global__ void __launch_bounds__(256) column_sums(double *parts, con
 
 // to[c] += the sum of parts[p*cols + c] for p < count, in order. Grid (ceil(cols/256)), 256
 // threads: one thread per column.
-extern "C" __global__ void __launch_bounds__(256) add_parts(float *to, const double *parts, int64_t count, int64_t cols) {
+extern "C" __global__ void __launch_bounds__(256) add_parts(INOUT float *to, const double *parts, int64_t count, int64_t cols) {
   int64_t c = static_cast<int64_t>(blockIdx.x) * 256 + threadIdx.x;
   if (c >= cols) return;
   double s = 0;

@@ -1,129 +1,185 @@
-// The exact dense all-action loss. For rows r (tokens with positives; u is packed, rows x dim) with
-// positives lo_r <= j < hi_r, which are the items i_j, and b = 1/temperature:
+// The exact dense all-action loss. A row r is a token with positives j. With b = 1/temperature:
 //
-//   s_rn = b<u_r,v_n>                             for all items n
+//   s_rn = b<u_r,v_n>                             for items n of the pool, and for positives
 //   z_r  = log sum_n exp(s_rn + bias_n)           over the pool items that are not masked for the
 //                                                 row's segment
-//   loss = sum_r weight_r sum_j softplus(x_rj)    with x_rj = z_r - s_r,i_j - posbias_j
+//   loss = sum_r weight_r sum_j softplus(x_rj)    with x_rj = z_r - s_rj - posbias_j
 //
-// Its derivative by s_rn is
+// With g_rj = weight_r*sigmoid(x_rj), its derivatives by the scores are
 //
-//   p_rn = exp(s_rn + bias_n - z_r) * g_r - sum of g_rj over the positives j that are item n
+//   p_rn = exp(s_rn + bias_n - z_r) * sum_j g_rj  for the pool
+//   p_rj = -g_rj                                  for the row's positives
 //
-// with g_rj = weight_r*sigmoid(x_rj) and g_r = sum_j g_rj. So the gradients are the products b*p*v
-// and b*p^T*u. ../loss.go queues them, and the product s, for chunks of rows. Every sum has a fixed
-// order, so results are deterministic.
+// So the gradients are the products b*p*v and b*p^T*u. ../loss.go queues them, and the product s,
+// for chunks of rows. The columns of a chunk are the pool, padded to a multiple of 4, and then the
+// positives of its rows. Every sum has a fixed order, so results are deterministic.
 #include "softmax.cuh"
+#include "vector.cuh"
 
-// join_block joins the values of 256 threads in a fixed tree and returns the result to all threads.
-// It also is a barrier.
-template <class T, class Join> __device__ __forceinline__ T join_block(T x, Join join) {
-  __shared__ T warps[8];
-  for (int d = 16; d > 0; d /= 2) x = join(x, __shfl_xor_sync(0xFFFFFFFFu, x, d));
-  __syncthreads(); // an earlier result may still be read
-  if (threadIdx.x % 32 == 0) warps[threadIdx.x / 32] = x;
-  __syncthreads();
-  x = warps[0];
-  for (int i = 1; i < 8; i++) x = join(x, warps[i]);
-  return x;
+// Band describes a row: see band in ../bands.go.
+struct Band {
+  int32_t segment, first, count, column;
+};
+
+__device__ __forceinline__ int64_t row_of_warp() {
+  return static_cast<int64_t>(blockIdx.x) * 4 + threadIdx.x / WARP_SIZE;
 }
 
-// positive_weight returns weight*sigmoid(x), and softplus(x) in *term, where x = z - a.
-__device__ __forceinline__ float positive_weight(float x, float weight, float *term) {
-  float e = exp_f(-__uint_as_float(__float_as_uint(x) & 0x7FFFFFFFu));
-  *term = (x > 0.0f ? x : 0.0f) + log1p_f(e);
-  return weight * ((x > 0.0f ? 1.0f : e) / (1.0f + e));
-}
-
-// Replaces the scores in p, of rows first, first+1, ..., by the loss's derivatives, and sets
-// loss[r]. p_bf16 receives a rounded copy unless it is null. Grid (rows of p), 256 threads: one
-// block per row, of which thread t writes only columns t, t+256, ... g is scratch memory for the
-// positives of each row.
-extern "C" __global__ void __launch_bounds__(256, 6) loss_derivatives(float *p, int64_t ldp, uint16_t *p_bf16, float *g, int64_t ldg, double *loss, int64_t first, int64_t items,
-    int64_t pool, const float *__restrict__ bias, const uint32_t *__restrict__ mask, const int32_t *segment, const int32_t *token, const float *weight,
-    const int32_t *lo, const int32_t *hi, const int32_t *positive, const float *pos_bias, int32_t *bad) {
-  auto larger = [](float a, float b) { return b > a ? b : a; };
-  auto add = [](auto a, auto b) { return a + b; };
-  int64_t r = first + blockIdx.x;
-  int t = static_cast<int>(threadIdx.x), count = hi[r] - lo[r];
-  p += blockIdx.x * ldp, g += blockIdx.x * ldg, positive += lo[r], pos_bias += lo[r], mask += segment[r] * ((pool + 31) / 32);
-
-  // The positives' scores, before the pool's are overwritten.
-  for (int j = t; j < count; j += 256) {
-    int32_t n = positive[j];
-    if (n < 0 || n >= items) *bad = 1, n = 0;
-    g[j] = p[n] + pos_bias[j];
-  }
-  __syncthreads();
-
-  float most = -3.402823466e38f, sum = 0;
-#pragma unroll 4
-  for (int64_t n = t; n < pool; n += 256) {
-    float score = p[n] + bias[n];
-    p[n] = mask[n / 32] >> (n % 32) & 1u ? negative_infinity() : score;
-    most = larger(most, p[n]);
-  }
-  most = join_block(most, larger);
-#pragma unroll 4
-  for (int64_t n = t; n < pool; n += 256) {
-    p[n] = exp_f(p[n] - most);
-    sum = sum + p[n];
-  }
-  sum = join_block(sum, add);
-  float z = sum == 0 ? negative_infinity() : static_cast<float>(static_cast<double>(most) + log_d(static_cast<double>(sum)));
-
-  float w = weight[token[r]], all = 0, term;
-  double total = 0;
-  for (int j = t; j < count; j += 256) {
-    g[j] = positive_weight(z - g[j], w, &term);
-    all = all + g[j], total = total + static_cast<double>(term);
-  }
-  all = join_block(all, add), total = join_block(total, add);
-  if (t == 0) loss[r] = static_cast<double>(w) * total;
-
-  auto store = [&](int64_t n, float x) {
-    p[n] = x;
-    if (p_bf16) p_bf16[blockIdx.x * ldp + n] = static_cast<uint16_t>(__float_as_uint(round_to_bf16(x, true)) >> 16);
-  };
-  float factor = sum == 0 ? 0.0f : all / sum;
-#pragma unroll 4
-  for (int64_t n = t; n < items; n += 256) {
-    float x = factor * p[n];
-    store(n, n < pool ? x : 0.0f);
-  }
-  // An item can be a positive several times. The thread of its column subtracts them in order.
-  for (int j = 0; j < count; j++)
-    if (int32_t n = positive[j]; n % 256 == t && n >= 0 && n < items) store(n, p[n] - g[j]);
-}
-
-// dusers[token[r],:] = du[r,:] and tau[r] = -<u_r, du_r>. Grid (ceil(rows/4)), 128 threads: one
-// warp per row.
-extern "C" __global__ void __launch_bounds__(128) loss_spread(float *dusers, int64_t ldd, double *tau, const float *du, const float *u, int64_t rows, int64_t dim,
-    const int32_t *token) {
-  int64_t r = static_cast<int64_t>(blockIdx.x) * 4 + threadIdx.x / 32;
+// to[r,:] = src[index[r],:], or 0 for a negative index. to is bfloat16 or float32. Grid
+// (ceil(rows/4)): one warp per row.
+extern "C" __global__ void __launch_bounds__(128)
+    loss_gather(void *to, int64_t ldt, const float *src, int64_t lds, const int32_t *index,
+                int64_t rows, int64_t dim, bool bf16) {
+  int64_t r = row_of_warp();
   if (r >= rows) return;
-  int lane = static_cast<int>(threadIdx.x) % 32;
-  double s = 0;
-  for (int64_t c = lane; c < dim; c += 32) {
-    float d = du[r * dim + c];
-    dusers[token[r] * ldd + c] = d;
-    s = s + static_cast<double>(u[r * dim + c]) * static_cast<double>(d);
+  int64_t from = index[r];
+  for (int64_t c = threadIdx.x % WARP_SIZE; c < dim; c += WARP_SIZE) {
+    float x = from < 0 ? 0.0f : src[from * lds + c];
+    if (bf16) static_cast<bfloat16 *>(to)[r * ldt + c] = static_cast<bfloat16>(pack_bf16(x, 0.0f));
+    else static_cast<float *>(to)[r * ldt + c] = x;
   }
-  s = warp_sum(s);
-  if (lane == 0) tau[r] = -s;
 }
 
-// out[0] += sum of loss, out[1] += sum of tau. One block of 256 threads: thread l adds rows l,
-// l+256, ..., then a fixed tree adds the threads.
-extern "C" __global__ void __launch_bounds__(256) loss_sum(double *out, const double *loss, const double *tau, int64_t rows) {
-  __shared__ double part[2][256];
-  int l = static_cast<int>(threadIdx.x);
-  double a = 0, t = 0;
-  for (int64_t r = l; r < rows; r += 256) a = a + loss[r], t = t + tau[r];
-  part[0][l] = a, part[1][l] = t;
-  for (int d = 128; d > 0; d /= 2) {
-    __syncthreads();
-    if (l < d) part[0][l] = part[0][l] + part[0][l + d], part[1][l] = part[1][l] + part[1][l + d];
+// exponential is approximate where its result is rounded to bfloat16.
+template <class T> __device__ __forceinline__ float exponential(float x) {
+  return sizeof(T) == sizeof(bfloat16) ? exp2_fast(x * LOG2_E) : exp_f(x);
+}
+
+// Row has the inputs of one row's derivatives.
+struct Row {
+  const float *scores, *bias, *pos_bias;
+  const uint32_t *mask;
+  Band band;
+  int pool, cols;
+  float weight;
+
+  // read_pool returns s + bias for the 4 columns from n on, and -infinity for masked ones.
+  __device__ __forceinline__ void read_pool(float (&x)[4], int n) const {
+    float added[4];
+    load(x, scores + n), load(added, bias + n);
+    uint32_t masked = mask[n >> 5] >> (n & 31), padding = 0xFu << min(pool - n, 4);
+    unrolled<4>([&](int i) {
+      x[i] = (masked | padding) >> i & 1u ? negative_infinity() : x[i] + added[i];
+    });
   }
-  if (l == 0) out[0] = out[0] + part[0][0], out[1] = out[1] + part[1][0];
+
+  // positive_weight returns g for a column behind the pool, and adds its softplus to *loss.
+  __device__ __forceinline__ float positive_weight(int column, float z, double *loss) const {
+    int j = column - band.column;
+    if (j < 0 || j >= band.count) return 0.0f;
+    float x = z - (scores[column] + pos_bias[j]), e = exp_f(-fabsf(x));
+    *loss += static_cast<double>((x > 0.0f ? x : 0.0f) + log1p_f(e));
+    return weight * ((x > 0.0f ? 1.0f : e) / (1.0f + e));
+  }
+};
+
+// write_derivatives returns the row's loss. It reads the pool's scores twice.
+template <class T> __device__ __forceinline__ double write_derivatives(T *p, const Row &row) {
+  constexpr int STRIDE = 4 * 256;
+  BlockReduction reduce;
+  int first = 4 * static_cast<int>(threadIdx.x);
+  // The thread's sum is relative to its largest score so far, which is finite from the beginning.
+  float x[4], peak = -3.402823466e38f, sum = 0;
+#pragma unroll 2
+  for (int n = first; n < row.pool; n += STRIDE) {
+    row.read_pool(x, n);
+    float raised = fmaxf(fmaxf(fmaxf(x[0], x[1]), fmaxf(x[2], x[3])), peak);
+    sum *= exponential<T>(peak - raised);
+    peak = raised;
+    unrolled<4>([&](int i) { sum += exponential<T>(x[i] - peak); });
+  }
+  float most = reduce.largest(peak);
+  sum = reduce.sum(sum * exponential<T>(peak - most));
+  float z = static_cast<float>(static_cast<double>(most) + log_d(static_cast<double>(sum)));
+
+  float weights = 0;
+  double loss = 0;
+#pragma unroll 1
+  for (int n = (row.pool + 3) / 4 * 4 + first; n < row.cols; n += STRIDE) {
+    unrolled<4>([&](int i) {
+      float g = row.positive_weight(n + i, z, &loss);
+      weights += g, x[i] = 0.0f - g;
+    });
+    store(p + n, x);
+  }
+  weights = reduce.sum(weights);
+
+  float factor = sum == 0 ? 0.0f : weights / sum;
+#pragma unroll 2
+  for (int n = first; n < row.pool; n += STRIDE) {
+    row.read_pool(x, n);
+    unrolled<4>([&](int i) { x[i] = exponential<T>(x[i] - most) * factor; });
+    store(p + n, x);
+  }
+  return static_cast<double>(row.weight) * reduce.sum(loss);
+}
+
+// p = the derivatives by the scores of a chunk, in bfloat16 or float32, and loss[r] = the loss of
+// row r. Both matrices are dense, and p may be scores. bias is aligned and padded like the pool.
+// Grid (rows): one block per row, in which a thread has every 256th group of 4 columns.
+extern "C" __global__ void __launch_bounds__(256, 4)
+    loss_derivatives(void *p, int64_t ldp, double *loss, const float *scores, const int32_t *bands,
+                     const int32_t *token, const float *weight, const float *pos_bias,
+                     const float *bias, const uint32_t *mask, int pool, bool bf16) {
+  int64_t r = blockIdx.x, words = (pool + 31) / 32;
+  Band band = reinterpret_cast<const Band *>(bands)[r];
+  Row row{scores + r * ldp,
+          bias,
+          pos_bias + band.first,
+          mask + band.segment * words,
+          band,
+          pool,
+          static_cast<int>(ldp),
+          weight[token[r]]};
+  double total = bf16 ? write_derivatives(static_cast<bfloat16 *>(p) + r * ldp, row)
+                      : write_derivatives(static_cast<float *>(p) + r * ldp, row);
+  if (threadIdx.x == 0) loss[r] = total;
+}
+
+// Moves the gradients of a chunk's positives to their items: ditems[item[j],:] += dv[j,:], and then
+// dv[j,:] = 0. The positives of an item are a list that begins at one of `heads` and continues in
+// `next`, up to -1. Grid (ceil(lists/4)): one warp per list.
+extern "C" __global__ void __launch_bounds__(128)
+    loss_scatter(INOUT float *ditems, int64_t ldd, INOUT float *dv, int64_t ldv,
+                 const int32_t *item, const int32_t *next, const int32_t *heads, int64_t lists,
+                 int64_t dim) {
+  if (row_of_warp() >= lists) return;
+  int32_t head = heads[row_of_warp()];
+  ditems += item[head] * ldd;
+  for (int64_t c = threadIdx.x % WARP_SIZE; c < dim; c += WARP_SIZE) {
+    float sum = 0;
+    for (int32_t j = head; j >= 0; j = next[j]) {
+      sum += dv[j * ldv + c];
+      dv[j * ldv + c] = 0;
+    }
+    ditems[c] += sum;
+  }
+}
+
+// dusers[token[r],:] = du[r,:] and tau[r] = -<users[token[r],:], du[r,:]>. Grid (ceil(rows/4)): one
+// warp per row.
+extern "C" __global__ void __launch_bounds__(128)
+    loss_spread(float *dusers, int64_t ldd, double *tau, const float *du, const float *users,
+                int64_t ldu, int64_t rows, int64_t dim, const int32_t *token) {
+  int64_t r = row_of_warp();
+  if (r >= rows) return;
+  dusers += token[r] * ldd, users += token[r] * ldu;
+  double sum = 0;
+  for (int64_t c = threadIdx.x % WARP_SIZE; c < dim; c += WARP_SIZE) {
+    float d = du[r * dim + c];
+    sum += static_cast<double>(users[c]) * static_cast<double>(d);
+    dusers[c] = d;
+  }
+  sum = warp_sum(sum);
+  if (threadIdx.x % WARP_SIZE == 0) tau[r] = -sum;
+}
+
+// out[0] += sum of loss, out[1] += sum of tau. One block: thread l adds rows l, l+256, ...
+extern "C" __global__ void __launch_bounds__(256)
+    loss_sum(INOUT double *out, const double *loss, const double *tau, int64_t rows) {
+  BlockReduction reduce;
+  double losses = 0, taus = 0;
+  for (int64_t r = threadIdx.x; r < rows; r += blockDim.x) losses += loss[r], taus += tau[r];
+  losses = reduce.sum(losses), taus = reduce.sum(taus);
+  if (threadIdx.x == 0) out[0] += losses, out[1] += taus;
 }

@@ -22,7 +22,7 @@ extern "C" __global__ void __launch_bounds__(128) layer_norm(float *y, int64_t l
 }
 
 // With h = (x-mean)*rstd and g = dy*gamma: dx += rstd*(g - mean(g) - h*mean(g*h)).
-extern "C" __global__ void __launch_bounds__(128) layer_norm_backward(float *dx, int64_t lddx, const float *dy, int64_t lddy, const float *x, int64_t ldx,
+extern "C" __global__ void __launch_bounds__(128) layer_norm_backward(INOUT float *dx, int64_t lddx, const float *dy, int64_t lddy, const float *x, int64_t ldx,
     int64_t rows, int64_t cols, const float *gamma, const float *mean, const float *rstd) {
   int64_t r = warp_row();
   if (r >= rows) return;

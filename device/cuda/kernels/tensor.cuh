@@ -1,4 +1,4 @@
-// Wrappers for all PTX instructions that the kernels use: products in tensor cores.
+// Wrappers for all PTX instructions that the kernels use.
 // Each wrapper has a twin for the emulated device in ../emulation/tensor.h. Kernels must not use
 // PTX that has no twin.
 //
@@ -50,5 +50,33 @@ __device__ __forceinline__ void ldmatrix_x4_trans(uint32_t (&r)[4], const void *
                : "=r"(r[0]), "=r"(r[1]), "=r"(r[2]), "=r"(r[3])
                : "r"(shared_address(row))
                : "memory");
+}
+
+// Starts to copy 8 or 16 aligned bytes from global to shared memory. Unless they are wanted, the
+// target becomes 0.
+template <int BYTES> __device__ __forceinline__ void copy_async(void *to, const void *from, bool wanted) {
+  uint32_t target = shared_address(to), read = wanted ? BYTES : 0;
+  size_t source = __cvta_generic_to_global(from);
+  // Only copies of 16 bytes can bypass the first-level cache.
+  if constexpr (BYTES == 16) asm volatile("cp.async.cg.shared.global [%0], [%1], 16, %2;" ::"r"(target), "l"(source), "r"(read) : "memory");
+  else asm volatile("cp.async.ca.shared.global [%0], [%1], %3, %2;" ::"r"(target), "l"(source), "r"(read), "n"(BYTES) : "memory");
+}
+
+// commit_copies makes a group of the copies that the thread has started. await_copies waits for all
+// its groups but the newest PENDING. Other threads need a barrier after that.
+__device__ __forceinline__ void commit_copies() { asm volatile("cp.async.commit_group;" ::: "memory"); }
+template <int PENDING> __device__ __forceinline__ void await_copies() { asm volatile("cp.async.wait_group %0;" ::"n"(PENDING) : "memory"); }
+
+// Approximations of 2^x and 1/x, only for results in bfloat16. Their last bits may depend on the
+// architecture, and differ from those of the twins.
+__device__ __forceinline__ float exp2_fast(float x) {
+  float y;
+  asm("ex2.approx.ftz.f32 %0, %1;" : "=f"(y) : "f"(x));
+  return y;
+}
+__device__ __forceinline__ float reciprocal_fast(float x) {
+  float y;
+  asm("rcp.approx.ftz.f32 %0, %1;" : "=f"(y) : "f"(x));
+  return y;
 }
 #endif

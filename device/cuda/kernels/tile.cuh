@@ -13,10 +13,11 @@ constexpr int TILE = 64, DEPTH = 16, TILE_THREADS = 256;
 
 // An operand in global memory. Element (row, inner) is at[row*rows + inner*inners]. Rows from
 // `count` on read as zero.
-struct Operand {
-  const float *at;
+template <class T> struct OperandOf {
+  const T *at;
   int64_t rows, inners, count;
 };
+using Operand = OperandOf<float>;
 
 struct TileMemory {
   float a[DEPTH][TILE + 4], b[DEPTH][TILE + 4];
@@ -43,11 +44,12 @@ using Bf16Tile = uint16_t[TILE][TILE + 8];
 using FloatTile = float[TILE][TILE + 1];
 
 __device__ __forceinline__ uint16_t bf16_bits(float x) { return static_cast<uint16_t>(__float_as_uint(round_to_bf16(x, true)) >> 16); }
+__device__ __forceinline__ uint16_t bf16_bits(bfloat16 x) { return x; }
 
 // can_load_8 reports whether the rows of a matrix consist of whole groups of 8 elements that are
 // aligned for load_8_bf16. ld is the distance between rows in elements.
-__device__ __forceinline__ bool can_load_8(const float *at, int64_t ld, int64_t columns) {
-  return ((reinterpret_cast<uintptr_t>(at) | static_cast<uintptr_t>(ld * 4)) & 15) == 0 && columns % 8 == 0;
+template <class T> __device__ __forceinline__ bool can_load_8(const T *at, int64_t ld, int64_t columns) {
+  return ((reinterpret_cast<uintptr_t>(at) | static_cast<uintptr_t>(ld) * sizeof(T)) & 15) == 0 && columns % 8 == 0;
 }
 
 // load_8_bf16 loads 8 neighbouring elements with two instructions and rounds them to bfloat16.
@@ -55,10 +57,12 @@ __device__ __forceinline__ uint4 load_8_bf16(const float *at) {
   float4 x = reinterpret_cast<const float4 *>(at)[0], y = reinterpret_cast<const float4 *>(at)[1];
   return uint4{pack_bf16(x.x, x.y), pack_bf16(x.z, x.w), pack_bf16(y.x, y.y), pack_bf16(y.z, y.w)};
 }
+__device__ __forceinline__ uint4 load_8_bf16(const bfloat16 *at) { return *reinterpret_cast<const uint4 *>(at); }
 
 // load_bf16 copies 64 rows x 32 inner elements to shared memory, beginning at (first, lo). If the
 // alignment allows it, each thread copies 8 neighbouring elements.
-__device__ __forceinline__ void load_bf16(uint16_t (&to)[TILE][BF16_DEPTH + 8], const Operand &o, int64_t first, int64_t lo, int64_t inner) {
+template <class T>
+__device__ __forceinline__ void load_bf16(uint16_t (&to)[TILE][BF16_DEPTH + 8], const OperandOf<T> &o, int64_t first, int64_t lo, int64_t inner) {
   if (o.inners == 1 && can_load_8(o.at, o.rows, inner)) {
     int r = static_cast<int>(threadIdx.x) / 4, k = static_cast<int>(threadIdx.x) % 4 * 8;
     bool in = first + r < o.count && lo + k < inner;
@@ -105,7 +109,8 @@ __device__ __forceinline__ void multiply(Fragments &c, const uint16_t (&a)[TILE]
 }
 
 // bf16_product computes a tile and stores it in `to`. All threads of the block must call it.
-__device__ __forceinline__ void bf16_product(FloatTile &to, Bf16Operands &m, const Operand &a, int64_t i0, const Operand &b, int64_t j0, int64_t inner) {
+template <class T>
+__device__ __forceinline__ void bf16_product(FloatTile &to, Bf16Operands &m, const OperandOf<T> &a, int64_t i0, const OperandOf<T> &b, int64_t j0, int64_t inner) {
   Fragments c = {};
 #pragma unroll 1
   for (int64_t lo = 0; lo < inner; lo += BF16_DEPTH) {

@@ -20,7 +20,7 @@ extern "C" __global__ void __launch_bounds__(128) encode_time(float *dst, int64_
 
 // dphases[j] += sum over rows. Grid (2*count), 128 threads: one block per lane j. Thread l adds
 // rows l, l+128, ... in float64, then a fixed tree adds the threads.
-extern "C" __global__ void __launch_bounds__(128) encode_time_backward(float *dphases, const float *dy, int64_t lddy, int64_t rows, const int64_t *times,
+extern "C" __global__ void __launch_bounds__(128) encode_time_backward(INOUT float *dphases, const float *dy, int64_t lddy, int64_t rows, const int64_t *times,
     const double *periods, const float *phases) {
   __shared__ double part[128];
   int l = static_cast<int>(threadIdx.x);

@@ -21,7 +21,7 @@ __device__ __forceinline__ void count_refused(int64_t *bad, int nan, int over, u
 }
 
 // acc += round(x * 2^48) where |x| < limit.
-extern "C" __global__ void __launch_bounds__(256) to_fixed(int64_t *acc, const float *x, int64_t n, float limit, int64_t *bad) {
+extern "C" __global__ void __launch_bounds__(256) to_fixed(INOUT int64_t *acc, const float *x, int64_t n, float limit, INOUT int64_t *bad) {
   int64_t i = vector_index();
   float v = i < n ? x[i] : 0.0f;
   bool nan = v != v, over = !nan && (v >= limit || v <= -limit);
@@ -38,7 +38,7 @@ extern "C" __global__ void __launch_bounds__(256) from_fixed(float *x, const int
 
 // Raises the exponent of each block of 256 elements to at least that of its largest magnitude. One
 // thread block per block of elements.
-extern "C" __global__ void __launch_bounds__(256) raise_exponents(int8_t *exponents, const float *x, int64_t n) {
+extern "C" __global__ void __launch_bounds__(256) raise_exponents(INOUT int8_t *exponents, const float *x, int64_t n) {
   __shared__ int32_t largest[8];
   int64_t i = vector_index();
   int32_t size = i < n ? static_cast<int32_t>(__float_as_uint(x[i]) & 0x7FFFFFFFu) : 0;
@@ -70,10 +70,10 @@ template <class W, class U> __device__ __forceinline__ void to_blocks(W *acc, co
 }
 
 // acc += round(x * 2^(fraction-exponent)). One thread block per block of elements.
-extern "C" __global__ void __launch_bounds__(256) to_blocks16(int16_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, int64_t *bad) {
+extern "C" __global__ void __launch_bounds__(256) to_blocks16(INOUT int16_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, INOUT int64_t *bad) {
   to_blocks<int16_t, uint16_t>(acc, x, n, exponents, fraction, bad);
 }
-extern "C" __global__ void __launch_bounds__(256) to_blocks32(int32_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, int64_t *bad) {
+extern "C" __global__ void __launch_bounds__(256) to_blocks32(INOUT int32_t *acc, const float *x, int64_t n, const int8_t *exponents, int fraction, INOUT int64_t *bad) {
   to_blocks<int32_t, uint32_t>(acc, x, n, exponents, fraction, bad);
 }
 
@@ -103,12 +103,16 @@ extern "C" __global__ void __launch_bounds__(256) squared_norm(double *sums, con
   if (l == 0) sums[blockIdx.x] = lane[0];
 }
 
-// One level of the tree over blocks: to[b] = from[2b] + from[2b+1]. An odd last element is carried
-// over. n is the length of from.
-extern "C" __global__ void __launch_bounds__(256) add_pairs(double *to, const double *from, int64_t n) {
-  int64_t b = vector_index();
-  if (2 * b + 1 < n) to[b] = __dadd_rn(from[2 * b], from[2 * b + 1]);
-  else if (2 * b < n) to[b] = from[2 * b];
+// Eight levels of the tree over blocks: to[b] = the sum of the 256 elements of from that begin at
+// 256b. Each level adds neighbours. Elements from n on are 0, which carries an odd one over. One
+// warp per result, whose lanes add 8 elements each.
+extern "C" __global__ void __launch_bounds__(32) add_pairs(double *to, const double *from, int64_t n) {
+  int64_t first = static_cast<int64_t>(blockIdx.x) * 256 + threadIdx.x * 8;
+  double x[8];
+  for (int i = 0; i < 8; i++) x[i] = first + i < n ? from[first + i] : 0.0;
+  double s = ((x[0] + x[1]) + (x[2] + x[3])) + ((x[4] + x[5]) + (x[6] + x[7]));
+  for (int d = 1; d < WARP_SIZE; d *= 2) s = s + __shfl_xor_sync(ALL_LANES, s, d);
+  if (threadIdx.x == 0) to[blockIdx.x] = s;
 }
 
 // word_hash implements exact.WordHash.
@@ -126,7 +130,7 @@ __device__ __forceinline__ void add_to_sum(uint64_t *sum, uint64_t part) {
 }
 
 // *sum += n signed integers of 2, 4 or 8 bytes. Each thread adds several words.
-extern "C" __global__ void __launch_bounds__(256) sum_words(uint64_t *sum, const void *words, int64_t n, int bytes) {
+extern "C" __global__ void __launch_bounds__(256) sum_words(INOUT uint64_t *sum, const void *words, int64_t n, int bytes) {
   uint64_t s = 0;
   for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) {
     int64_t word = bytes == 2 ? static_cast<const int16_t *>(words)[i] : bytes == 4 ? static_cast<const int32_t *>(words)[i] : static_cast<const int64_t *>(words)[i];
@@ -137,7 +141,7 @@ extern "C" __global__ void __launch_bounds__(256) sum_words(uint64_t *sum, const
 
 // *sum += the hashes of the words of x. The first word has the index first. Each thread hashes
 // several words.
-extern "C" __global__ void __launch_bounds__(256) hash(uint64_t *sum, const uint32_t *x, int64_t n, uint64_t first) {
+extern "C" __global__ void __launch_bounds__(256) hash(INOUT uint64_t *sum, const uint32_t *x, int64_t n, uint64_t first) {
   uint64_t s = 0;
   for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) s += word_hash(x[i], first + static_cast<uint64_t>(i));
   add_to_sum(sum, s);
@@ -147,8 +151,8 @@ extern "C" __global__ void __launch_bounds__(256) hash(uint64_t *sum, const uint
 // (sqrt(v/c2) + eps) + decay*p). sums += the hashes of the new p, and of the new m and v. The words
 // of p have the indices from first on, those of m and v follow size and 2*size words later. Each
 // thread updates several elements.
-extern "C" __global__ void __launch_bounds__(256) adamw(float *p, float *m, float *v, const float *g, int64_t n, float lr, float beta1, float beta2, float eps, float decay,
-    float correction1, float correction2, float scale, uint64_t *sums, uint64_t first, uint64_t size) {
+extern "C" __global__ void __launch_bounds__(256) adamw(INOUT float *p, INOUT float *m, INOUT float *v, const float *g, int64_t n, float lr, float beta1, float beta2, float eps, float decay,
+    float correction1, float correction2, float scale, INOUT uint64_t *sums, uint64_t first, uint64_t size) {
   uint64_t params = 0, moments = 0;
   for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) {
     uint64_t word = first + static_cast<uint64_t>(i);
@@ -165,8 +169,8 @@ extern "C" __global__ void __launch_bounds__(256) adamw(float *p, float *m, floa
 
 // The update with one moment of device.Update. Hashes are those of adamw, with zeros for v. Each
 // thread updates several elements.
-extern "C" __global__ void __launch_bounds__(256) momentum(float *p, float *m, const float *g, int64_t n, float lr, float scale, float l2, float decay,
-    float direction_m, float direction_g, float next_m, float next_g, int sign, uint64_t *sums, uint64_t first, uint64_t size) {
+extern "C" __global__ void __launch_bounds__(256) momentum(INOUT float *p, INOUT float *m, const float *g, int64_t n, float lr, float scale, float l2, float decay,
+    float direction_m, float direction_g, float next_m, float next_g, bool sign, INOUT uint64_t *sums, uint64_t first, uint64_t size) {
   uint64_t params = 0, moments = 0;
   for (int64_t i = vector_index(); i < n; i += static_cast<int64_t>(gridDim.x) * 256) {
     uint64_t word = first + static_cast<uint64_t>(i);

@@ -7,7 +7,7 @@ template <class U> __device__ __forceinline__ void add_word(void *dst, const voi
 }
 
 // dst += src for n integers of 2, 4 or 8 bytes, which wrap around. One thread per integer.
-extern "C" __global__ void __launch_bounds__(256) add_words(void *dst, const void *src, int64_t n, int bytes) {
+extern "C" __global__ void __launch_bounds__(256) add_words(INOUT void *dst, const void *src, int64_t n, int bytes) {
   int64_t i = static_cast<int64_t>(blockIdx.x) * 256 + threadIdx.x;
   if (i >= n) return;
   if (bytes == 2) add_word<uint16_t>(dst, src, i);

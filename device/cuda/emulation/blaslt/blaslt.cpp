@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <cuda_bf16.h>
 #include <map>
 #include <vector>
 
@@ -20,6 +21,7 @@ struct Handle {};
 struct Description {
   int compute, scale;
   std::map<int, int32_t> set{};
+  const void *bias = nullptr;
 };
 struct Layout {
   int type;
@@ -45,6 +47,8 @@ struct Product {
   bool swap_a, swap_b;
   int64_t rows, cols, inner;
   int parts; // number of parts of each sum; 2 parts use the workspace
+  bool adds_bias = false;
+  const void *bias = nullptr; // an element of the type of d for each of its rows
   size_t workspace() const { return parts == 1 ? 0 : static_cast<size_t>(parts * rows * cols) * sizeof(float); }
 };
 
@@ -54,8 +58,11 @@ const char *described(Product &p, const Description &t, const Layout &a, const L
   auto operation = [&](int attribute) { return t.set.count(attribute) ? t.set.at(attribute) : LT_OP_N; };
   p = {a, b, d, operation(LT_DESC_TRANSA) == LT_OP_T, operation(LT_DESC_TRANSB) == LT_OP_T, d.rows, d.cols, 0, 1};
   p.inner = p.swap_a ? a.rows : a.cols;
+  int epilogue = t.set.count(LT_DESC_EPILOGUE) ? t.set.at(LT_DESC_EPILOGUE) : LT_EPILOGUE_DEFAULT;
+  if (epilogue != LT_EPILOGUE_DEFAULT && epilogue != LT_EPILOGUE_BIAS) return "an epilogue that is not emulated";
+  p.adds_bias = epilogue == LT_EPILOGUE_BIAS, p.bias = t.bias;
   bool half = a.type == LT_R_16BF;
-  if (t.compute != (half ? LT_COMPUTE_32F : LT_COMPUTE_32F_PEDANTIC) || t.scale != LT_R_32F || b.type != a.type || d.type != LT_R_32F || c.type != d.type)
+  if (t.compute != (half ? LT_COMPUTE_32F : LT_COMPUTE_32F_PEDANTIC) || t.scale != LT_R_32F || b.type != a.type || (d.type != LT_R_32F && d.type != a.type) || c.type != d.type)
     return "types that are not emulated";
   if ((p.swap_a ? a.cols : a.rows) != p.rows || (p.swap_b ? b.cols : b.rows) != p.inner || (p.swap_b ? b.rows : b.cols) != p.cols) return "shapes do not fit";
   if (c.rows != d.rows || c.cols != d.cols || c.ld != d.ld) return "c is not laid out as d";
@@ -71,6 +78,11 @@ float element(const void *at, size_t i, int type) {
   return std::memcpy(&x, &bits, sizeof x), x;
 }
 
+void set_element(void *at, size_t i, int type, float x) {
+  if (type == LT_R_32F) static_cast<float *>(at)[i] = x;
+  else static_cast<__nv_bfloat16 *>(at)[i] = __float2bfloat16_rn(x);
+}
+
 // gathered returns a matrix, or its transpose, column by column.
 std::vector<float> gathered(const void *at, const Layout &m, bool swap) {
   std::vector<float> x;
@@ -80,7 +92,7 @@ std::vector<float> gathered(const void *at, const Layout &m, bool swap) {
 }
 
 // multiply adds each part of the sums in increasing k, and then the parts, in float32.
-void multiply(const Product &p, float *d, float alpha, const void *pa, const void *pb, float beta, float *workspace) {
+void multiply(const Product &p, void *d, float alpha, const void *pa, const void *pb, float beta, float *workspace) {
   auto a = gathered(pa, p.a, p.swap_a), b = gathered(pb, p.b, p.swap_b);
   std::vector<float> sums;
   if (p.parts == 1) sums.resize(static_cast<size_t>(p.rows * p.cols)), workspace = sums.data();
@@ -93,9 +105,12 @@ void multiply(const Product &p, float *d, float alpha, const void *pa, const voi
     }
   for (int64_t col = 0; col < p.cols; col++)
     for (int64_t row = 0; row < p.rows; row++) {
-      float s = workspace[col * p.rows + row], *to = d + col * p.d.ld + row;
+      float s = workspace[col * p.rows + row];
+      auto at = static_cast<size_t>(col * p.d.ld + row);
       if (p.parts == 2) s += workspace[(p.cols + col) * p.rows + row];
-      *to = beta == 0 ? alpha * s : alpha * s + beta * *to;
+      s = beta == 0 ? alpha * s : alpha * s + beta * element(d, at, p.d.type);
+      if (p.adds_bias) s += element(p.bias, static_cast<size_t>(row), p.d.type);
+      set_element(d, at, p.d.type, s);
     }
 }
 } // namespace
@@ -128,7 +143,8 @@ LT int cublasLtDestroy(void *handle) {
 LT int cublasLtMatmulDescCreate(void **to, int compute, int scale) { return Call(false), create<Description>(to, compute, scale); }
 LT int cublasLtMatmulDescDestroy(void *t) { return Call(false), destroy<Description>(t); }
 LT int cublasLtMatmulDescSetAttribute(void *t, int attribute, const void *value, size_t bytes) {
-  if ((attribute != LT_DESC_TRANSA && attribute != LT_DESC_TRANSB) || bytes != sizeof(int32_t)) return wrong("an attribute of a descriptor that is not emulated");
+  if (attribute == LT_DESC_BIAS_POINTER && bytes == sizeof(void *)) return std::memcpy(&static_cast<Description *>(t)->bias, value, bytes), LT_SUCCESS;
+  if ((attribute != LT_DESC_TRANSA && attribute != LT_DESC_TRANSB && attribute != LT_DESC_EPILOGUE) || bytes != sizeof(int32_t)) return wrong("an attribute of a descriptor that is not emulated");
   return static_cast<Description *>(t)->set[attribute] = *static_cast<const int32_t *>(value), LT_SUCCESS;
 }
 
@@ -155,7 +171,7 @@ LT int cublasLtMatmulAlgoGetHeuristic(void *, void *desc, void *a, void *b, void
   auto prefer = static_cast<Preference *>(preference);
   if (call.refused) return LT_EXECUTION_FAILED;
   if (auto why = described(p, *static_cast<Description *>(desc), layout(a), layout(b), layout(c), layout(d))) return wrong(why);
-  if (wanted < 1 || (*found = p.rows > 1) == 0) return LT_NOT_SUPPORTED;
+  if (wanted < 1 || (*found = p.rows > 1 && !configuration().declines_products) == 0) return LT_NOT_SUPPORTED;
   p.parts = p.inner > 32 && prefer->set[LT_PREF_REDUCTION_SCHEMES] & LT_REDUCTION_COMPUTE_TYPE ? 2 : 1;
   if (p.workspace() > prefer->workspace || configuration().whole_sums) p.parts = 1;
   *choices = {{{static_cast<uint64_t>(p.parts)}}, p.workspace(), LT_SUCCESS, 1, {}};
@@ -187,14 +203,15 @@ LT int cublasLtMatmul(void *, void *desc, const void *alpha, const void *a, void
   const void *addresses[] = {a, b, c, d};
   for (int i = 0; i < 4; i++)
     if (reinterpret_cast<uintptr_t>(addresses[i]) % algorithm->data[1 + i]) return wrong("an address that is not aligned as was promised");
+  if (p.adds_bias && (!p.bias || reinterpret_cast<uintptr_t>(p.bias) % algorithm->data[4])) return wrong("a bias that is missing, or not aligned like d");
   if (fails(call.context, "a product")) return LT_EXECUTION_FAILED;
   float x = *static_cast<const float *>(alpha), y = *static_cast<const float *>(beta);
   auto result = submit(call.context, static_cast<CUstream>(stream), [=] {
     auto in = [](const void *at, size_t bytes, const char *what) { return within(reinterpret_cast<uintptr_t>(at), bytes, what); };
     if (!in(a, p.a.bytes(), "operand a of a product") || !in(b, p.b.bytes(), "operand b of a product") || !in(d, p.d.bytes(), "result of a product") ||
-        !in(workspace, p.workspace(), "workspace of a product"))
+        !in(workspace, p.workspace(), "workspace of a product") || !in(p.bias, p.adds_bias * p.rows * p.d.element(), "bias of a product"))
       return CUDA_ERROR_ILLEGAL_ADDRESS;
-    multiply(p, static_cast<float *>(d), x, a, b, y, static_cast<float *>(workspace));
+    if (!configuration().skips_kernels) multiply(p, d, x, a, b, y, static_cast<float *>(workspace));
     return CUDA_SUCCESS;
   });
   return result ? LT_EXECUTION_FAILED : LT_SUCCESS;
