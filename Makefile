@@ -251,6 +251,11 @@ gpu-check: build cuda-kernels ## write bin/gpu-check.tar.gz, which tests a machi
 emulation: ## compile the emulated GPU into .cache/cuda-build/emulation, for LD_LIBRARY_PATH
 	device/cuda/emulation/build.sh $$(scripts/cuda-toolkit.sh) $(CUDA)/emulation
 
+.PHONY: bench-counts
+bench-counts: cuda emulation ## count launches, bytes and products of the published step beside torch.compile's plan, and write docs/records/kernels.md
+	python=$$(scripts/python-venv.sh scripts/bench/counts-requirements.txt) && torch=$$(scripts/program-python.sh) && \
+		$$python scripts/bench/counts.py --ringleader $(CUDA_BIN) --emulation $(CUDA)/emulation --torch $$torch
+
 # go test does not notice changes of kernels, so its cache is off.
 test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m
 emulated  = $(cuda-env) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so
@@ -264,7 +269,7 @@ test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cu
 # The two parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters
 test-cuda-kernels:
-	$(emulated) && $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements' ./model
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow' ./model
 
 test-cuda-clusters: gpu-check
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e

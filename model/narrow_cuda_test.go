@@ -13,7 +13,10 @@ import (
 	"github.com/ringleader-dev/ringleader/device"
 )
 
-var shapeDraws = flag.Int("shapes", 6, "number of drawn shapes in TestNarrowShapes")
+var (
+	shapeDraws    = flag.Int("shapes", 6, "number of drawn shapes in TestNarrowShapes")
+	withPublished = flag.Bool("published", false, "add the published model to TestNarrowShapes")
+)
 
 // narrowShape is a model and a shard.
 type narrowShape struct {
@@ -34,6 +37,7 @@ func (c narrowShape) compute(t *testing.T, precision, emulation string) (got pas
 		m := &w.Model
 		w.Precision, m.Dropout, m.Window, m.ItemIDs = precision, .1, slices.Max(c.lengths), c.itemIDs
 		m.Layers, m.Width, m.Heads, m.FFN = c.layers, c.head*c.heads, c.heads, c.ffn
+		m.ActionDim, m.SurfaceDim = 32, 16 // as published
 		m.Dim, m.ItemHidden, meta.VectorDim = c.dim, c.itemHidden, c.vector
 		s := newSetup(t, w, meta)
 		for _, x := range s.m.Tensors() {
@@ -103,13 +107,19 @@ func TestNarrow(t *testing.T) {
 
 // TestNarrowShapes draws sizes of which most are multiples of 8.
 func TestNarrowShapes(t *testing.T) {
+	var shapes []narrowShape
+	if *withPublished {
+		shapes = append(shapes, narrowShape{6, 96, 8, 3072, 256, 256, 1024, false, []int{70, 26}})
+	}
 	for seed := range *shapeDraws {
 		rng := random(uint64(seed))
 		size := func(groups int) int { return 8*(2+rng.IntN(groups)) + rng.IntN(8)*btoi(rng.IntN(8) == 0) }
-		c := narrowShape{
+		shapes = append(shapes, narrowShape{
 			1 + rng.IntN(2), size(12), 1 + rng.IntN(3), size(20), size(5), size(3), size(9), rng.IntN(2) == 0,
 			[]int{20 + rng.IntN(50), 1 + rng.IntN(20), 10},
-		}
+		})
+	}
+	for _, c := range shapes {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			want, _, _ := c.compute(t, "float32", "")
 			got, _, _ := c.compute(t, "bfloat16", "")

@@ -91,6 +91,12 @@ check_scripts() {
     grep -vxFf scripts/unchecked-scripts.txt | xargs "$1" --external-sources
 }
 
+# check_c_format CLANG-FORMAT: checks C, C++ and CUDA, but not the older files in unformatted-sources.txt.
+check_c_format() {
+  git ls-files --cached --others --exclude-standard '*.c' '*.h' '*.cpp' '*.cu' '*.cuh' |
+    grep -vxFf scripts/unformatted-sources.txt | xargs "$1" --dry-run --Werror
+}
+
 check "gofmt" formatted
 check "sizes of files" small_files
 # The check cgocall opens the files that cached output of cgo names. With -trimpath, that output may
@@ -105,6 +111,7 @@ python=$(scripts/python-venv.sh scripts/lint-requirements.txt)
 check "ruff" "$python" -m ruff check --quiet
 check "ruff format" "$python" -m ruff format --check --quiet
 check "shellcheck" check_scripts "$(dirname "$python")/shellcheck"
+check "clang-format" check_c_format "$(dirname "$python")/clang-format"
 check "mypy" "$python" -m mypy --no-error-summary --python-executable "${RINGLEADER_TORCH:-$(scripts/program-python.sh)}"
 check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
