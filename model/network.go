@@ -42,13 +42,13 @@ func (p *pass) computeGradient(ctx context.Context) (loss float64, err error) {
 // embedding of each user's newest token.
 func (p *pass) embedUsers(ctx context.Context) error {
 	n, a, t := &p.m.net, &p.act, p.transformer()
-	t.on.loadWeights()
 
 	// x = drop(input(tokens) + positions)
-	p.computeInput(p.m.wholeInput())   // [T, H]
-	x := p.drop(a.x, a.x, dropInput)   // [T, H]
-	t.on.layerNorm(x, t.normBefore(0)) // [T, H]
+	p.computeInput(p.m.wholeInput()) // [T, H]
+	x := p.drop(a.x, a.x, dropInput) // [T, H]
 
+	t.on.loadWeights()
+	t.on.layerNorm(x, t.normBefore(0)) // [T, H]
 	for i := range n.blocks {
 		if err := ctx.Err(); err != nil {
 			return err
