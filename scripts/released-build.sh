@@ -14,10 +14,10 @@ source scripts/lock.sh
 lock "$binary"
 if [ ! -x "$binary" ]; then
   echo "released-build.sh: compiling $name" >&2
-  git cat-file -e $commit 2>/dev/null || git fetch --quiet origin $commit # a shallow clone lacks it
+  git cat-file -e "$commit" 2>/dev/null || git fetch --quiet origin "$commit" # a shallow clone lacks it
   source=$(mktemp -d)
   trap 'rm -rf "$source"' EXIT
-  git archive $commit | tar -xC "$source"
+  git archive "$commit" | tar -xC "$source"
   MAKEFLAGS='' make -C "$source" build VERSION="$name" >&2
   mv "$source/bin/ringleader" "$binary.$$"
   mv "$binary.$$" "$binary"

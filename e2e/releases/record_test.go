@@ -4,11 +4,14 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,22 +64,20 @@ func TestRecord(t *testing.T) {
 	}
 	python, dir := pythontest.NumPy(t), t.TempDir()
 	s := newSite(t, *released, dir, python)
-	r := record{Class: s.describeClass(python), Digests: map[string]string{}}
+	r := record{Class: s.describeClass(python), Digests: map[string]string{}, Printed: map[string]string{}}
 	s.copyPrograms()
 	for name := range planeJobs {
 		s.recordRuns(&r, name, describePlaneJob(name))
 	}
 	s.recordRuns(&r, "validated", validatedJob)
-	torch := newSite(t, *released, dir, pythontest.Torch(t))
-	r.TorchClass = torch.describeTorchClass(pythontest.Torch(t))
-	for _, name := range recordedTorchJobs {
-		torch.recordRuns(&r, name, describeTorchJob(name))
-	}
-	torch.recordScripts(&r)
 	s.recordDailyLoop(&r)
 	s.recordItemIDs(&r)
 	s.recordItemVectors(&r)
 	s.recordCluster(&r)
+	r.TorchClass = s.describeTorchClass(pythontest.Torch(t))
+	if !t.Run("PyTorch", func(t *testing.T) { recordTorchJobs(t, dir, &r) }) {
+		return
+	}
 
 	// The answers come from a restarted coordinator on a copy, as they will in later versions.
 	copied := t.TempDir()
@@ -88,6 +89,26 @@ func TestRecord(t *testing.T) {
 	noError(t, err)
 	s.writeFile("record.json", strings.ReplaceAll(string(text), copied, here))
 	s.packArchive("")
+}
+
+// recordTorchJobs records scripts and recordedTorchJobs side by side, since each starts slowly.
+func recordTorchJobs(t *testing.T, dir string, r *record) {
+	var mu sync.Mutex
+	for _, name := range slices.Concat(scripts, recordedTorchJobs) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, own := newSite(t, *released, dir, pythontest.Torch(t)), record{Digests: map[string]string{}}
+			if slices.Contains(scripts, name) {
+				s.recordScript(&own, name)
+			} else {
+				s.recordRuns(&own, name, describeTorchJob(name))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(r.Digests, own.Digests)
+			maps.Copy(r.Printed, own.Printed)
+		})
+	}
 }
 
 // packArchive writes the site's files to testdata, under the commit of its binary and a suffix.

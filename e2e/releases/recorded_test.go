@@ -15,7 +15,7 @@ import (
 )
 
 // recorded lists the versions whose archives TestRecord has written.
-var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354"}
+var recorded = []string{"c3b923f1", "8589448a", "a71bce78", "ba8c9354", "cabb23f5"}
 
 // TestRecordedVersions: today's binary continues the runs and the cluster of a release to the same
 // bits, and its answers have all that those of the release had.
@@ -50,8 +50,10 @@ func TestRecordedVersions(t *testing.T) {
 					s.checkResumed(r, name, sameClass)
 				}
 			}
+		})
+		run("scripts", pythontest.Torch, func(s *site, r *record, python string) {
 			for name := range r.Printed {
-				s.resumeScript(r, name, sameClass)
+				s.resumeScript(r, name, r.TorchClass == s.describeTorchClass(python))
 			}
 		})
 		run("recommender", pythontest.NumPy, func(s *site, r *record, python string) {
