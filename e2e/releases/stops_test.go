@@ -31,16 +31,16 @@ def evaluate(params, config, step):
     return quick(params, config, step)
 `
 
-// TestSignalInAMixedValidation: a gang of today's worker and one of the last release gets SIGTERM
+// TestSignalInAMixedValidation: a gang of today's worker and one of version 0.6 gets SIGTERM
 // in a validation. The step is stored, and the job ends as an undisturbed one of the release does.
 // The coordinator is of either version.
 func TestSignalInAMixedValidation(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
-	release := os.Getenv("RINGLEADER_RELEASED")
-	if release == "" {
+	if os.Getenv("RINGLEADER_RELEASED") == "" {
 		t.Skip("RINGLEADER_RELEASED does not name a build of the last release; make test-releases sets it")
 	}
+	release := buildVersion06(t)
 	for _, leads := range []string{"today", "old"} {
 		t.Run(leads+" leads", func(t *testing.T) {
 			old := newSite(t, release, t.TempDir(), pythontest.NumPy(t))
