@@ -256,20 +256,26 @@ bench-counts: cuda emulation ## count launches, bytes and products of the publis
 	python=$$(scripts/python-venv.sh scripts/bench/counts-requirements.txt) && torch=$$(scripts/program-python.sh) && \
 		$$python scripts/bench/counts.py --ringleader $(CUDA_BIN) --emulation $(CUDA)/emulation --torch $$torch
 
+# BEFORE is another binary with kernels, which is measured first.
+.PHONY: bench-feed
+bench-feed: cuda emulation ## time the real job on an emulated GPU whose kernels only take time, and write docs/guides/cluster/cuda.md (BEFORE=binary)
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) go test -tags cuda -vet=off -timeout 30m ./e2e -run '^$$' -bench Feed -benchtime 1x \
+		-feed-before '$(abspath $(BEFORE))' -feed-page $(CURDIR)/docs/guides/cluster/cuda.md
+
 # go test does not notice changes of kernels, so its cache is off.
 test-cuda = $(GOTEST) -tags cuda -vet=off -count=1 -timeout 30m
 emulated  = $(cuda-env) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(CUDA)/emulation/libplanted.so
 
 .PHONY: test-cuda
 test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
-	$(call unless-passed,./device/... ./model scripts/cuda-*) $(MAKE) test-cuda-kernels
-	$(call unless-passed,device model backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-* scripts/gpu-*) $(MAKE) test-cuda-clusters
+	$(call unless-passed,./device/... ./model ./worker/engine scripts/cuda-*) $(MAKE) test-cuda-kernels
+	$(call unless-passed,device model sources backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-* scripts/gpu-*) $(MAKE) test-cuda-clusters
 	$(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
 
 # The two parts of test-cuda, after `make cuda emulation`.
 .PHONY: test-cuda-kernels test-cuda-clusters
 test-cuda-kernels:
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow' ./model
+	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow|Resident|TestGPU' ./model ./worker/engine
 
 test-cuda-clusters: gpu-check
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e

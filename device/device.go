@@ -257,7 +257,8 @@ type AllAction struct {
 	Positive I32     // P: rows of Items, concatenated over segments in order of time
 	PosBias  F32     // P: -log Q of each positive, or 0
 	InvTau   float32 // beta = 1/temperature
-	// HostPositive is Positive on the host. If it is nil, a GPU waits for the lane to read Positive.
+	// HostPositive is Positive on the host. If it is nil, a GPU waits for the lane to read
+	// Positive.
 	HostPositive []int32
 }
 

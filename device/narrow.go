@@ -58,7 +58,8 @@ type Narrow interface {
 	BiasBackward(dbias F32, dy, slope Mat16)
 	// LayerNorm normalises the rows of x.
 	LayerNorm(x Mat, norm Norm16)
-	// AddNorm: y = residual + dropout(branch), followed by LayerNorm(y, norm). norm.Y may be branch.
+	// AddNorm: y = residual + dropout(branch), followed by LayerNorm(y, norm). norm.Y may be
+	// branch.
 	AddNorm(y, residual Mat, branch Mat16, drop Dropout, norm Norm16)
 	// LayerNormBackward adds to dx, dgamma and dbeta, given the gradient dy of norm.Y. It then
 	// computes branch from the new dx. branch.DY may be dy.

@@ -186,3 +186,25 @@ func readLosses(t *testing.T, dir string) (list []float64) {
 	}
 	return list
 }
+
+// TestCUDAReadAhead: batches that are read ahead for several lanes change no bit, through checked
+// steps, checkpoints and a regrouping, on a GPU that does its work as late as it may.
+func TestCUDAReadAhead(t *testing.T) {
+	requireCUDA(t)
+	name, order, _ := strings.Cut(requireEmulation(t, "work=late"), "=")
+	ranker, _ := writeRankingJob(t, 8, "transformer")
+	for _, c := range []struct{ name, job, setting string }{
+		{"bfloat16", writeJob(t, 8), "what.precision=bfloat16"}, {"ranker", ranker, "what.users_per_shard=2"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			settings := append(slices.Clone(cudaSettings), c.setting, "what.shards=6")
+			_, want := runLocal(t, c.job, setFlags(settings, "--workers", "1")...)
+			t.Setenv(name, order)
+			settings = append(settings, "how.verify.every=2", "how.checkpoint.every=2")
+			_, r := runLocal(t, c.job, setFlags(settings, "--workers", "2", "--lanes", "2", "--fault", "kill:worker:1@5")...)
+			if r.StateDigest != want.StateDigest || len(r.Generations) != 2 {
+				t.Errorf("state digest %s after %d generations, want %s after 2", r.StateDigest, len(r.Generations), want.StateDigest)
+			}
+		})
+	}
+}

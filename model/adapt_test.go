@@ -77,7 +77,7 @@ func TestStartKeepsNewRows(t *testing.T) {
 func TestCandidatesHaveRecentPopularity(t *testing.T) {
 	s := newSetup(t, tinyWhat(), tinyMeta())
 	b := randomBatch(random(1), s.m, 5, 3)
-	plain := s.run.vectors
+	plain := s.run.vectors.Vectors
 	recent := dataset.Vectors{Rows: plain.Rows, Cols: plain.Cols, Data: plain.Data}
 	moved := dataset.Vectors{Rows: plain.Rows, Cols: plain.Cols, Data: slices.Clone(plain.Data)}
 	for i := range plain.Rows {
@@ -85,7 +85,7 @@ func TestCandidatesHaveRecentPopularity(t *testing.T) {
 		moved.Row(i)[plain.Cols-1] += .5
 	}
 	compute := func(v dataset.Vectors) (users, items []float32, loss float64) {
-		s.run.vectors, items = v, make([]float32, plain.Rows*s.m.Dim())
+		s.run.vectors.Vectors, items = v, make([]float32, plain.Rows*s.m.Dim())
 		if err := s.run.Items(t.Context(), s.upload(t, "parameters", s.params), items); err != nil {
 			t.Fatal(err)
 		}

@@ -52,7 +52,7 @@ func (t *transformer) finishBlock(i int, x device.Mat, heads activation) device.
 	b, w := &t.act[i], &t.blocks[i]
 
 	// x = x + drop(output(heads))
-	t.on.linearAdd(b.mid, x, heads, &branchEnd{w.output, dropHeads(i)}, normLayer{w.norm2, &b.norm2}) // [T, H]
+	t.on.linearAdd(b.mid, x, heads, &branchEnd{w.output, dropHeads(i)}, normLayer{w.norm2, &b.norm2})
 
 	// x = x + drop(down(drop(GELU(up(norm2(x))))))
 	t.on.linearGELU(b.hidden, b.slope, b.norm2.y, w.up, dropHidden(i))          // [T, F]

@@ -66,6 +66,7 @@ func (r *Runner) embedUserRange(params device.F32, b *dataset.Batch, lo, hi int,
 func (r *Runner) readUsers(b *dataset.Batch, lo, hi int) {
 	r.items.reset()
 	r.tokens.readUsers(b, lo, hi, &r.features, &r.items)
+	r.chooseVectors(r.shardInput)
 }
 
 func (r *Runner) prepareInput(b *dataset.Batch, lo, hi int) error {
@@ -100,7 +101,8 @@ func (r *Runner) embedItemRange(params device.F32, lo, hi int, out []float32) er
 	for item := lo; item < hi; item++ {
 		r.items.rowOf(int32(item))
 	}
-	r.items.endCandidates(r.vectors)
+	r.items.endCandidates(r.vectors.Vectors)
+	r.chooseVectors(r.shardInput)
 	err := r.arena.fitBuffers(func() {
 		r.reserveVectors()
 		a := r.itemPart.reserve(&r.arena)

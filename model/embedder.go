@@ -40,7 +40,7 @@ func (e *Embedder) openBeside() (*Embedder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lane: %w", err)
 	}
-	runner, err := e.runner.m.NewRunner(e.dev, lane, e.runner.vectors, nil)
+	runner, err := e.runner.m.NewRunner(e.dev, lane, e.runner.vectors.Vectors, nil)
 	if err != nil {
 		return nil, errors.Join(err, lane.Close())
 	}

@@ -2,6 +2,10 @@ package model
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ringleader-dev/ringleader/internal/counter"
 	"github.com/ringleader-dev/ringleader/internal/ieee"
@@ -28,19 +32,39 @@ func (p *parameters) Init(dst []float32) error {
 	if len(dst) != p.length {
 		return fmt.Errorf("initialise parameters: %d elements, want %d", len(dst), p.length)
 	}
+	var cores errgroup.Group
+	cores.SetLimit(runtime.GOMAXPROCS(0))
 	for i, t := range p.tensors {
-		first := p.first[i]
-		part := dst[t.Offset : t.Offset+t.Len()]
-		key := counter.Key(p.seed, counter.Init, uint64(first.place))
-		for i := range part {
-			if first.deviation > 0 {
-				part[i] = float32(float64(first.deviation * ieee.Normal(key, uint64(i))))
-			} else {
-				part[i] = float32(first.fill)
-			}
+		for lo := 0; lo < t.Len(); lo += drawnAtATime {
+			part := dst[t.Offset+lo : t.Offset+min(lo+drawnAtATime, t.Len())]
+			cores.Go(func() error {
+				p.drawPart(part, p.first[i], lo)
+				return nil
+			})
 		}
 	}
-	return nil
+	return cores.Wait()
+}
+
+const drawnAtATime = 1 << 16
+
+// drawPart writes the first values of a tensor, from its element lo on.
+func (p *parameters) drawPart(part []float32, first firstValues, lo int) {
+	if first.deviation <= 0 {
+		for i := range part {
+			part[i] = float32(first.fill)
+		}
+		return
+	}
+	var normals [256]float64
+	key := counter.Key(p.seed, counter.Init, uint64(first.place))
+	for some := range slices.Chunk(part, len(normals)) {
+		ieee.Normals(normals[:len(some)], key, uint64(lo))
+		for i := range some {
+			some[i] = float32(float64(first.deviation * normals[i]))
+		}
+		lo += len(some)
+	}
 }
 
 const (

@@ -19,8 +19,7 @@ const itemTable = "embeddings.item.weight"
 // learnedItems has the indices between a pass's itemList and the learned vectors. Buffers are
 // reused.
 type learnedItems struct {
-	popularity []float32 // by item of the catalogue
-	row, item  []int32   // the rows of the list that get a gradient, and their items
+	row, item []int32 // the rows of the list that get a gradient, and their items
 
 	dev struct{ list, row, item device.I32 }
 }
@@ -28,13 +27,13 @@ type learnedItems struct {
 // SetPopularity gives the runner Dataset.Popularity, which Gradient needs for what.model.item_ids.
 // The learned vector of an item without popularity gets no gradient. Such an item is never a
 // target, so as a random negative it would only be pushed away from all users.
-func (r *Runner) SetPopularity(popularity []float32) { r.learned.popularity = popularity }
+func (r *Runner) SetPopularity(popularity []float32) { r.popularity = popularity }
 
 // chooseRows finds the rows of the list that get a gradient.
-func (l *learnedItems) chooseRows(list *itemList) {
+func (l *learnedItems) chooseRows(list *itemList, popularity []float32) {
 	l.row, l.item = l.row[:0], l.item[:0]
 	for row, item := range list.item {
-		if l.popularity[item] > 0 {
+		if popularity[item] > 0 {
 			l.row, l.item = append(l.row, int32(row)), append(l.item, item)
 		}
 	}

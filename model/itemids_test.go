@@ -61,7 +61,7 @@ func TestItemWithoutPositivesLearnsNothing(t *testing.T) {
 		t.Fatal("the item has no gradient in any case")
 	}
 	clear(row)
-	s.run.learned.popularity[cold] = 0
+	s.run.popularity[cold] = 0
 	got, _ := s.gradient(t, b)
 	mustEqual(t, "gradient", got, want)
 }

@@ -37,14 +37,19 @@ func (l *itemList) rowOf(item int32) int32 {
 	return row
 }
 
+// chooseVectors ends the list of an input's items.
+func (r *Runner) chooseVectors(in *shardInput) {
+	r.vectors.choose(&in.vectorRows, in.items.item, in.items.candidates)
+}
+
 // reserveVectors reserves the memory that uploadVectors fills.
 func (r *Runner) reserveVectors() {
-	r.act.vectors = r.arena.takeMatrix(len(r.items.item), r.m.sizes.vector)
+	r.act.vectors = r.vectors.reserve(&r.arena, &r.vectorRows)
 	reserveAll(&r.arena, r.learnedTransfers())
 }
 
 // uploadVectors copies the content vectors of the pass's items to the device.
 func (r *Runner) uploadVectors() {
-	r.uploadRows(r.act.vectors, r.vectors, r.items.item, r.items.candidates)
+	r.vectors.upload(r.lane, r.act.vectors, &r.vectorRows)
 	uploadAll(r.lane, r.learnedTransfers())
 }

@@ -3,11 +3,9 @@ package model
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
 )
 
@@ -16,8 +14,6 @@ type laneMemory struct {
 	lane      device.Lane
 	constants device.F64
 	arena     arena
-	// item vectors on their way to the device
-	vectorRows, vectorRow []float32
 }
 
 // openLaneMemory copies constants to the device, and waits for the lane.
@@ -42,32 +38,6 @@ func (m *laneMemory) Close() {
 	}
 	m.constants = device.F64{}
 }
-
-// uploadRows copies the vectors of some items to the device; the first ones are candidates. The
-// device never has the vectors of the whole catalogue, which may be larger than its memory. The
-// vectors are multiplied by sqrt(V): the columns of unit vectors then have unit variance.
-func (m *laneMemory) uploadRows(to device.Mat, vectors dataset.Vectors, items []int32, candidates int) {
-	rows := device.View(m.arena.dev, to.Data)
-	if rows == nil {
-		m.vectorRows = slices.Grow(m.vectorRows[:0], to.Data.N)[:to.Data.N]
-		rows = m.vectorRows
-	}
-	scale := rootOf(to.Cols)
-	m.vectorRow = slices.Grow(m.vectorRow[:0], to.Cols)[:to.Cols]
-	for i, item := range items {
-		row := rows[i*to.Stride:][:to.Cols]
-		read := dataset.Vectors.ReadRow
-		if i < candidates {
-			read = dataset.Vectors.ReadCandidate
-		}
-		for c, x := range read(vectors, int(item), m.vectorRow) {
-			row[c] = scale * x
-		}
-	}
-	device.Upload(m.lane, to.Data, rows)
-}
-
-func rootOf(n int) float32 { return float32(math.Sqrt(float64(n))) }
 
 // loaded is a lane of its own with the parameters of a checkpoint on its device.
 type loaded struct {

@@ -99,7 +99,7 @@ func (p *pass) computeLoss(logTau float64) {
 	a := &p.act
 	p.loss = p.describeLoss(logTau)
 	device.Zero(p.on, p.lossSums())
-	p.on.DenseAllAction(p.lossSums(), a.users.dunit.f32, a.items.dunit.f32, &p.loss) // [T, D] and [I, D]
+	p.on.DenseAllAction(p.lossSums(), a.users.dunit.f32, a.items.dunit.f32, &p.loss)
 }
 
 // backward adds the gradients of all parameters but the temperature to p.grad.

@@ -61,7 +61,7 @@ func (e *Embedder) placeInput(host device.Device, params []checkpoints.Tensor, p
 		return nil
 	}
 	r := e.runner
-	front, err := r.m.NewEmbedder(host, params, r.vectors)
+	front, err := r.m.NewEmbedder(host, params, r.vectors.Vectors)
 	if err != nil {
 		return fmt.Errorf("place input on %s: %w", host.Name(), err)
 	}

@@ -31,7 +31,7 @@ func checkPlacements(t *testing.T, w job.What) {
 		params = append(params, checkpoints.Tensor{Name: p.Name, Shape: p.Shape, Data: s.params[p.Offset : p.Offset+p.Len()]})
 	}
 	for _, p := range Placements {
-		first, err := s.m.NewEmbedder(s.dev, params, s.run.vectors)
+		first, err := s.m.NewEmbedder(s.dev, params, s.run.vectors.Vectors)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -51,7 +51,7 @@ func (r *RankerRunner) reserveBuffers() {
 	a, m, s, w := &r.arena, &r.act, &r.m.sizes, &r.m.what
 	rows, requests, n := len(r.in.row), len(r.in.requestRow), r.m.columns().end
 	reserveAll(a, r.in.transfers())
-	m.vectors, m.space = a.takeMatrix(len(r.in.items.item), s.vector), a.takeMatrix(r.in.candidates, s.user)
+	m.vectors, m.space = r.vectors.reserve(a, &r.in.vectorRows), r.space.reserve(a, &r.in.spaceRows)
 	m.candidates, m.spaceItems = a.takeMatrix(rows, s.vector), a.takeMatrix(rows, s.user)
 	m.users, m.dusers, m.query = a.takeMatrix(requests, pairWidth), a.takeMatrix(requests, pairWidth), a.takeMatrix(rows, w.Width)
 	m.cross = m.cross[:0]

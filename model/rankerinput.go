@@ -13,10 +13,13 @@ import (
 // rankerInput has the impressions of some requests and the past of their users, on the host and on
 // the device. Buffers are reused.
 type rankerInput struct {
+	batch      *dataset.RequestBatch
 	items      itemList
 	candidates int // the first items of the list are candidates
 	matcher    matcher
 	scratch    []float32
+
+	vectorRows, spaceRows chosenRows
 
 	// of impressions
 	item, surface, interest, request, row []int32

@@ -17,13 +17,15 @@ import (
 // RankerRunner computes with one lane of a device. One goroutine uses it at a time. It keeps its
 // memory from call to call.
 type RankerRunner struct {
-	*laneMemory // its constants are the periods of ages
-	m           *Ranker
-	catalogue   *RankerCatalogue
-	in          rankerInput
-	act         rankerActivations
-	logits      []float32 // R x labels, on the host
-	dlogits     []float32
+	*laneMemory    // its constants are the periods of ages
+	m              *Ranker
+	catalogue      *RankerCatalogue
+	vectors, space vectorTable
+	in             *rankerInput // of the newest pass
+	own            RankerInput
+	act            rankerActivations
+	logits         []float32 // R x labels, on the host
+	dlogits        []float32
 }
 
 // NewRunner reserves the memory of fixed size.
@@ -33,8 +35,42 @@ func (m *Ranker) NewRunner(dev device.Device, lane device.Lane, c *RankerCatalog
 		return nil, err
 	}
 	r := &RankerRunner{laneMemory: memory, m: m, catalogue: c}
+	r.vectors, r.space = vectorTable{Vectors: c.vectors, dev: dev}, vectorTable{Vectors: c.space, dev: dev}
 	r.act.tower.blocks = make([]blockActivations, len(m.net.tower.blocks))
 	return r, nil
+}
+
+// RankerInput is to a RankerRunner what an Input is to a Runner.
+type RankerInput struct{ rankerInput }
+
+// UseCache is as for a Runner.
+func (r *RankerRunner) UseCache(c *VectorCache) {
+	r.vectors.resident, r.space.resident = &c.content, &c.space
+}
+
+// Release is as for a Runner.
+func (r *RankerRunner) Release(in *RankerInput) {
+	in.vectorRows.release()
+	in.spaceRows.release()
+}
+
+// Close releases the runner's memory. The lane stays open.
+func (r *RankerRunner) Close() {
+	r.Release(&r.own)
+	r.laneMemory.Close()
+}
+
+// Prepare is as for a Runner.
+func (r *RankerRunner) Prepare(in *RankerInput, b *dataset.RequestBatch) error {
+	if in.batch = b; len(b.Item) == 0 {
+		return nil
+	}
+	in.readRequests(b, r.m, r.catalogue)
+	r.vectors.choose(&in.vectorRows, in.items.item, 0)
+	if r.m.sizes.user > 0 {
+		r.space.choose(&in.spaceRows, in.items.item[:in.candidates], 0)
+	}
+	return nil
 }
 
 // rankPass computes logits, and the gradient if grad is not empty.
@@ -49,9 +85,21 @@ type rankPass struct {
 func (r *RankerRunner) Gradient(
 	ctx context.Context, params, grad device.F32, b *dataset.RequestBatch, final training.Final,
 ) (training.Result, error) {
+	if err := r.Prepare(&r.own, b); err != nil {
+		return training.Result{}, err
+	}
+	return r.PreparedGradient(ctx, params, grad, &r.own, final)
+}
+
+// PreparedGradient is the device's part of Gradient.
+func (r *RankerRunner) PreparedGradient(
+	ctx context.Context, params, grad device.F32, in *RankerInput, final training.Final,
+) (training.Result, error) {
 	if err := r.m.checkBuffers(params, grad); err != nil {
 		return training.Result{}, err
 	}
+	r.in = &in.rankerInput
+	b := in.batch
 	res := training.Result{Count: len(b.Item), Tokens: len(b.PastItem)}
 	if len(b.Item) == 0 {
 		return res, nil
@@ -60,6 +108,8 @@ func (r *RankerRunner) Gradient(
 		on: r.lane, params: params, grad: grad, final: final,
 		rate: float32(r.m.what.Dropout), seed: r.m.seed, step: uint64(b.Step), shard: uint64(b.Shard),
 	}}
+	defer r.space.keepOnDevice()
+	defer r.vectors.keepOnDevice()
 	loss, err := p.computeGradient(ctx, b)
 	return p.finishGradient(res, loss, err)
 }
@@ -87,6 +137,10 @@ func (r *RankerRunner) Scores(ctx context.Context, params device.F32, b *dataset
 	if len(b.Item) == 0 {
 		return nil, nil
 	}
+	if err := r.Prepare(&r.own, b); err != nil {
+		return nil, err
+	}
+	r.in = &r.own.rankerInput
 	p := &rankPass{r, layers{on: r.lane, params: params}}
 	err := p.computeLogits(ctx, b)
 	if err := cmp.Or(r.lane.Sync(), err); err != nil {
@@ -100,15 +154,13 @@ func (p *rankPass) computeLogits(ctx context.Context, b *dataset.RequestBatch) e
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	p.in.readRequests(b, p.m, p.catalogue)
 	if err := p.arena.fitBuffers(p.reserveBuffers); err != nil {
 		return err
 	}
 	uploadAll(p.on, p.in.transfers())
-	items := p.in.items.item
-	p.uploadRows(p.act.vectors, p.catalogue.vectors, items, 0)
+	p.vectors.upload(p.on, p.act.vectors, &p.in.vectorRows)
 	if p.m.sizes.user > 0 {
-		p.uploadRows(p.act.space, p.catalogue.space, items[:p.in.candidates], 0)
+		p.space.upload(p.on, p.act.space, &p.in.spaceRows)
 	}
 	if p.m.what.Tower == job.TowerMean {
 		device.Upload(p.on, p.act.tower.shares.Data, p.in.shares(b, p.act.tower.shares))

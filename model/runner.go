@@ -18,25 +18,37 @@ type Runner struct {
 	// Its constants are the periods of absolute times, the periods of relative times, and the two
 	// sums of the loss.
 	*laneMemory
-	m       *Model
-	vectors dataset.Vectors // on the host
-	logQ    []float32       // by item
+	m                *Model
+	vectors          vectorTable
+	logQ, popularity []float32 // by item
 
 	userPart, itemPart networkPart
 
-	items     itemList
-	learned   learnedItems
-	tokens    tokenInput
-	lossInput lossInput
-	act       activations
-	loss      device.AllAction
-	rows      []float32 // rows of a matrix on their way from or to the device
+	*shardInput // of the present pass: own, or that of PreparedGradient
+	own         Input
+	act         activations
+	loss        device.AllAction
+	rows        []float32 // rows of a matrix on their way from or to the device
 
 	// front computes a part of the input of Users on the CPU, see placeInput. nil: this runner
 	// computes everything.
 	front    *Embedder
 	done     inputProgress // of front
 	features features      // that this runner reads for Users
+}
+
+// Input is what the host derives from a batch, which does not depend on the parameters. The zero
+// Input is ready for Prepare.
+type Input struct{ shardInput }
+
+type shardInput struct {
+	items      itemList
+	vectorRows chosenRows
+	learned    learnedItems
+	tokens     tokenInput
+	lossInput  lossInput
+	batch      *dataset.Batch
+	counted    int // users with targets
 }
 
 // NewRunner reserves the memory of fixed size and sets the lane's precision to the job's. vectors
@@ -65,9 +77,25 @@ func (m *Model) NewRunner(
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner{laneMemory: memory, m: m, vectors: vectors, logQ: logQ, features: m.features, userPart: users, itemPart: items}
+	r := &Runner{
+		laneMemory: memory, m: m, vectors: vectorTable{Vectors: vectors, dev: dev}, logQ: logQ,
+		features: m.features, userPart: users, itemPart: items,
+	}
+	r.shardInput = &r.own.shardInput
 	r.act.blocks = make([]blockActivations, m.sizes.layers)
 	return r, nil
+}
+
+// UseCache lets the runner keep the item vectors on its device. Call it before the first gradient.
+func (r *Runner) UseCache(c *VectorCache) { r.vectors.resident = &c.content }
+
+// Release frees the memory of an input, before the device is closed.
+func (r *Runner) Release(in *Input) { in.vectorRows.release() }
+
+// Close releases the runner's memory. The lane stays open.
+func (r *Runner) Close() {
+	r.Release(&r.own)
+	r.laneMemory.Close()
 }
 
 func (r *Runner) timePeriods() (absolute, relative device.F64) {
@@ -88,33 +116,56 @@ func (r *Runner) lossSums() device.F64 { return r.constants.Slice(r.constants.N-
 func (r *Runner) Gradient(
 	ctx context.Context, params, grad device.F32, b *dataset.Batch, final training.Final,
 ) (res training.Result, err error) {
-	if err := r.m.checkBuffers(params, grad); err != nil {
+	if err := r.Prepare(&r.own, b); err != nil {
 		return res, err
 	}
+	return r.PreparedGradient(ctx, params, grad, &r.own, final)
+}
+
+// Prepare is the host's part of Gradient. Any goroutine may call it at any time, and all runners of
+// the job and the device can use the input. It refers to b.
+func (r *Runner) Prepare(in *Input, b *dataset.Batch) error {
 	mode := r.m.what.Loss.LogQ
 	if mode != logQOff && r.logQ == nil {
-		return res, fmt.Errorf("compute gradient: want logQ for what.loss.logq %s, and the runner has none", mode)
+		return fmt.Errorf("compute gradient: want logQ for what.loss.logq %s, and the runner has none", mode)
 	}
 	learns := r.m.what.Model.ItemIDs
-	if n := len(r.learned.popularity); learns && n != r.m.sizes.items {
-		return res, fmt.Errorf("compute gradient: popularity of %d items, want %d for what.model.item_ids", n, r.m.sizes.items)
+	if n := len(r.popularity); learns && n != r.m.sizes.items {
+		return fmt.Errorf("compute gradient: popularity of %d items, want %d for what.model.item_ids", n, r.m.sizes.items)
 	}
-	res.Tokens = len(b.Item)
-	in := &r.lossInput
-	if res.Count = in.targets.chooseItems(b, r.m); res.Count == 0 {
+	loss := &in.lossInput
+	if in.batch, in.counted = b, loss.targets.chooseItems(b, r.m); in.counted == 0 {
+		return nil
+	}
+	in.items.reset()
+	loss.candidates.collectItems(&in.items, b, loss.targets.item, r.logQ, mode)
+	in.items.endCandidates(r.vectors.Vectors)
+	in.tokens.readUsers(b, 0, len(b.User), &r.m.features, &in.items)
+	if learns {
+		in.learned.chooseRows(&in.items, r.popularity)
+	}
+	r.chooseVectors(&in.shardInput)
+	return nil
+}
+
+// PreparedGradient is the device's part of Gradient.
+func (r *Runner) PreparedGradient(
+	ctx context.Context, params, grad device.F32, in *Input, final training.Final,
+) (training.Result, error) {
+	if err := r.m.checkBuffers(params, grad); err != nil {
+		return training.Result{}, err
+	}
+	res := training.Result{Count: in.counted, Tokens: len(in.batch.Item)}
+	if res.Count == 0 {
 		return res, nil
 	}
-	r.items.reset()
-	in.candidates.collectItems(&r.items, b, in.targets.item, r.logQ, mode)
-	r.items.endCandidates(r.vectors)
-	r.tokens.readUsers(b, 0, len(b.User), &r.m.features, &r.items)
-	if learns {
-		r.learned.chooseRows(&r.items)
-	}
+	r.shardInput = &in.shardInput
+	defer func() { r.shardInput = &r.own.shardInput }()
 	if err := r.uploadInput(true); err != nil {
 		return training.Result{}, fmt.Errorf("compute gradient: %w", err)
 	}
-	return r.addGradient(ctx, params, grad, uint64(b.Step), uint64(b.Shard), final, res)
+	defer r.vectors.keepOnDevice()
+	return r.addGradient(ctx, params, grad, uint64(in.batch.Step), uint64(in.batch.Shard), final, res)
 }
 
 // addGradient runs a pass on the uploaded input, and adds the loss to res.

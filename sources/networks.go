@@ -21,10 +21,10 @@ func openSequences(d *dataSet) (training.Source, error) {
 		return nil, &training.JobError{Err: fmt.Errorf("build model: %w", err)}
 	}
 	logQ := sampler.LogQ() // for all lanes
-	return &sampled[dataset.Batch]{
+	return &sampled[dataset.Batch, model.Input]{
 		dataSet: d, Trainable: m, sampler: sampler,
 		examples: func(b *dataset.Batch) int { return len(b.User) },
-		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch], error) {
+		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch, model.Input], error) {
 			r, err := m.NewRunner(dev, lane, d.data.Vectors(), logQ)
 			if err != nil {
 				return nil, err
@@ -49,10 +49,10 @@ func openRanking(ctx context.Context, d *dataSet) (training.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sampled[dataset.RequestBatch]{
+	return &sampled[dataset.RequestBatch, model.RankerInput]{
 		dataSet: d, Trainable: m, sampler: sampler,
 		examples: func(b *dataset.RequestBatch) int { return len(b.Request) },
-		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.RequestBatch], error) {
+		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.RequestBatch, model.RankerInput], error) {
 			return m.NewRunner(dev, lane, catalogue)
 		},
 	}, nil

@@ -3,6 +3,7 @@ package sources
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/device"
@@ -10,13 +11,17 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// sampled is the source of a network that learns from batches of a data set. B is a batch.
-type sampled[B any] struct {
+// sampled is the source of a network that learns from batches of a data set. B is a batch, and I
+// the input that a runner derives from it.
+type sampled[B, I any] struct {
 	*dataSet
 	model.Trainable
 	sampler    sampler[B]
-	openRunner func(dev device.Device, lane device.Lane) (runner[B], error)
+	openRunner func(dev device.Device, lane device.Lane) (runner[B, I], error)
 	examples   func(*B) int // counts the users or requests of a batch
+
+	mu       sync.Mutex
+	supplies map[supplyKey]*supply[B, I]
 }
 
 // sampler draws the batches of a job.
@@ -28,14 +33,8 @@ type sampler[B any] interface {
 	LedgerOf(b *B) uint64
 }
 
-// runner computes gradients of batches on one lane.
-type runner[B any] interface {
-	Gradient(ctx context.Context, params, grad device.F32, b *B, final training.Final) (training.Result, error)
-	Close()
-}
-
 // Model implements training.Source.
-func (s *sampled[B]) Model() training.Model {
+func (s *sampled[B, I]) Model() training.Model {
 	state := "what.model.width, what.model.layers or what.model.item_hidden"
 	if s.what.Model.ItemIDs {
 		meta := s.data.Meta()
@@ -54,37 +53,21 @@ func (s *sampled[B]) Model() training.Model {
 }
 
 // OpenShards implements training.Source.
-func (s *sampled[B]) OpenShards(ctx context.Context, shards ...ringleader.Shard) error {
+func (s *sampled[B, I]) OpenShards(ctx context.Context, shards ...ringleader.Shard) error {
+	s.eachSupply(func(from *supply[B, I]) { from.awaitReads() })
 	return blameMachine(s.sampler.OpenShards(ctx, shards...))
 }
 
 // CloseOthers implements training.Source.
-func (s *sampled[B]) CloseOthers(keep ...ringleader.Shard) error {
+func (s *sampled[B, I]) CloseOthers(keep ...ringleader.Shard) error {
+	s.eachSupply(func(from *supply[B, I]) { from.expect(nil) })
 	return s.sampler.CloseOthers(keep...)
 }
 
-// OpenLane implements training.Source.
-func (s *sampled[B]) OpenLane(l training.Lane) (training.Gradients, error) {
-	run, err := s.openRunner(l.Device, l.Lane)
-	if err != nil {
-		return nil, err
+func (s *sampled[B, I]) eachSupply(do func(*supply[B, I])) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, from := range s.supplies {
+		do(from)
 	}
-	return &gradients[B]{runner: run, source: s, lane: l}, nil
-}
-
-// gradients implements training.Gradients.
-type gradients[B any] struct {
-	runner[B]
-	source *sampled[B]
-	lane   training.Lane
-	batch  B
-}
-
-// Gradient draws the shard's batch and computes its gradient.
-func (g *gradients[B]) Gradient(ctx context.Context, step ringleader.Step, s ringleader.Shard, final training.Final) (training.Result, error) {
-	g.source.sampler.Batch(&g.batch, step, s)
-	examples, ledger := g.source.examples(&g.batch), g.source.sampler.LedgerOf(&g.batch)
-	res, err := g.runner.Gradient(ctx, g.lane.Params, g.lane.Grad, &g.batch, final)
-	res.Examples, res.Ledger = examples, ledger
-	return res, err
 }

@@ -94,7 +94,7 @@ func loadStart(
 	if err := errors.Join(errWas, errNow); err != nil {
 		return nil, nil, err
 	}
-	if network, ok := source.(*sampled[dataset.Batch]); ok {
+	if network, ok := source.(*sampled[dataset.Batch, model.Input]); ok {
 		now = network.read // only these know whether the catalogue has grown from the checkpoint's
 	}
 	if p, isProgram := source.(startedProgram); isProgram && w.HasOwnOptimizer() {

@@ -68,6 +68,13 @@ type Reloader interface {
 	Reload()
 }
 
+// Prefetcher is implemented by Gradients that can read shards while the device computes others.
+type Prefetcher interface {
+	// Expect names the open shards that all lanes of the device will compute in this step, in
+	// order, and probably in the next step too. No result depends on it.
+	Expect(step ringleader.Step, shards []ringleader.Shard)
+}
+
 // Final is called during the computation of a gradient, when nothing more will be added to one of
 // the model's spans: operators that the caller then issues to the lane read the final values. Spans
 // come in order, each once. A shard without examples that count has none.

@@ -18,10 +18,12 @@ func (g *generation) saveCheckpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	st, err := g.snapshotState(g.saver.TakeSpare())
+	began, step := time.Now(), g.replica.StateStep()
+	await, err := g.replica.BeginSnapshot(g.saver.TakeSpare())
+	g.agent.cfg.Metrics.observeCheckpoint(phaseSnapshot, time.Since(began))
 	if err == nil {
-		g.inheritance.storing.Store(int64(st.Step))
-		g.saver.Save(st, digest)
+		g.inheritance.storing.Store(int64(step))
+		g.saver.SavePending(step, digest, await)
 		g.replica.lastCheckpoint = time.Now()
 	}
 	return err

@@ -89,8 +89,8 @@ func checkCounts(t *testing.T, environment []string) {
 	delete(c.Kernels, "fill")
 	var allListed, allTouched float64
 	for name, listed := range c.Kernels {
-		var sum observation
-		for _, o := range launches[name][len(launches[name])-listed.Launches:] { // the last step is counted
+		var sum observation // of the last step, which is the counted one
+		for _, o := range launches[name][len(launches[name])-listed.Launches:] {
 			sum = observation{sum.read + o.read, sum.written + o.written, sum.mma + o.mma, sum.conflicts + o.conflicts}
 		}
 		// Rows and small tensors end within sectors.

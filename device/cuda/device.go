@@ -34,11 +34,12 @@ type gpu struct {
 
 	report func(device.Launch) // see ReportLaunches
 	check  selfCheck
+	loans  loans
+	pinned pinnedRanges
 
 	mu     sync.Mutex
-	sizes  map[uintptr]int        // size of each allocation in bytes
-	pinned map[unsafe.Pointer]int // size of each allocation of pinned host memory
-	open   int                    // number of open lanes
+	sizes  map[uintptr]int // size of each allocation in bytes
+	open   int             // number of open lanes
 	closed bool
 }
 
@@ -101,7 +102,7 @@ func Open(ordinal int, o Options) (device.Device, error) {
 	if ordinal < 0 || ordinal >= n {
 		return nil, fmt.Errorf("open %s: this machine has %d GPUs, counted from 0", nameOf(ordinal), n)
 	}
-	d := &gpu{name: nameOf(ordinal), lanes: max(o.Lanes, 1), kernels: make(map[string]cu.Function), sizes: make(map[uintptr]int), pinned: make(map[unsafe.Pointer]int)}
+	d := &gpu{name: nameOf(ordinal), lanes: max(o.Lanes, 1), kernels: make(map[string]cu.Function), sizes: make(map[uintptr]int)}
 	if d.dev, err = cu.GetDevice(ordinal); err != nil {
 		return nil, fmt.Errorf("open %s: %w", d.name, err)
 	}
@@ -216,15 +217,17 @@ func (d *gpu) Close() error {
 // releaseAll frees everything that the device holds. It ignores errors of a lost device.
 func (d *gpu) releaseAll() error {
 	err := errors.Join(d.withContext(func() error {
-		var errs []error
+		d.loans.mu.Lock()
+		defer d.loans.mu.Unlock()
+		errs := []error{d.loans.freeAll()}
 		for addr := range d.sizes {
 			errs = append(errs, cu.MemFree(cu.DevicePtr(addr)))
 		}
 		clear(d.sizes)
-		for start := range d.pinned {
-			errs = append(errs, cu.MemFreeHost(start))
+		for start := range d.pinned.Range {
+			errs = append(errs, cu.MemFreeHost(start.(unsafe.Pointer)))
 		}
-		clear(d.pinned)
+		d.pinned.Clear()
 		if d.library != nil {
 			errs = append(errs, d.library.Close())
 		}

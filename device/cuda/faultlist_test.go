@@ -61,7 +61,8 @@ var orderFaults = []fault{
 
 var orderedFiles = []string{"flash.cu", "flash.cuh", "loss.cu", "narrow.cu", "residual.cu", "vector.cuh"}
 
-// maskFaults remove each mask and bound of those files that protects a result or memory, or move it.
+// maskFaults remove each mask and bound of those files that protects a result or memory, or move
+// it.
 var maskFaults = []fault{
 	{"forward sees all keys", "NarrowAttention", "flash.cu", "mask_keys(p, s, key)", nothing},
 	{"dq sees all keys", "NarrowAttention", "flash.cu", "mask_keys(scores, s, key)", nothing},

@@ -11,12 +11,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cuda/blaslt"
-	"github.com/ringleader-dev/ringleader/device/cuda/internal/kernel"
 )
-
-// stagingBytes is the size of a lane's pinned buffer. Uploads pass through this buffer, so that the
-// caller may reuse its memory immediately and the copy runs asynchronously.
-const stagingBytes = 4 << 20
 
 // lane implements device.Lane with a CUDA stream. Every operator validates its arguments before it
 // queues work.
@@ -25,7 +20,8 @@ type lane struct {
 	err    error // the first error
 	closed bool
 
-	stream   cu.Stream
+	stream   cu.Stream // work is queued on useStream
+	isIdle   bool      // no work was queued since the last wait
 	progress progress
 	bf16     bool // operands of products are bfloat16
 	staging  []byte
@@ -108,8 +104,17 @@ func (l *lane) driverError(err error) error {
 
 // waitForStream waits for the stream. The context must be current.
 func (l *lane) waitForStream() error {
-	l.staged = 0
+	if l.isIdle {
+		return nil
+	}
+	l.staged, l.isIdle = 0, true
 	return l.progress.waitForStream(l.stream)
+}
+
+// useStream returns the stream to a call that queues work.
+func (l *lane) useStream() cu.Stream {
+	l.isIdle = false
+	return l.stream
 }
 
 // Close waits for the stream and frees the lane's memory. It returns errors of freeing, unless the
@@ -138,63 +143,4 @@ func (l *lane) SetPrecision(p device.Precision) {
 	if o.OK() {
 		l.bf16 = p == device.BFloat16
 	}
-}
-
-// Upload copies through the pinned buffer, and waits only if the buffer is full. If src itself is
-// pinned, it copies directly and waits for the copy.
-func (l *lane) Upload(dst uintptr, src unsafe.Pointer, bytes int) {
-	o := l.beginOp("Upload")
-	o.checkCopy(dst, uintptr(src), bytes)
-	if !o.OK() || bytes == 0 {
-		return
-	}
-	from := unsafe.Slice((*byte)(src), bytes)
-	o.queueWork(func() error {
-		if bytes > len(l.staging) && l.dev.isPinned(src, bytes) {
-			return errors.Join(cu.MemcpyHtoDAsync(cu.DevicePtr(dst), src, int64(bytes), l.stream), l.waitForStream())
-		}
-		for len(from) > 0 {
-			if l.staged == len(l.staging) {
-				if err := l.waitForStream(); err != nil {
-					return err
-				}
-			}
-			n := copy(l.staging[l.staged:], from)
-			if err := cu.MemcpyHtoDAsync(cu.DevicePtr(dst), unsafe.Pointer(&l.staging[l.staged]), int64(n), l.stream); err != nil {
-				return err
-			}
-			dst, from, l.staged = dst+uintptr(n), from[n:], l.staged+n
-		}
-		return nil
-	})
-}
-
-// Download waits for the stream and copies device memory to the host.
-func (l *lane) Download(dst unsafe.Pointer, src uintptr, bytes int) {
-	o := l.beginOp("Download")
-	o.checkCopy(uintptr(dst), src, bytes)
-	if !o.OK() || bytes == 0 {
-		return
-	}
-	o.queueWork(func() error {
-		if err := l.waitForStream(); err != nil {
-			return err
-		}
-		return cu.MemcpyDtoH(dst, cu.DevicePtr(src), int64(bytes))
-	})
-}
-
-// Zero clears memory.
-func (l *lane) Zero(dst uintptr, bytes int) {
-	o := l.beginOp("Zero")
-	o.checkCopy(dst, dst, bytes)
-	if o.OK() && bytes > 0 {
-		o.queueWork(func() error { return cu.MemsetD8Async(cu.DevicePtr(dst), 0, int64(bytes), l.stream) })
-		o.reportLaunch(kernel.Call{Name: "fill", Written: bytes})
-	}
-}
-
-func (o op) checkCopy(dst, src uintptr, bytes int) {
-	o.Want(bytes >= 0, "%d bytes: want 0 or more", bytes)
-	o.Want(bytes == 0 || dst != 0 && src != 0, "an address is 0: want memory of %d bytes", bytes)
 }

@@ -22,7 +22,7 @@ func (l *lane) beginOp(name string) op {
 		l.err = errors.New("the lane is closed")
 	}
 	o := op{device.Check{Operator: name, Device: l.dev.name, First: &l.err}, l}
-	o.queueWork(func() error { return l.progress.markOperator(l.stream) })
+	o.queueWork(func() error { return l.progress.markOperator(l.useStream()) })
 	return o
 }
 
@@ -57,7 +57,7 @@ func (o op) launch(g grid, c kernel.Call) {
 		params[i] = unsafe.Pointer(&c.Slots[i])
 	}
 	f := o.l.dev.kernels[c.Name]
-	if err := o.l.dev.withContext(func() error { return f.Launch(g.x, g.y, 1, c.Threads, 1, 1, c.Shared, o.l.stream, params) }); err != nil {
+	if err := o.l.dev.withContext(func() error { return f.Launch(g.x, g.y, 1, c.Threads, 1, 1, c.Shared, o.l.useStream(), params) }); err != nil {
 		o.Fail("launch %s of %d x %d blocks: %w", c.Name, g.x, g.y, o.l.driverError(err))
 	}
 	o.reportLaunch(c)

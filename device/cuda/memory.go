@@ -28,8 +28,8 @@ func (d *gpu) Malloc(bytes int) (addr uintptr, err error) {
 	return addr, err
 }
 
-// allocateZeroed allocates device memory and sets it to zero. The context must be current.
-func (d *gpu) allocateZeroed(bytes int) (uintptr, error) {
+// allocateOnce allocates device memory and sets it to zero. The context must be current.
+func (d *gpu) allocateOnce(bytes int) (uintptr, error) {
 	p, err := cu.MemAlloc(int64(max(bytes, 1)))
 	if errors.Is(err, cu.OutOfMemory) {
 		free, total, _ := cu.MemInfo() // used only in the error text

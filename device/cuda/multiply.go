@@ -107,7 +107,7 @@ func (o op) queueLibraryProduct(p *product) bool {
 		o.queueWork(func() error { return plan.SetBias(p.bias.Data.Addr) })
 	}
 	o.queueWork(func() error {
-		return plan.Run(unsafe.Pointer(o.l.stream.C()), p.dst.Addr, p.alpha, p.a.Addr, p.b.Addr, p.beta, o.l.workspace)
+		return plan.Run(unsafe.Pointer(o.l.useStream().C()), p.dst.Addr, p.alpha, p.a.Addr, p.b.Addr, p.beta, o.l.workspace)
 	})
 	o.reportLaunch(p.withCounts(kernel.Call{Name: "cuBLASLt"}))
 	return true

@@ -9,8 +9,8 @@ import (
 	"github.com/ringleader-dev/ringleader/device"
 )
 
-// TestSelfCheck checks that sound kernels pass, with all sources of products. TestPlantedFaults runs
-// it with faulty ones.
+// TestSelfCheck checks that sound kernels pass, with all sources of products. TestPlantedFaults
+// runs it with faulty ones.
 func TestSelfCheck(t *testing.T) {
 	for name, o := range map[string]Options{"library": {}, "own": {OwnProducts: true}} {
 		t.Run(name, func(t *testing.T) {

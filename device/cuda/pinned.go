@@ -8,6 +8,7 @@ import "C"
 
 import (
 	"fmt"
+	"sync"
 	"unsafe"
 
 	"gorgonia.org/cu"
@@ -35,7 +36,7 @@ func (d *gpu) MallocHost(bytes int) (memory []byte, err error) {
 		return nil, fmt.Errorf("%s: %w", d.name, err)
 	}
 	clear(memory)
-	d.pinned[unsafe.Pointer(&memory[0])] = bytes
+	d.pinned.Store(unsafe.Pointer(&memory[0]), bytes)
 	return memory, nil
 }
 
@@ -44,7 +45,7 @@ func (d *gpu) FreeHost(memory []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	start := unsafe.Pointer(&memory[0])
-	delete(d.pinned, start)
+	d.pinned.Delete(start)
 	// Sync reports a lost device.
 	_ = d.withContext(func() error { return cu.MemFreeHost(start) })
 }
@@ -65,23 +66,25 @@ func (d *gpu) PinHost(memory []byte) (unpin func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: pin %d bytes of host memory: %w", d.name, len(memory), err)
 	}
-	d.pinned[start] = len(memory)
+	d.pinned.Store(start, len(memory))
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		delete(d.pinned, start)
+		d.pinned.Delete(start)
 		// Sync reports a lost device.
 		_ = d.withContext(func() error { C.cuMemHostUnregister(start); return nil })
 	}, nil
 }
 
-// isPinned reports whether the memory lies within memory of MallocHost or PinHost.
-func (d *gpu) isPinned(memory unsafe.Pointer, bytes int) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// pinnedRanges has the size of each memory of MallocHost and PinHost, by its start. Copies read it
+// without the device's lock, which an allocation holds while it waits for the users of a loan.
+type pinnedRanges struct{ sync.Map }
+
+// has reports whether some memory lies within one range.
+func (p *pinnedRanges) has(memory unsafe.Pointer, bytes int) bool {
 	at := uintptr(memory)
-	for start, size := range d.pinned {
-		if first := uintptr(start); at >= first && at+uintptr(bytes) <= first+uintptr(size) {
+	for start, size := range p.Range {
+		if first := uintptr(start.(unsafe.Pointer)); at >= first && at+uintptr(bytes) <= first+uintptr(size.(int)) {
 			return true
 		}
 	}

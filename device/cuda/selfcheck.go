@@ -57,9 +57,9 @@ func (d *gpu) compareKernels() error {
 	c.compareFeedForward()
 	c.compareNorm()
 	// Each instance of the kernels, and more steps than they have stages.
-	c.compareAttention(widestFlashHead, (flashStages+1)*flashStep-3)
+	c.compareAttention(widestFlashHead, flashStep+7)
 	c.compareAttention(64, 20)
-	c.compareAttention(16, 20)
+	c.compareAttention(16, (flashStages+2)*flashStep-3)
 	c.compareLoss()
 	return errors.Join(l.Sync(), l.Close())
 }

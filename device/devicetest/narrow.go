@@ -76,7 +76,7 @@ func (e *env) wantRounded(name string, got device.Mat16, want func() []float64) 
 func testNarrowRound(e *env) {
 	for _, s := range [][3]int{{0, 8, 0}, {3, 8, 1}, {90, 24, 4}, {1, 4104, 0}} {
 		x := e.normalGrid(s[0], s[1])
-		copy(x.v, []float32{1.00390625, 1.01171875, -1.0039063, math.MaxFloat32}) // ties, and infinity
+		copy(x.v, []float32{1.00390625, 1.01171875, -1.0039063, math.MaxFloat32}) // ties, infinity
 		rounded, back := e.newMat16(nanGrid(x.rows, x.cols)), e.aligned().newMat(nanGrid(x.rows, x.cols), 4)
 		e.narrow().Round(rounded, e.newMat(x, s[2]))
 		e.narrow().Widen(back, rounded)

@@ -21,6 +21,14 @@ func (l *lane) Download(dst unsafe.Pointer, src uintptr, bytes int) {
 	l.timeOperator("Download", func() { l.to.Download(dst, src, bytes) })
 }
 
+func (l *lane) QueueUpload(dst uintptr, src unsafe.Pointer, bytes int) {
+	l.timeOperator("Upload", func() { device.AsCopyQueuer(l.to).QueueUpload(dst, src, bytes) })
+}
+
+func (l *lane) QueueDownload(dst unsafe.Pointer, src uintptr, bytes int) {
+	l.timeOperator("Download", func() { device.AsCopyQueuer(l.to).QueueDownload(dst, src, bytes) })
+}
+
 func (l *lane) Zero(dst uintptr, bytes int) {
 	l.timeOperator("Zero", func() { l.to.Zero(dst, bytes) })
 }

@@ -45,7 +45,7 @@ var packageLevels = map[string]int{
 	"checkpoints/mem":          2,
 	"checkpoints/storetest":    2,
 	"device/cpu":               2,
-	"device/cuda":              2,
+	"device/cuda":              3,
 	"device/cuda/...":          2,
 	"device/devicetest":        2,
 	"device/timed":             2,

@@ -48,12 +48,14 @@ func checkSizes(t *Tree) []string {
 	return found
 }
 
-// checkGeneratedHeaders finds *.pb.go files without the header of generated code, and other files
+const kernelLaunches = "device/cuda/internal/kernel/kernels.go"
+
+// checkGeneratedHeaders finds generated files without the header of generated code, and other files
 // with that header.
 func checkGeneratedHeaders(t *Tree) []string {
 	var found []string
 	for _, f := range t.Files {
-		if byName := strings.HasSuffix(f.Path, ".pb.go"); byName && !f.Generated {
+		if byName := strings.HasSuffix(f.Path, ".pb.go") || f.Path == kernelLaunches; byName && !f.Generated {
 			found = append(found, f.Path+": no header of generated code")
 		} else if !byName && f.Generated && path.Ext(f.Path) == ".go" {
 			found = append(found, f.Path+": has the header of generated code, but no known generator writes this file")

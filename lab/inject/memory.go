@@ -37,7 +37,7 @@ func (m *memory) NewLane(progress *atomic.Uint64) (device.Lane, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &memoryLane{l, m}, nil
+	return &memoryLane{l, device.AsCopyQueuer(l), m}, nil
 }
 
 // Free implements device.Device.
@@ -86,6 +86,7 @@ func (m *memory) applyFlips() {
 
 type memoryLane struct {
 	device.Lane
+	device.CopyQueuer
 	memory *memory
 }
 

@@ -30,13 +30,15 @@ func findKeeperAbilities(m *training.Model) (a keeperAbilities, err error) {
 
 // laneAbilities are the optional interfaces of a lane's training.Gradients; nil: it lacks one.
 type laneAbilities struct {
-	adder    training.Adder // nil also if the lanes are not steady
-	encoder  training.Encoder
-	reloader training.Reloader
+	adder      training.Adder // nil also if the lanes are not steady
+	encoder    training.Encoder
+	reloader   training.Reloader
+	prefetcher training.Prefetcher
 }
 
 func findLaneAbilities(m *training.Model, g training.Gradients) (a laneAbilities, err error) {
 	a.reloader, _ = g.(training.Reloader)
+	a.prefetcher, _ = g.(training.Prefetcher)
 	if m.SteadyLanes {
 		a.adder, _ = g.(training.Adder)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
@@ -34,6 +35,8 @@ type deviceState struct {
 	missingHash  uint64       // of the zeros that stand for an empty m2
 	hashSums     device.U64   // of what an update writes: see training.State
 	hashSumsHost []uint64     // room for a copy of hashSums
+
+	staging sync.WaitGroup // snapshots on their way to the host: see BeginSnapshot
 }
 
 // vectorHashes are the parts of a state's digest that cover its vectors.
@@ -66,6 +69,7 @@ func openDeviceState(what job.What, source training.Source, pool *lanePool) (s *
 }
 
 func (s *deviceState) close() {
+	s.staging.Wait()
 	for _, vector := range []*device.F32{&s.params, &s.m1, &s.m2} {
 		freeBuffer(s.pool.dev, vector)
 	}
@@ -190,14 +194,22 @@ func (s *deviceState) hashVectors() vectorHashes {
 }
 
 func (s *deviceState) snapshot(m stateMeta, old *checkpoints.State) (*checkpoints.State, error) {
+	st := s.emptySnapshot(m)
+	return st, s.downloadVectors(s.pool.copier, st, s.vectors(), old)
+}
+
+func (s *deviceState) emptySnapshot(m stateMeta) *checkpoints.State {
+	return &checkpoints.State{Job: m.job, Step: m.step, Exponents: slices.Clone(m.exponents), Scalars: m.scalars, Frozen: s.model.Frozen}
+}
+
+// downloadVectors completes an empty snapshot, in the memory of old unless that is nil.
+func (s *deviceState) downloadVectors(lane device.Lane, st *checkpoints.State, vectors []device.F32, old *checkpoints.State) error {
 	if old == nil {
 		old = &checkpoints.State{}
 	}
-	return &checkpoints.State{
-		Job: m.job, Step: m.step, Exponents: slices.Clone(m.exponents), Scalars: m.scalars,
-		Params: s.copyVector(s.params, old.Params), Moment1: s.copyVector(s.m1, old.Moment1),
-		Moment2: s.copyVector(s.m2, old.Moment2), Frozen: s.model.Frozen,
-	}, s.pool.copier.Sync()
+	st.Params = s.copyVector(lane, vectors[0], old.Params)
+	st.Moment1, st.Moment2 = s.copyVector(lane, vectors[1], old.Moment1), s.copyVector(lane, vectors[2], old.Moment2)
+	return lane.Sync()
 }
 
 func (s *deviceState) beginEvaluation(_ context.Context, step ringleader.Step) (evaluator, error) {
@@ -208,7 +220,7 @@ func (s *deviceState) beginEvaluation(_ context.Context, step ringleader.Step) (
 }
 
 func (s *deviceState) copyParams() ([]checkpoints.Tensor, error) {
-	return s.copyVector(s.params, nil), s.pool.copier.Sync()
+	return s.copyVector(s.pool.copier, s.params, nil), s.pool.copier.Sync()
 }
 
 // copyElements is the size of one copy to the host, which advances the heartbeat. A whole vector of
@@ -217,7 +229,7 @@ const copyElements = 1 << 24
 
 // copyVector copies a vector to the host. It reuses the memory of old, if namedTensors has cut old
 // from a vector of this size.
-func (s *deviceState) copyVector(from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
+func (s *deviceState) copyVector(lane device.Lane, from device.F32, old []checkpoints.Tensor) []checkpoints.Tensor {
 	var flat []float32
 	if len(old) > 0 && cap(old[0].Data) >= s.size {
 		flat = old[0].Data[:s.size]
@@ -225,18 +237,18 @@ func (s *deviceState) copyVector(from device.F32, old []checkpoints.Tensor) []ch
 		flat = make([]float32, s.size)
 	}
 	for lo := 0; lo < s.size; lo += copyElements {
-		s.downloadPart(flat[lo:min(lo+copyElements, s.size)], from, lo)
+		downloadPart(lane, flat[lo:min(lo+copyElements, s.size)], from, lo)
 	}
 	return s.namedTensors(flat)
 }
 
 // downloadPart copies elements of a vector to the host, from element lo on.
-func (s *deviceState) downloadPart(into []float32, vector device.F32, lo int) {
+func downloadPart(lane device.Lane, into []float32, vector device.F32, lo int) {
 	if vector.N == 0 {
 		clear(into)
 		return
 	}
-	device.Download(s.pool.copier, into, vector.Slice(lo, lo+len(into)))
+	device.Download(lane, into, vector.Slice(lo, lo+len(into)))
 }
 
 // namedTensors cuts a flat vector into the model's tensors, which share its memory. The tensors of
@@ -261,7 +273,7 @@ func (s *deviceState) transferDigest(m stateMeta) (ringleader.Digest, error) {
 func (s *deviceState) readVectors(first int, into []float32) error {
 	for i, vector := range s.vectors() {
 		if lo, hi := max(first, i*s.size), min(first+len(into), (i+1)*s.size); lo < hi {
-			s.downloadPart(into[lo-first:hi-first], vector, lo-i*s.size)
+			downloadPart(s.pool.copier, into[lo-first:hi-first], vector, lo-i*s.size)
 		}
 	}
 	return s.pool.copier.Sync()

@@ -204,7 +204,7 @@ func freeBuffer[T device.Number](dev device.Device, b *device.Buf[T]) {
 func (e *Engine) DeviceError() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, err := range []error{e.syncLanes(), e.spare.ops.Sync(), e.copier.Sync()} {
+	for _, err := range []error{e.syncLanes(), e.spare.ops.Sync(), e.copier.Sync(), e.uploader.Sync()} {
 		if err != nil {
 			e.step = NoState
 			return err

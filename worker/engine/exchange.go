@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -13,70 +14,116 @@ import (
 // bucket included.
 const maxGathered = 3
 
-// sumEarly sums buckets over lanes and members as they become complete, while the lanes are busy.
-// computed is closed when all shards have been computed, and hashed when the lanes are free:
-// sumRest is faster from then on, since it uses all of them.
-func (s *gradientSum) sumEarly(ctx context.Context, group *allreduce.Group, computed, hashed <-chan struct{}) error {
-	for s.next < len(s.buckets) {
-		complete := s.completeBuckets()
-		if complete == len(s.buckets) {
-			select { // a lane that has failed has released its buckets too
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-computed:
+// exchange is the sum of one pass over lanes and members.
+type exchange struct {
+	*gradientSum
+	group *allreduce.Group
+	// computed is closed when all shards have been computed without an error, and lanesFree when
+	// the step needs the lanes no longer.
+	computed, lanesFree chan struct{}
+	gathered            []atomic.Int64 // totals of this member's words, by number of the bucket
+}
+
+func (s *gradientSum) newExchange(group *allreduce.Group) *exchange {
+	return &exchange{s, group, make(chan struct{}), make(chan struct{}), make([]atomic.Int64, len(s.buckets))}
+}
+
+// sumBuckets sums the buckets as they become complete. While the ring sums one, the next ones come
+// from the device, and the one before returns to it. No copy is under way when it returns.
+func (x *exchange) sumBuckets(ctx context.Context) error {
+	if x.alone {
+		return nil // checkTotals adds the lanes
+	}
+	var joined []bucket // each is long enough for the group's links
+	var ends []int      // by place in joined: the index of the bucket after it
+	for at := 0; at < len(x.buckets); {
+		b, end := joinBuckets(x.buckets, at, x.group.LongSum()/x.wordBytes)
+		joined, ends, at = append(joined, b), append(ends, end), end
+	}
+	gathering, stopGathering := context.WithCancel(ctx)
+	defer stopGathering()
+	p := allreduce.Pipeline{
+		Buckets: len(joined),
+		Ahead:   maxGathered,
+		Before: func(i int) error {
+			if err := x.awaitBuckets(gathering, ends[i]); err != nil {
+				return err
 			}
-			select {
-			case <-hashed:
-				return nil
-			default:
+			return x.gatherBucket(joined[i])
+		},
+		Sum: func(i int) error {
+			err := x.sumJoined(ctx, joined[i], ends[i])
+			if err != nil {
+				stopGathering()
 			}
-		}
-		b, end := joinBuckets(s.buckets, s.next, s.longSum(group))
-		if end > complete {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-s.changed:
-			}
-			continue
-		}
-		totals := make([]int64, 0, end-s.next)
-		for _, part := range s.buckets[s.next:end] {
-			totals = append(totals, s.gatherAside(part))
-		}
-		if err := s.engine.spare.ops.Sync(); err != nil {
 			return err
+		},
+	}
+	return cmp.Or(p.Run(), x.engine.uploader.Sync())
+}
+
+// awaitBuckets waits until no lane adds anything more to the first n buckets.
+func (x *exchange) awaitBuckets(ctx context.Context, n int) error {
+	for {
+		var computed <-chan struct{}
+		switch complete := x.completeBuckets(); {
+		case complete == len(x.buckets): // a lane that has failed has released its buckets too
+			computed = x.computed
+		case complete >= n:
+			return nil
 		}
-		if err := s.sumJoined(ctx, group, b, totals); err != nil {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-computed:
+			return nil
+		case <-x.changed:
+		}
+	}
+}
+
+// gatherBucket sums words over lanes, brings them to the host, and takes their totals. It uses all
+// threads of a CPU once they are free.
+func (x *exchange) gatherBucket(b bucket) error {
+	e := x.engine
+	gather := func(l *lane, lo, hi int) {
+		x.addLanes(l, x.working, lo, hi)
+		x.downloadWords(l, lo, hi)
+		x.totalWords(l, lo, hi, x.gathered)
+	}
+	if e.onHost && x.areLanesFree() {
+		e.spreadChunks(b.hi-b.lo, func(l *lane, lo, hi int) { gather(l, b.lo+lo, b.lo+hi) })
+		return e.syncLanes()
+	}
+	for lo, size := b.lo, e.chunkSize(); lo < b.hi; lo += size {
+		gather(e.spare, lo, min(lo+size, b.hi))
+	}
+	return e.spare.ops.Sync()
+}
+
+func (x *exchange) areLanesFree() bool {
+	select {
+	case <-x.lanesFree:
+		return true
+	default:
+		return false
+	}
+}
+
+// sumJoined sums the buckets up to the index end over members, which are joined in b, and starts
+// their return to the device. If lanes have counted another total in their conversions than was
+// gathered, a word has changed since, and the buckets are not sent.
+func (x *exchange) sumJoined(ctx context.Context, b bucket, end int) error {
+	for _, part := range x.buckets[x.next:end] {
+		if err := x.takeTotal(x.gathered[part.number].Load()); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// gatherAside sums a bucket over lanes while the lanes compute, and returns its total.
-func (s *gradientSum) gatherAside(b bucket) (total int64) {
-	for lo, size := b.lo, s.engine.chunkSize(); lo < b.hi; lo += size {
-		total += s.gatherWords(s.engine.spare, lo, min(lo+size, b.hi))
+	err := x.sumOverMembers(ctx, x.group, x.step, b)
+	if err == nil {
+		x.uploadWords(x.engine.uploader, b.lo, b.hi)
 	}
-	return total
-}
-
-// longSum returns how many elements make a sum that is long enough for the group's links.
-func (s *gradientSum) longSum(group *allreduce.Group) int {
-	return group.LongSum() / s.wordBytes
-}
-
-// sumJoined sums the next buckets over members, which are joined in b. totals are the totals of
-// this member's words, by bucket. If lanes have counted another total in their conversions, a word
-// has changed since, and the buckets are not sent.
-func (s *gradientSum) sumJoined(ctx context.Context, group *allreduce.Group, b bucket, totals []int64) error {
-	for _, total := range totals {
-		if err := s.takeTotal(total); err != nil {
-			return err
-		}
-	}
-	return s.sumOverMembers(ctx, group, s.step, b)
+	return err
 }
 
 // takeTotal compares the total of the next bucket with the one that lanes have counted, and goes on
@@ -95,53 +142,12 @@ func (s *gradientSum) takeTotal(total int64) error {
 	return nil
 }
 
-// sumRest sums the other buckets, and writes the totals of all buckets to the trailer.
-func (s *gradientSum) sumRest(ctx context.Context, group *allreduce.Group, tr *exact.Trailer) error {
+// writeTotals writes this member's totals of all buckets to the trailer.
+func (s *gradientSum) writeTotals(tr *exact.Trailer) {
 	if s.alone {
-		return nil // checkTotals adds the lanes
-	}
-	if err := s.sumBuckets(ctx, group); err != nil {
-		return err
+		return
 	}
 	for b, total := range s.totals {
 		tr.SetBucketSum(b, total)
 	}
-	return nil
-}
-
-// sumBuckets sums the buckets that sumEarly has left.
-func (s *gradientSum) sumBuckets(ctx context.Context, group *allreduce.Group) error {
-	var joined []bucket
-	var ends []int // by place in joined: the index of the bucket after it
-	for at := s.next; at < len(s.buckets); {
-		b, end := joinBuckets(s.buckets, at, s.longSum(group))
-		joined, ends, at = append(joined, b), append(ends, end), end
-	}
-	totals, gathered := make([]int64, len(s.buckets)), s.next
-	p := allreduce.Pipeline{
-		Buckets: len(joined),
-		Ahead:   maxGathered,
-		Before: func(i int) error {
-			for ; gathered < ends[i]; gathered++ {
-				totals[gathered] = s.gatherBucket(s.buckets[gathered])
-			}
-			return s.engine.syncLanes()
-		},
-		Sum: func(i int) error { return s.sumJoined(ctx, group, joined[i], totals[s.next:ends[i]]) },
-	}
-	return p.Run()
-}
-
-// gatherBucket is gatherAside on all threads, for the time after the last shard.
-func (s *gradientSum) gatherBucket(b bucket) int64 {
-	var total atomic.Int64
-	s.engine.spreadOperators(b.hi-b.lo, func(l *lane, lo, hi int) { total.Add(s.gatherWords(l, b.lo+lo, b.lo+hi)) })
-	return total.Load()
-}
-
-// gatherWords sums words over lanes, brings them to the host, and returns their total.
-func (s *gradientSum) gatherWords(l *lane, lo, hi int) int64 {
-	s.addLanes(l, s.working, lo, hi)
-	s.downloadWords(l, lo, hi)
-	return s.totalWords(l, lo, hi)
 }

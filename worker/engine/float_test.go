@@ -3,6 +3,7 @@ package engine
 import (
 	"math"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader"
@@ -49,7 +50,7 @@ func (c floatCodec) addLanes(l *lane, lanes, lo, hi int) {
 	}
 }
 
-func (floatCodec) totalWords(*lane, int, int) int64 { return 0 }
+func (floatCodec) totalWords(*lane, int, int, []atomic.Int64) int64 { return 0 }
 
 func (floatCodec) writeMeanFused(*lane, device.F32, int, int64) (int64, float64, bool) {
 	return 0, 0, false

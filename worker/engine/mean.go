@@ -50,12 +50,8 @@ func (s *gradientSum) writeGradient(grad device.F32, count int64) (norm float64,
 func (s *gradientSum) passOverSum(grad device.F32, count int64) []atomic.Int64 {
 	totals, squares := make([]atomic.Int64, len(s.buckets)), make([]float64, device.ChunkCount(grad.N))
 	s.engine.spreadOperators(grad.N, func(l *lane, lo, hi int) {
-		switch {
-		case s.settled:
-		case s.alone:
+		if s.alone && !s.settled {
 			s.addLanes(l, s.working, lo, hi)
-		default:
-			s.uploadWords(l, lo, hi)
 		}
 		squares[lo/device.ChunkElements] = s.passOverChunk(l, grad, lo, hi, count, totals)
 	})
@@ -67,18 +63,13 @@ func (s *gradientSum) passOverSum(grad device.F32, count int64) []atomic.Int64 {
 func (s *gradientSum) passOverChunk(l *lane, grad device.F32, lo, hi int, count int64, totals []atomic.Int64) float64 {
 	size, mean := s.engine.bucketSize, grad.Slice(lo, hi)
 	last := (hi - 1) / size
-	var before int64 // total of the words in the buckets before the last
-	for b := lo / size; b < last; b++ {
-		total := s.totalWords(l, max(lo, b*size), (b+1)*size)
-		totals[b].Add(total)
-		before += total
-	}
+	before := s.totalWords(l, lo, last*size, totals) // of the buckets before the last
 	total, squares, fused := s.writeMeanFused(l, mean, lo, count)
 	if fused {
 		totals[last].Add(total - before)
 		return squares
 	}
-	totals[last].Add(s.totalWords(l, max(lo, last*size), hi))
+	s.totalWords(l, max(lo, last*size), hi, totals)
 	s.writeMean(l, grad, lo, hi, count)
 	return l.ops.SquaredNorm(mean)
 }

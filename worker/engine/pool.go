@@ -12,18 +12,22 @@ import (
 // lanePool has the lanes that an engine has opened on its device, and shares work on whole vectors
 // among them.
 type lanePool struct {
-	dev     device.Device
-	onHost  bool        // the host can access the device's memory
-	lanes   []*lane     // compute shards; all of them work on vectors
-	helpers []*lane     // work on vectors beside the lanes: see device.Threads
-	spare   *lane       // sums buckets while the lanes compute
-	copier  device.Lane // copies the state while the lanes compute; guarded by the engine's mu
+	dev      device.Device
+	onHost   bool        // the host can access the device's memory
+	lanes    []*lane     // compute shards; all of them work on vectors
+	helpers  []*lane     // work on vectors beside the lanes: see device.Threads
+	spare    *lane       // sums buckets while the lanes compute
+	uploader device.Lane // returns summed buckets to the device
+	copier   device.Lane // copies the state while the lanes compute; guarded by the engine's mu
 }
 
 // openLanes opens the lanes of p.dev. The caller calls closeLanes after an error too.
 func (p *lanePool) openLanes(heartbeat *atomic.Uint64) (err error) {
 	_, p.onHost = device.As[device.Hosted](p.dev)
-	if p.copier, err = p.dev.NewLane(heartbeat); err != nil {
+	if p.copier, err = p.dev.NewLane(heartbeat); err == nil {
+		p.uploader, err = p.dev.NewLane(heartbeat)
+	}
+	if err != nil {
 		return fmt.Errorf("open lane of %s: %w", p.dev.Name(), err)
 	}
 	for i := range device.Threads(p.dev) + 1 {
@@ -44,15 +48,17 @@ func (p *lanePool) openLanes(heartbeat *atomic.Uint64) (err error) {
 
 // closeLanes ignores the errors of the lanes, which Sync has reported.
 func (p *lanePool) closeLanes() {
-	if p.copier != nil {
-		_ = p.copier.Close()
+	for _, l := range []device.Lane{p.copier, p.uploader} {
+		if l != nil {
+			_ = l.Close()
+		}
 	}
 	for _, l := range slices.Concat(p.lanes, []*lane{p.spare}, p.helpers) {
 		if l != nil {
 			_ = l.ops.Close()
 		}
 	}
-	p.lanes, p.helpers, p.spare, p.copier = nil, nil, nil, nil
+	p.lanes, p.helpers, p.spare, p.copier, p.uploader = nil, nil, nil, nil, nil
 }
 
 // syncLanes waits for the lanes and helpers, and returns the first error.

@@ -35,6 +35,9 @@ func (e *Engine) computeShards(ctx context.Context, tr *exact.Trailer, shards []
 		}
 		return err
 	}
+	if p := e.lanes[0].prefetcher; p != nil && !e.onHost { // the lanes of a CPU leave no core idle
+		p.Expect(e.step, shards)
+	}
 	return e.spreadShards(ctx, shards, func(l *lane, mine iter.Seq[ringleader.Shard], isLast func() bool) error {
 		defer e.sum.finishLane(l)
 		err := e.awaitJoint(ctx, l, joint, func(s ringleader.Shard) (shardResult, error) {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -21,7 +22,7 @@ type Work struct {
 	// give the same value in all its steps. Members of version 0.6 and earlier give false.
 	Reorder bool
 	// Flags returns the flags that this member raises in the trailer. Step calls it once, after the
-	// gradients have been computed and before they are summed. It may be nil.
+	// gradients have been computed and before the trailer is summed. It may be nil.
 	Flags func() []exact.Flag
 	// Agree checks the summed trailer before the update. If it returns an error, the step ends and
 	// the state stays as it was. Step calls Agree once in each pass over the shards. It may be nil.
@@ -87,19 +88,11 @@ func (e *Engine) sumGradients(
 	if err != nil {
 		return nil, err
 	}
-	digest, err := e.computeWhileSumming(ctx, group, tr, work.Shards, joint, wide)
+	digest, err := e.computeWhileSumming(ctx, group, tr, work, joint, wide)
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range work.Flags() {
-		tr.Raise(f)
-	}
-	if err := e.CheckMemory(); err != nil {
-		return nil, err
-	}
-	if err := e.sum.sumRest(ctx, group, tr); err != nil {
-		return nil, err
-	}
+	e.sum.writeTotals(tr)
 	if err := e.exponents.findNext(ctx, e.lanes, group, e.step); err != nil {
 		return nil, err
 	}
@@ -159,34 +152,40 @@ func SumTrailer(
 	return err
 }
 
-// computeWhileSumming computes the shards and then the digest of the state, and sums finished
-// buckets over members at the same time. It stops early if the group ends. The caller checks the
-// memory.
+// computeWhileSumming computes the shards, then the digest of the state and the flags, and sums
+// finished buckets over members at the same time. It stops early if the group ends.
 func (e *Engine) computeWhileSumming(
-	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, shards []ringleader.Shard, joint *jointPass, wide bool,
+	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, work *Work, joint *jointPass, wide bool,
 ) (digest ringleader.Digest, err error) {
 	ctx, end := WhileGroupLives(ctx, group)
-	early, computed, hashed := make(chan error, 1), make(chan struct{}), make(chan struct{})
-	if group.Size() == 1 || len(e.sum.buckets) == 1 {
-		early <- nil // no bucket can travel before the last one is complete
-	} else {
-		go func() { early <- e.sum.sumEarly(ctx, group, computed, hashed) }()
+	x := e.sum.newExchange(group)
+	summed := make(chan error, 1)
+	isEarly := group.Size() > 1 && len(e.sum.buckets) > 1 // else none can travel before the end
+	if isEarly {
+		go func() { summed <- x.sumBuckets(ctx) }()
 	}
 	began := time.Now()
 	if joint != nil {
 		began = began.Add(-joint.encoding)
 	}
-	err = e.computeShards(ctx, tr, shards, joint)
-	tr.SetPace(group.Rank(), time.Since(began)/time.Duration(max(len(shards), 1)))
+	err = e.computeShards(ctx, tr, work.Shards, joint)
+	tr.SetPace(group.Rank(), time.Since(began)/time.Duration(max(len(work.Shards), 1)))
+	if err == nil {
+		close(x.computed)
+		digest = e.readDigest(e.state.stepDigest, wide)
+		for _, f := range work.Flags() {
+			tr.Raise(f)
+		}
+		close(x.lanesFree)
+		err = e.CheckMemory()
+	}
 	if err != nil {
 		err = end(err)
-	} else {
-		close(computed)
-		digest = e.readDigest(e.state.stepDigest, wide)
-		close(hashed)
+	} else if !isEarly {
+		err = x.sumBuckets(ctx)
 	}
-	if summing := <-early; err == nil {
-		err = summing
+	if isEarly {
+		err = cmp.Or(err, <-summed)
 	}
 	return digest, end(err)
 }

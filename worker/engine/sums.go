@@ -99,7 +99,7 @@ func (s *gradientSum) addEarly(l *lane, c *completion) {
 	for ; l.added < complete; l.added++ {
 		s.addBucket(l, l.added, false)
 	}
-	if complete > 0 {
+	if complete > 0 && !s.alone { // a release waits for the lane
 		s.releaseBuckets(l, complete)
 	}
 }

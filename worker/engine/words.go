@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
@@ -24,27 +25,29 @@ type wordMemory interface {
 	// addLanes adds the sums of the lanes 1..lanes-1 to the first lane's.
 	addLanes(l *lane, lanes, lo, hi int)
 	// downloadWords copies words of the first lane's sum to the host, and uploadWords copies them
-	// back. Neither has an effect if the host can access the device's memory.
+	// back. Neither waits, and neither has an effect if the host can access the device's memory.
 	downloadWords(l *lane, lo, hi int)
-	uploadWords(l *lane, lo, hi int)
+	uploadWords(l device.Lane, lo, hi int)
 	// sumOverMembers replaces a bucket on the host by its sum over the group, which only the totals
 	// verify. The bucket must stay as it is until the trailer has been summed: see
 	// allreduce.SumInPlace.
 	sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error
-	// totalWords adds up words of the first lane's sum mod 2^64 (waits).
-	totalWords(l *lane, lo, hi int) int64
+	// totalWords adds words of the first lane's sum to the totals of their buckets, by number and
+	// mod 2^64. It waits once, and returns the total of all these words.
+	totalWords(l *lane, lo, hi int, totals []atomic.Int64) int64
 	free()
 }
 
 // words implements wordMemory.
 type words[T allreduce.Number] struct {
-	dev      device.Device
-	shared   bool // other processes add to the sums of all lanes
-	lanes    []device.Buf[T]
-	totals   device.I64        // room for totalWords, by lane; the spare lane and helpers included
-	host     []T               // the memory of lanes[0], if the host can access it
-	region   *allreduce.Region // of host; nil if other processes cannot map it
-	freeHost func()
+	dev        device.Device
+	shared     bool // other processes add to the sums of all lanes
+	lanes      []device.Buf[T]
+	totals     device.I64 // room for totalWords, by bucket, for each lane of the pool
+	bucketSize int
+	host       []T               // the memory of lanes[0], if the host can access it
+	region     *allreduce.Region // of host; nil if other processes cannot map it
+	freeHost   func()
 }
 
 // reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
@@ -54,7 +57,8 @@ func (w *words[T]) reserve(e *Engine) (err error) {
 	if e.bucketSize == 0 {
 		e.bucketSize = BucketElements(e.size, device.Buf[T]{N: 1}.Bytes())
 	}
-	if w.totals, err = device.Alloc[int64](e.dev, device.Threads(e.dev)+1); err != nil {
+	w.bucketSize = e.bucketSize
+	if w.totals, err = device.Alloc[int64](e.dev, (device.Threads(e.dev)+1)*(e.size/e.bucketSize+1)); err != nil {
 		return err
 	}
 	w.lanes = make([]device.Buf[T], e.dev.Lanes())
@@ -84,8 +88,10 @@ func (w *words[T]) reserveHost(n int) (err error) {
 		w.host = unsafe.Slice((*T)(unsafe.Pointer(&w.region.Bytes[0])), n)
 		return nil
 	}
-	w.host, w.freeHost, err = device.AllocHost[T](w.dev, n)
-	return err
+	if w.host, w.freeHost, err = device.AllocHost[T](w.dev, n); err != nil {
+		w.host = make([]T, n) // copies are slower, and wait
+	}
+	return nil
 }
 
 // reservePinnedRegion sets region and freeHost, or returns false.
@@ -149,21 +155,32 @@ func (w *words[T]) addLanes(l *lane, lanes, lo, hi int) {
 }
 
 func (w *words[T]) downloadWords(l *lane, lo, hi int) {
-	device.Download(l.ops, w.host[lo:hi], w.lanes[0].Slice(lo, hi))
+	device.QueueDownload(l.ops, w.host[lo:hi], w.lanes[0].Slice(lo, hi))
 }
 
-func (w *words[T]) uploadWords(l *lane, lo, hi int) {
-	device.Upload(l.ops, w.lanes[0].Slice(lo, hi), w.host[lo:hi])
+func (w *words[T]) uploadWords(l device.Lane, lo, hi int) {
+	device.QueueUpload(l, w.lanes[0].Slice(lo, hi), w.host[lo:hi])
 }
 
 func (w *words[T]) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error {
 	return allreduce.SumInPlace(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi], w.region)
 }
 
-func (w *words[T]) totalWords(l *lane, lo, hi int) int64 {
-	onDevice, total := w.totals.Slice(l.index, l.index+1), [1]int64{}
+func (w *words[T]) totalWords(l *lane, lo, hi int, totals []atomic.Int64) (all int64) {
+	if lo >= hi {
+		return 0
+	}
+	size, first := w.bucketSize, lo/w.bucketSize
+	parts := make([]int64, (hi-1)/size+1-first)
+	onDevice := w.totals.Slice(l.index*len(totals), l.index*len(totals)+len(parts))
 	device.Zero(l.ops, onDevice)
-	device.SumWords(l.ops, onDevice, w.lanes[0].Slice(lo, hi))
-	device.Download(l.ops, total[:], onDevice)
-	return total[0]
+	for i := range parts {
+		device.SumWords(l.ops, onDevice.Slice(i, i+1), w.lanes[0].Slice(max(lo, (first+i)*size), min(hi, (first+i+1)*size)))
+	}
+	device.Download(l.ops, parts, onDevice)
+	for i, part := range parts {
+		totals[first+i].Add(part)
+		all += part
+	}
+	return all
 }

@@ -155,14 +155,20 @@ func (s *Saver) run() {
 // Save queues a checkpoint that may be skipped. digest is the digest of the state that the members
 // have agreed on. The saver owns the state from now on.
 func (s *Saver) Save(st *checkpoints.State, digest ringleader.Digest) {
+	s.SavePending(st.Step, digest, func() (*checkpoints.State, error) { return st, nil })
+}
+
+// SavePending is Save for a copy of the state that await returns when it is complete.
+func (s *Saver) SavePending(step ringleader.Step, digest ringleader.Digest, await func() (*checkpoints.State, error)) {
+	snapshot := func(*checkpoints.State) (*checkpoints.State, error) { return await() }
 	s.mu.Lock()
 	full := len(s.underWay) >= maxUnderWay-1
 	if !full {
-		s.enqueue(&checkpoint{kind: Periodic, step: st.Step, digest: digest, state: st})
+		s.enqueue(&checkpoint{kind: Periodic, step: step, digest: digest, snapshot: snapshot})
 	}
 	s.mu.Unlock()
 	if full {
-		s.reportFailure(st.Step, Periodic, ErrBusy)
+		s.reportFailure(step, Periodic, ErrBusy)
 	}
 }
 

@@ -32,6 +32,8 @@ static bool set(Configuration &c, const std::string &setting) {
   if (setting == "work=late") return c.late = true;
   if (setting == "mode=exclusive") return c.exclusive = true;
   if (setting == "devices=none") return c.devices = 0, true;
+  if (setting == "pinning=refused") return c.refuses_pinning = true;
+  if (name == "shard" && number(value, 1 << 20, &n)) return c.shard_seconds = static_cast<double>(n) / 1e3, c.skips_kernels = true;
   if (name == "driver" && number(value, 99999, &n)) return c.driver = static_cast<int>(n), true;
   if (name == "memory" && number(value, 1 << 20, &n)) return c.memory = static_cast<size_t>(n) << 20, true;
   if (name == "devices" && number(value, 16, &n)) return c.devices = static_cast<int>(n), true;

@@ -13,7 +13,9 @@
 // 	fail=N              fail in the N-th launch and all later calls, as a lost device does
 // 	copies=counted      report the bytes that were copied from and to the device when a context ends
 // 	kernels=counted     report what each launch has done: see watch.h
-// 	kernels=skipped     run no kernel, product or fill, so that a step of any size takes no time
+// 	kernels=skipped     compute nothing, so that a job of any size runs: see skipped.h
+// 	shard=MS            the same, but the work takes time, MS for a shard's kernels: see timing.h
+// 	pinning=refused     pin no memory of the program, and allocate only the lanes' pinned buffers
 // 	products=declined   cuBLASLt has no algorithm for any shape
 #pragma once
 #include <cstddef>
@@ -22,6 +24,8 @@ namespace emulation {
 struct Configuration {
   bool blocks_reversed = false, threads_reversed = false, late = false, whole_sums = false, counts_copies = false, exclusive = false;
   bool counts_kernels = false, skips_kernels = false, declines_products = false;
+  bool refuses_pinning = false;
+  double shard_seconds = 0;
   size_t memory = size_t(4096) << 20;
   int devices = 1, major = 9, minor = 0, driver = 13000;
   long fail = 0; // 0: never

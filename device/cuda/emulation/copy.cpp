@@ -7,6 +7,7 @@
 #include "configuration.h"
 #include "fault.h"
 #include "memory.h"
+#include "skipped.h"
 
 using namespace emulation;
 
@@ -49,6 +50,8 @@ CUresult CUDAAPI cuMemGetAddressRange(CUdeviceptr *base, size_t *bytes, CUdevice
 CUresult CUDAAPI cuMemHostAlloc(void **address, size_t bytes, unsigned) {
   Call call;
   if (call.refused) return call.refused;
+  constexpr size_t of_lane = 4 << 20;
+  if (configuration().refuses_pinning && bytes != of_lane) return CUDA_ERROR_OUT_OF_MEMORY;
   *address = reinterpret_cast<void *>(allocate(call.context, bytes, true));
   return *address ? CUDA_SUCCESS : CUDA_ERROR_OUT_OF_MEMORY;
 }
@@ -64,6 +67,7 @@ CUresult CUDAAPI cuMemFreeHost(void *address) {
 CUresult CUDAAPI cuMemHostRegister(void *address, size_t bytes, unsigned) {
   Call call;
   if (call.refused) return call.refused;
+  if (configuration().refuses_pinning) return CUDA_ERROR_OUT_OF_MEMORY;
   return pin(call.context, reinterpret_cast<uintptr_t>(address), bytes) ? CUDA_SUCCESS : CUDA_ERROR_HOST_MEMORY_ALREADY_REGISTERED;
 }
 
@@ -86,6 +90,8 @@ CUresult CUDAAPI cuMemcpyHtoDAsync(CUdeviceptr to, const void *from, size_t byte
   if (call.refused) return call.refused;
   if (!within(to, bytes, "copy to the device")) return CUDA_ERROR_INVALID_VALUE;
   count_copy(bytes, true);
+  time_copy(stream, bytes, true);
+  if (configuration().skips_kernels) return CUDA_SUCCESS;
   if (pinned(from)) {
     if (!within(reinterpret_cast<uintptr_t>(from), bytes, "copy to the device")) return CUDA_ERROR_INVALID_VALUE;
     return submit(call.context, stream, [=] { return copy_now(pointer(to), from, bytes); });
@@ -102,6 +108,9 @@ CUresult CUDAAPI cuMemcpyDtoHAsync(void *to, CUdeviceptr from, size_t bytes, CUs
   count_copy(bytes, false);
   bool late = pinned(to);
   if (late && !within(reinterpret_cast<uintptr_t>(to), bytes, "copy from the device")) return CUDA_ERROR_INVALID_VALUE;
+  time_copy(stream, bytes, false);
+  // The target may be a lane's buffer with the bytes of an upload, which must become zeros.
+  if (configuration().skips_kernels) return late && holding(reinterpret_cast<uintptr_t>(to))->registered ? CUDA_SUCCESS : copy_now(to, pointer(from), bytes);
   CUresult result = submit(call.context, stream, [=] { return copy_now(to, pointer(from), bytes); });
   return result || late ? result : finish(call.context, stream);
 }
@@ -122,8 +131,9 @@ template <class T> static CUresult fill(CUdeviceptr to, T value, size_t n, CUstr
   Call call;
   if (call.refused) return call.refused;
   if (to % sizeof(T) || !within(to, n * sizeof(T), "fill")) return CUDA_ERROR_INVALID_VALUE;
+  time_kernel(stream);
   return submit(call.context, stream, [=] {
-    if (!configuration().skips_kernels) std::fill_n(static_cast<T *>(pointer(to)), n, value);
+    if (!configuration().skips_kernels || n * sizeof(T) <= largest_unskipped) std::fill_n(static_cast<T *>(pointer(to)), n, value);
     return CUDA_SUCCESS;
   });
 }

@@ -10,6 +10,8 @@
 #include <thread>
 #include <vector>
 
+#include "timing.h"
+
 namespace emulation {
 struct Stream;
 
@@ -53,6 +55,7 @@ public:
   Context *context;
   CUresult refused; // CUDA_SUCCESS, or the reason why the call fails
 private:
+  Delay delay; // ends after guard
   std::lock_guard<DeviceLock> guard;
 };
 
@@ -73,10 +76,12 @@ struct CUstream_st {
   int priority;
   std::deque<emulation::Work> work;
   unsigned long long issued = 0, done = 0; // number of pieces of work
+  double ends = 0;                         // time at which its work ends: see timing.h
 };
 struct CUevent_st {
   emulation::Context *context;
   CUstream stream = nullptr;
   unsigned long long at = 0; // complete when its stream has done this many pieces of work
   double seconds = 0;        // time of completion
+  double ends = 0;           // that of its stream when it was recorded
 };

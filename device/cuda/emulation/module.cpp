@@ -11,13 +11,16 @@
 
 #include "configuration.h"
 #include "fault.h"
+#include "memory.h"
 #include "registry.h"
+#include "skipped.h"
 #include "watch.h"
 
 using namespace emulation;
 
 struct CUfunc_st {
-  Kernel *kernel;
+  Kernel *kernel; // may be null if kernels are skipped
+  std::string name;
   int most_dynamic = 48 << 10; // limit of dynamic shared memory in bytes
 };
 struct CUmod_st {
@@ -98,11 +101,11 @@ CUresult CUDAAPI cuModuleGetFunction(CUfunction *function, CUmodule module, cons
   if (!call.context->modules.count(module)) return CUDA_ERROR_INVALID_HANDLE;
   Kernel *kernel = find_kernel(name);
   bool there = module->library || module->image.find(name) != std::string::npos;
-  if (!kernel || !there) {
+  if ((!kernel && !configuration().skips_kernels) || !there) {
     report("kernel %s is not in %s", name, there ? "the emulation: is it older than the program?" : "this module");
     return CUDA_ERROR_NOT_FOUND;
   }
-  module->functions.emplace_back(new CUfunc_st{kernel});
+  module->functions.emplace_back(new CUfunc_st{kernel, name});
   return *function = module->functions.back().get(), CUDA_SUCCESS;
 }
 
@@ -129,7 +132,6 @@ CUresult CUDAAPI cuOccupancyMaxActiveBlocksPerMultiprocessor(int *n, CUfunction,
 namespace emulation {
 // run_grid runs all blocks of a launch.
 static CUresult run_grid(const char *name, Body body, dim3 grid, dim3 block, unsigned shared) {
-  if (configuration().skips_kernels) return CUDA_SUCCESS;
   begin_launch(name, grid, block, shared);
   set_in_kernel(true);
   bool good = true;
@@ -147,7 +149,7 @@ static CUresult run_grid(const char *name, Body body, dim3 grid, dim3 block, uns
 static const char *refusal(CUfunction f, dim3 grid, dim3 block, unsigned shared) {
   unsigned long long threads = 1ull * block.x * block.y * block.z;
   if (!threads || !grid.x || !grid.y || !grid.z) return "nothing to launch";
-  if (threads > f->kernel->most_threads || block.z > 64) return "more threads than its __launch_bounds__ allow";
+  if ((!configuration().skips_kernels && threads > f->kernel->most_threads) || block.z > 64) return "more threads than its __launch_bounds__ allow";
   if (grid.x > 0x7fffffff || grid.y > 65535 || grid.z > 65535) return "a grid that is too large";
   if (shared > static_cast<unsigned>(f->most_dynamic)) return "more dynamic shared memory than was asked for with cuFuncSetAttribute";
   return nullptr;
@@ -161,10 +163,12 @@ CUresult CUDAAPI cuLaunchKernel(CUfunction f, unsigned gx, unsigned gy, unsigned
   dim3 grid(gx, gy, gz), block(bx, by, bz);
   const char *why = extra ? "arguments in `extra`, which is not emulated" : refusal(f, grid, block, shared);
   if (why) {
-    report("launch of %s (%ux%ux%u blocks of %ux%ux%u threads, %u bytes): %s", f->kernel->name, gx, gy, gz, bx, by, bz, shared, why);
+    report("launch of %s (%ux%ux%u blocks of %ux%ux%u threads, %u bytes): %s", f->name.c_str(), gx, gy, gz, bx, by, bz, shared, why);
     return CUDA_ERROR_INVALID_VALUE;
   }
-  if (fails(call.context, f->kernel->name)) return call.context->broken;
+  if (fails(call.context, f->name.c_str())) return call.context->broken;
+  time_kernel(stream);
+  if (configuration().skips_kernels) return skip_kernel(f->name, parameters, used(call.context)), CUDA_SUCCESS;
   Kernel *kernel = f->kernel;
   std::shared_ptr<void> arguments(kernel->pack(parameters), kernel->drop);
   return submit(call.context, stream, [=] { return run_grid(kernel->name, {kernel->call, arguments.get()}, grid, block, shared); });

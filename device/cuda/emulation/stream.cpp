@@ -2,8 +2,6 @@
 // when a caller waits for it. So a missing synchronisation always shows.
 #include "driver.h"
 
-#include <chrono>
-
 #include "configuration.h"
 #include "fault.h"
 
@@ -29,6 +27,7 @@ static CUresult reach(CUstream stream, unsigned long long at) {
 CUresult finish(Context *context, CUstream stream) { return stream ? reach(stream, stream->issued) : finish_all(context); }
 
 CUresult finish_all(Context *context) {
+  time_context_wait();
   for (auto stream : context->streams) reach(stream, stream->issued);
   return context->broken;
 }
@@ -51,8 +50,6 @@ CUresult submit(Context *context, CUstream stream, Work work) {
   stream->issued++;
   return configuration().late ? CUDA_SUCCESS : reach(stream, stream->issued);
 }
-
-static double now() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
 
 static bool known(Context *context, CUstream stream) { return !stream || context->streams.count(stream); }
 } // namespace emulation
@@ -79,7 +76,9 @@ CUresult CUDAAPI cuStreamDestroy(CUstream stream) {
 CUresult CUDAAPI cuStreamSynchronize(CUstream stream) {
   Call call;
   if (call.refused) return call.refused;
-  return known(call.context, stream) ? finish(call.context, stream) : CUDA_ERROR_INVALID_HANDLE;
+  if (!known(call.context, stream)) return CUDA_ERROR_INVALID_HANDLE;
+  time_stream_wait(stream);
+  return finish(call.context, stream);
 }
 
 // Each query runs one piece of work, so that a caller that polls comes to an end.
@@ -137,15 +136,16 @@ CUresult CUDAAPI cuEventRecord(CUevent event, CUstream stream) {
   if (call.refused) return call.refused;
   if (!call.context->events.count(event) || !known(call.context, stream)) return CUDA_ERROR_INVALID_HANDLE;
   if (event->stream && call.context->streams.count(event->stream)) reach(event->stream, event->at);
-  event->stream = stream;
+  event->stream = stream, event->ends = stream ? stream->ends : 0;
   event->at = stream ? stream->issued + 1 : 0;
-  return submit(call.context, stream, [=] { return event->seconds = now(), CUDA_SUCCESS; });
+  return submit(call.context, stream, [=] { return event->seconds = clock_seconds(), CUDA_SUCCESS; });
 }
 
 CUresult CUDAAPI cuEventSynchronize(CUevent event) {
   Call call;
   if (call.refused) return call.refused;
   if (!call.context->events.count(event)) return CUDA_ERROR_INVALID_HANDLE;
+  wait_until(event->ends);
   return event->stream && call.context->streams.count(event->stream) ? reach(event->stream, event->at) : CUDA_SUCCESS;
 }
 
@@ -153,6 +153,7 @@ CUresult CUDAAPI cuEventQuery(CUevent event) {
   Call call;
   if (call.refused) return call.refused;
   if (!call.context->events.count(event)) return CUDA_ERROR_INVALID_HANDLE;
+  if (clock_seconds() < event->ends) return CUDA_ERROR_NOT_READY;
   CUstream stream = event->stream;
   if (!stream || !call.context->streams.count(stream) || stream->done >= event->at) return CUDA_SUCCESS;
   CUresult result = do_one(stream);

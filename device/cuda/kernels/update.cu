@@ -12,10 +12,13 @@ __device__ __forceinline__ int64_t vector_index() { return static_cast<int64_t>(
 // bad[1], and the sum of the converted integers to bad[2]. `added` is the integer of this thread.
 // All threads of the block must call it.
 __device__ __forceinline__ void count_refused(int64_t *bad, int nan, int over, uint64_t added) {
+  __shared__ uint64_t of_warp[8]; // atomic additions to one address take turns, so a block makes one
   added = warp_sum(added);
-  if (threadIdx.x % 32 == 0) atomicAdd(reinterpret_cast<unsigned long long *>(bad) + 2, static_cast<unsigned long long>(added));
+  if (threadIdx.x % 32 == 0) of_warp[threadIdx.x / 32] = added;
   int nans = __syncthreads_count(nan), overs = __syncthreads_count(over);
   if (threadIdx.x > 0) return;
+  for (int w = 1; w < 8; w++) added += of_warp[w];
+  atomicAdd(reinterpret_cast<unsigned long long *>(bad) + 2, static_cast<unsigned long long>(added));
   if (nans) atomicAdd(reinterpret_cast<unsigned long long *>(bad), static_cast<unsigned long long>(nans));
   if (overs) atomicAdd(reinterpret_cast<unsigned long long *>(bad) + 1, static_cast<unsigned long long>(overs));
 }

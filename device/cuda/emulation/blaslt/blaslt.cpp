@@ -205,6 +205,7 @@ LT int cublasLtMatmul(void *, void *desc, const void *alpha, const void *a, void
     if (reinterpret_cast<uintptr_t>(addresses[i]) % algorithm->data[1 + i]) return wrong("an address that is not aligned as was promised");
   if (p.adds_bias && (!p.bias || reinterpret_cast<uintptr_t>(p.bias) % algorithm->data[4])) return wrong("a bias that is missing, or not aligned like d");
   if (fails(call.context, "a product")) return LT_EXECUTION_FAILED;
+  time_product(static_cast<CUstream>(stream), 2.0 * static_cast<double>(p.rows * p.cols * p.inner));
   float x = *static_cast<const float *>(alpha), y = *static_cast<const float *>(beta);
   auto result = submit(call.context, static_cast<CUstream>(stream), [=] {
     auto in = [](const void *at, size_t bytes, const char *what) { return within(reinterpret_cast<uintptr_t>(at), bytes, what); };
