@@ -125,7 +125,7 @@ test-draws: deps ## compare the sums of drawn programs with plain autograd, on t
 	@$(call provide,RINGLEADER_TORCH,program-python.sh) && export DRAWS=$${DRAWS:-1000} && "$$RINGLEADER_TORCH" -m pytest -q $(DIFFERENTIAL) && \
 		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 "$$RINGLEADER_TORCH" -m pytest -q $(DIFFERENTIAL)
 
-# checks/versions.py and docs/guides/trainer/programs.md name the same ends.
+# core/versions.py and docs/guides/trainer/programs.md name the same ends.
 .PHONY: test-versions
 test-versions: deps ## test programs with the oldest and the newest Python, PyTorch, NumPy, Lightning and transformers; downloads two environments once
 	@for end in oldest newest; do python=$$(PACKAGES=scripts/program-packages-$$end.txt scripts/program-python.sh) && \

@@ -89,7 +89,7 @@ func TestWordsAreThoseOfTheTrainer(t *testing.T) {
 
 // logRequests makes all processes of a program write the names of their requests to a file.
 const logRequests = `
-from ringleader_lane.runtime.channel import Channel
+from ringleader_lane.core.channel import Channel
 Channel.plain = getattr(Channel, "plain", Channel.receive)
 
 def receive(channel):

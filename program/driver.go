@@ -32,7 +32,7 @@ type DriverOptions struct {
 }
 
 // Driver is the user's file, which runs on the terminal and waits in its call of fit or train.
-// scripts/driver.py is the other side.
+// server/driver.py is the other side.
 type Driver struct {
 	cmd      *exec.Cmd
 	file     string

@@ -66,7 +66,7 @@ type Description struct {
 	Tables []string `json:"tables"`
 	// With what.validate: the numbers of evaluate by which its schedulers step.
 	Monitors []string `json:"monitors"`
-	// Embeddings has the parameters that may grow: see list_tables in fork/growth.py.
+	// Embeddings has the parameters that may grow: see list_tables in torch/fork/growth.py.
 	Embeddings []string `json:"embeddings"`
 
 	Files      []string `json:"files"`  // that the program has read while it was opened

@@ -16,7 +16,8 @@ import (
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 )
 
-//go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/*/*.py python/ringleader_lane/step/words*
+//go:embed python/*.py python/ringleader_lane/*.py python/ringleader_lane/step/words*
+//go:embed python/ringleader_lane/*/*.py python/ringleader_lane/*/*/*.py
 var pythonFiles embed.FS
 
 // pythonArchive returns the folder python as a zip file, which interpreters run.

@@ -4,7 +4,7 @@ The worker starts this file once. The process opens the program and its data set
 copy of itself (a fork) for each lane. The copies compute gradients. A copy that has died is replaced
 by another fork, which opens nothing again but calls init, if the program has one.
 
-With the argument drive, it runs a script on the terminal instead: see scripts/driver.py.
+With the argument drive, it runs a script on the terminal instead: see server/driver.py.
 """
 
 import importlib
@@ -29,5 +29,5 @@ class ArchiveImporter(zipimport.zipimporter):
 
 
 sys.path_hooks.insert(0, ArchiveImporter)
-MAIN = "scripts.driver" if sys.argv[1] == "drive" else "runtime.processes"
+MAIN = "server.driver" if sys.argv[1] == "drive" else "server.processes"
 importlib.import_module(f"ringleader_lane.{MAIN}").main()

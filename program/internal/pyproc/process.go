@@ -1,5 +1,5 @@
 // Package pyproc starts the Python processes of a program, sends them requests, and ends those that
-// hang. requests.go has all requests; runtime/messages.py has them for Python.
+// hang. requests.go has all requests; core/messages.py has them for Python.
 package pyproc
 
 import (

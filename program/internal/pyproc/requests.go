@@ -15,7 +15,7 @@ type Request interface {
 	Op() string
 }
 
-// The interpreter answers the following requests: see Opener in runtime/processes.py.
+// The interpreter answers the following requests: see Opener in server/processes.py.
 
 // DebugRequest gives the terminal to the program.
 type DebugRequest struct {
@@ -104,7 +104,7 @@ func (ForgetRequest) Op() string { return "forget" }
 func (forkRequest) Op() string   { return "fork" }
 func (waitRequest) Op() string   { return "wait" }
 
-// A fork answers all further requests: see Lane in runtime/lane.py. These are about shards.
+// A fork answers all further requests: see Lane in server/lane.py. These are about shards.
 
 // InspectRequest runs the preflight checks, and writes the initial parameters to a file.
 type InspectRequest struct {

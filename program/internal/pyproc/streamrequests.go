@@ -1,6 +1,6 @@
 package pyproc
 
-// These requests choose the parts of a stream: see data/streammessages.py. A fork answers the
+// These requests choose the parts of a stream: see core/streammessages.py. A fork answers the
 // survey, and the interpreter the others.
 
 // Stream is the part of an OpenRequest that only a stream has.

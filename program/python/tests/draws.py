@@ -15,8 +15,8 @@ import pytest
 import torch
 from sums import Memory, WorkerSum
 
-from ringleader_lane.runtime.lane import Lane
 from ringleader_lane.runtime.program import Program
+from ringleader_lane.server.lane import Lane
 from ringleader_lane.step.words import BLOCK, LARGE
 from ringleader_lane.torch import lookups
 

@@ -7,12 +7,12 @@ import types
 from typing import Any
 
 from ringleader_lane.arrays.recipe import ArrayRecipe
-from ringleader_lane.runtime.functions import Functions
-from ringleader_lane.runtime.messages import KeeperOptions
-from ringleader_lane.runtime.seeds import seed_libraries
+from ringleader_lane.core.functions import Functions
+from ringleader_lane.core.messages import KeeperOptions
+from ringleader_lane.core.seeds import seed_libraries
+from ringleader_lane.core.tensorfile import Stored
+from ringleader_lane.runtime.keepers import open_keeper
 from ringleader_lane.state.keeper import State
-from ringleader_lane.state.keepers import open_keeper
-from ringleader_lane.state.tensorfile import Stored
 
 
 def make_functions(program: dict[str, Any], steps: int) -> Functions:
@@ -62,7 +62,7 @@ class Job:
         self.notes = "\n".join(self.keeper.take_notes())
 
     def run_dry(self, source: Job, with_old_settings: bool) -> Any:
-        from ringleader_lane.fork.dryrun import make_dry_run
+        from ringleader_lane.torch.fork.dryrun import make_dry_run
 
         old = {
             "config": source.recipe.config,

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy
 
-from ringleader_lane.runtime.messages import WordsRequest
+from ringleader_lane.core.messages import WordsRequest
 from ringleader_lane.step.words import BLOCK, HEADER
 
 BUCKET = 8 * BLOCK

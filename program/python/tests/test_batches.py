@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ringleader_lane.checks.fingerprint import add_selected, fingerprint
+from ringleader_lane.core.fingerprint import add_selected, fingerprint
 from ringleader_lane.data.batches import Batch, pack_batch, unpack_batch
 
 torch = pytest.importorskip("torch")

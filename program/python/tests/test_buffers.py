@@ -9,7 +9,7 @@ from jobs import Job
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.runtime.errors import Refused  # noqa: E402
+from ringleader_lane.core.errors import Refused  # noqa: E402
 from ringleader_lane.torch.tensors import CPU, hash_tensors, load_tensor, store_tensor  # noqa: E402
 
 

@@ -11,9 +11,9 @@ import pytest
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.runtime.seeds import seed_libraries  # noqa: E402
-from ringleader_lane.runtime.withheld import VISIBLE, watch_environment  # noqa: E402
+from ringleader_lane.core.seeds import seed_libraries  # noqa: E402
 from ringleader_lane.torch.devicesum import Pin  # noqa: E402
+from ringleader_lane.usercode.withheld import VISIBLE, watch_environment  # noqa: E402
 
 
 def test_a_seed_from_before_the_start_of_cuda_holds(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from ringleader_lane.runtime import dynamo
+from ringleader_lane.core import dynamo
 
 torch = pytest.importorskip("torch")
 

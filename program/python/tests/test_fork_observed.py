@@ -245,7 +245,7 @@ def test_user_keeps_a_rate_that_the_new_program_does_not_explain() -> None:
 
 
 def test_count_bounds_the_dry_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ringleader_lane.fork.dryrun.MAX_WORK", 6 << 16)
+    monkeypatch.setattr("ringleader_lane.torch.fork.dryrun.MAX_WORK", 6 << 16)
     program = decay_at((1, 3))
     fork = Job(program, 10, Job(program, 6).train(6)).train(7)
     assert fork.rates == [[0.025]]

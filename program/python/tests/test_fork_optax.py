@@ -8,7 +8,7 @@ import numpy
 import pytest
 from jobs import Job
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 
 optax = pytest.importorskip("optax")
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from jobs import Job
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 
 torch = pytest.importorskip("torch")
 lr = torch.optim.lr_scheduler
@@ -291,6 +291,6 @@ def test_unknown_schedule_is_refused_without_a_dry_run(
 
     fork = Job(program, 40, Job(program, 12).train(10)).train(40)
     assert fork.rates == run_loop({**program, "update": call}, 40)[10:]
-    monkeypatch.setattr("ringleader_lane.fork.dryrun.MAX_WORK", 0)
+    monkeypatch.setattr("ringleader_lane.torch.fork.dryrun.MAX_WORK", 0)
     with pytest.raises(Refused, match=f"{cause}.*--start-from"):
         Job(program, 40, Job(program, 12).train(10))

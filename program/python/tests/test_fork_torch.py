@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from jobs import Job
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 
 torch = pytest.importorskip("torch")
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from jobs import Job
 
-from ringleader_lane.runtime.errors import Refused, describe_error
+from ringleader_lane.core.errors import Refused, describe_error
 
 torch = pytest.importorskip("torch")
 

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 import pytest
 from trainerjobs import Run
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 

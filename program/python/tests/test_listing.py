@@ -12,10 +12,10 @@ from typing import Any
 import numpy
 import pytest
 
+from ringleader_lane.core.errors import Refused
 from ringleader_lane.data.apart import call_apart
 from ringleader_lane.data.listing import Listing, measure_files
 from ringleader_lane.data.streamparts import StreamParts, find_parts
-from ringleader_lane.runtime.errors import Refused
 
 
 @dataclasses.dataclass

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy
 import pytest
 
-from ringleader_lane.runtime.errors import Refused
-from ringleader_lane.runtime.metrics import read_metrics
+from ringleader_lane.core.errors import Refused
+from ringleader_lane.core.metrics import read_metrics
 
 
 def test_plain_numbers_come_first(capsys: pytest.CaptureFixture[str]) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ringleader_lane.runtime.outages import is_outage
+from ringleader_lane.core.outages import is_outage
 
 
 class Server(http.server.BaseHTTPRequestHandler):

@@ -11,9 +11,9 @@ from typing import Any
 import numpy
 import pytest
 
-from ringleader_lane.checks.fingerprint import add_selected, add_value
 from ringleader_lane.checks.inspection import inspect_program
-from ringleader_lane.checks.sketches import LARGE, Sketches
+from ringleader_lane.core.fingerprint import add_selected, add_value
+from ringleader_lane.core.sketches import LARGE, Sketches
 from ringleader_lane.runtime.program import Program
 from ringleader_lane.step.words import Words
 

@@ -9,7 +9,7 @@ import pytest
 
 torch = pytest.importorskip("torch")
 
-from ringleader_lane.step.encoded import join_encoded, pack_encoded  # noqa: E402
+from ringleader_lane.torch.encoded import join_encoded, pack_encoded  # noqa: E402
 from ringleader_lane.torch.rows import Rows  # noqa: E402
 from ringleader_lane.torch.tables import add_rows  # noqa: E402
 

@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 from ringleader_lane.step.spans import Spans
 
 

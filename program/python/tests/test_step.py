@@ -11,8 +11,8 @@ import numpy
 import pytest
 from sums import Memory, WorkerSum
 
-from ringleader_lane.runtime.lane import Lane
 from ringleader_lane.runtime.program import Program
+from ringleader_lane.server.lane import Lane
 from ringleader_lane.step.words import STOPPED
 
 torch = pytest.importorskip("torch")

@@ -12,11 +12,11 @@ from typing import Any, cast
 import numpy
 import pytest
 
-from ringleader_lane.checks.fingerprint import checksum_examples
+from ringleader_lane.core.fingerprint import checksum_examples
+from ringleader_lane.core.messages import Position, ShardRequest
 from ringleader_lane.data.listing import Listing
 from ringleader_lane.data.streamparts import StreamParts
 from ringleader_lane.data.streams import Stream
-from ringleader_lane.runtime.messages import Position, ShardRequest
 
 SIZES = [5, 0, 23, 1, 8, 8, 16]
 SHARDS, BATCH = 3, 4

@@ -14,10 +14,10 @@ import numpy
 import pytest
 from sums import Memory, WorkerSum
 
-from ringleader_lane.runtime import gpu
-from ringleader_lane.runtime.errors import Refused
-from ringleader_lane.runtime.functions import split_loss
-from ringleader_lane.runtime.memory import KEYS, ROW
+from ringleader_lane.core import gpu
+from ringleader_lane.core.errors import Refused
+from ringleader_lane.core.functions import split_loss
+from ringleader_lane.core.memory import KEYS, ROW
 from ringleader_lane.step.words import BLOCK, OneByOne, Range, Words
 
 torch = pytest.importorskip("torch")
@@ -27,7 +27,7 @@ from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tenso
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
 from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
-from ringleader_lane.trainers.lightninglogs import Logged  # noqa: E402
+from ringleader_lane.trainers.lightning.logs import Logged  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")
 

@@ -11,7 +11,7 @@ from typing import Any
 import numpy
 import pytest
 
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.core.errors import Refused
 from ringleader_lane.state.trees import decode_tree, encode_tree
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from ringleader_lane.checks.variables import read_past_caches
+from ringleader_lane.core.errors import Refused
 from ringleader_lane.data.batches import Batch
-from ringleader_lane.runtime.errors import Refused
+from ringleader_lane.step.variables import read_past_caches
 
 PROGRAM = """
 class Row:

@@ -7,7 +7,7 @@ import pathlib
 import numpy
 import pytest
 
-from ringleader_lane.checks.versions import TESTED, note_untested, read_minor
+from ringleader_lane.core.versions import TESTED, note_untested, read_minor
 
 SCRIPTS = pathlib.Path(__file__).parents[3] / "scripts"
 

@@ -10,7 +10,7 @@ import pytest
 from sums import Memory, WorkerSum
 
 from ringleader_lane.arrays.gradient import ArrayGradient
-from ringleader_lane.runtime.messages import Unfit
+from ringleader_lane.core.messages import Unfit
 from ringleader_lane.step.words import BLOCK, LARGE, Words, lay_out
 
 SIZES = {"first": 5, "large": LARGE + 3, "small": 700, "last": 2 * LARGE}

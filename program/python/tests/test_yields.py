@@ -11,13 +11,13 @@ import numpy
 import pyarrow
 import pytest
 
-from ringleader_lane.checks.fingerprint import checksum_examples
+from ringleader_lane.core.errors import ExampleError, Refused
+from ringleader_lane.core.fingerprint import checksum_examples
 from ringleader_lane.data.collation import collate_examples
 from ringleader_lane.data.columns import Columns, Form
 from ringleader_lane.data.dataset import Examples
 from ringleader_lane.data.partreader import PartReader
 from ringleader_lane.data.survey import are_tables
-from ringleader_lane.runtime.errors import ExampleError, Refused
 
 Pair = collections.namedtuple("Pair", "ids label")
 

@@ -25,12 +25,12 @@ import numpy
 import pytest
 from sums import Memory
 
-from ringleader_lane.runtime.dynamo import hide_from_dynamo
-from ringleader_lane.runtime.errors import Refused
-from ringleader_lane.runtime.lane import Lane
+from ringleader_lane.core.dynamo import hide_from_dynamo
+from ringleader_lane.core.errors import Refused
+from ringleader_lane.core.tensorfile import OPTIMIZER, load_array
 from ringleader_lane.runtime.program import Program
+from ringleader_lane.server.lane import Lane
 from ringleader_lane.state.keeper import read_state
-from ringleader_lane.state.tensorfile import OPTIMIZER, load_array
 
 PLAN = {
     **{"shards": 2, "size": 4, "seed": 1, "shuffle": "none", "drop_last": False, "nproc": 0},
@@ -203,7 +203,11 @@ class Job:
 
 def start_job() -> Copy:
     """Imports once what each copy would."""
-    libraries = {"transformers": "huggingface", "torchmetrics": "lightning", "torch": "keeper"}
+    libraries = {
+        "transformers": "huggingface.adapter",
+        "torchmetrics": "lightning.adapter",
+        "torch": "keeper",
+    }
     for name in (name for library, name in libraries.items() if library in sys.modules):
         importlib.import_module(f"ringleader_lane.trainers.{name}")
     hide_from_dynamo()

@@ -29,8 +29,8 @@ def describe(hint: Any) -> dict[str, Any]:
 
 def main() -> None:
     sys.path.insert(0, sys.argv[1])
-    opener = importlib.import_module("ringleader_lane.runtime.processes").Opener
-    lane = importlib.import_module("ringleader_lane.runtime.lane").Lane
+    opener = importlib.import_module("ringleader_lane.server.processes").Opener
+    lane = importlib.import_module("ringleader_lane.server.lane").Lane
     requests = {}
     for name, method in [*vars(opener).items(), *vars(lane).items()]:
         if inspect.isfunction(method) and not name.startswith("_"):

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy
 
-from ..runtime.memory import KEYS, hash_memory
+from ..core.memory import KEYS, hash_memory
 from ..step.devicesum import Kernel
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, Range

@@ -11,16 +11,16 @@ from typing import Any
 
 import numpy
 
-from ..checks.hidden import Survey
-from ..checks.trial import probe_program
-from ..fork.arrays import carry_leaves, check_classes, check_degrees, list_classes, measure_degrees
-from ..fork.carryover import Fork
-from ..runtime.channel import map_memory
-from ..runtime.errors import Refused
-from ..runtime.messages import Beginning, KeeperOptions, Settings, ShardExtra
+from ..core.channel import map_memory
+from ..core.errors import Refused
+from ..core.messages import Beginning, KeeperOptions, Settings, ShardExtra
+from ..core.probing import probe_program
+from ..core.tensorfile import OPTIMIZER, TYPES, Stored, load_array, store_array
+from ..state.carryover import Fork
 from ..state.keeper import ArrayTable, Keeper, Place, State
-from ..state.tensorfile import OPTIMIZER, TYPES, Stored, load_array, store_array
 from ..state.trees import refuse_value
+from ..usercode.hidden import Survey
+from .fork import carry_leaves, check_classes, check_degrees, list_classes, measure_degrees
 from .program import Arrays, cut, list_names
 from .pytrees import map_leaves, name_leaves
 from .recipe import ArrayRecipe

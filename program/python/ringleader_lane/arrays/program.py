@@ -12,11 +12,11 @@ from typing import Any
 
 import numpy
 
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions, Loss, split_loss
-from ..runtime.memory import drop_writes
-from ..runtime.messages import BindRequest, Outline, ShardExtra, ShardRequest
-from ..state.tensorfile import TYPES, Stored, store_array
+from ..core.errors import Refused
+from ..core.functions import Functions, Loss, split_loss
+from ..core.memory import drop_writes
+from ..core.messages import BindRequest, Outline, ShardExtra, ShardRequest
+from ..core.tensorfile import TYPES, Stored, store_array
 from .gradient import ArrayGradient
 from .pytrees import map_leaves, name_leaves
 

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from ..runtime.errors import Refused
+from ..core.errors import Refused
 
 Build = Callable[[list[Any]], Any]
 

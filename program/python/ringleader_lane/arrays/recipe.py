@@ -7,11 +7,11 @@ from typing import Any
 
 import numpy
 
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions
-from ..runtime.messages import Settings
+from ..core.errors import Refused
+from ..core.functions import Functions
+from ..core.messages import Settings
+from ..core.tensorfile import load_array
 from ..state.keeper import State
-from ..state.tensorfile import load_array
 from ..step.words import lay_out
 from .gradient import ArrayGradient
 from .program import ArrayProgram, Arrays, cut

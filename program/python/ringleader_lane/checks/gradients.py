@@ -6,16 +6,16 @@ import dataclasses
 import mmap
 from typing import Any
 
+from ..core.errors import Refused, advise_step, refuse_global
+from ..core.fingerprint import checksum, checksum_globals, fingerprint
+from ..core.memory import hash_memory
+from ..core.messages import ShardAnswer, ShardRequest
 from ..data.batches import Batch
 from ..data.streams import Stream
-from ..runtime.errors import Refused, advise_step, refuse_global
-from ..runtime.memory import hash_memory
-from ..runtime.messages import ShardAnswer, ShardRequest
 from ..runtime.program import Program
-from .fingerprint import checksum, checksum_globals, fingerprint
-from .hidden import Survey, list_changes
+from ..step.variables import read_past_caches
+from ..usercode.hidden import Survey, list_changes
 from .rounding import Lost, survey_vector
-from .variables import read_past_caches
 from .ways import matches_usual_way, round_gradient
 
 

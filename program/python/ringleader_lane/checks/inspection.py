@@ -9,24 +9,24 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, cast
 
-from ..data.sample import sample_data
-from ..runtime.dynamo import uses_dynamo
-from ..runtime.errors import Code
-from ..runtime.messages import (
+from ..core.dynamo import uses_dynamo
+from ..core.errors import Code
+from ..core.fingerprint import fingerprint
+from ..core.messages import (
     Constant,
     Description,
     InspectRequest,
     Tensor,
 )
-from ..runtime.paths import list_read
+from ..core.tensorfile import TYPES, Stored
+from ..runtime.keepers import open_keeper
 from ..runtime.program import Program
 from ..state.keeper import read_state
-from ..state.keepers import open_keeper
-from ..state.tensorfile import TYPES, Stored
-from .fingerprint import fingerprint
+from ..usercode.imports import hash_package
+from ..usercode.paths import list_read
 from .gradients import Checked, check_encoder, check_gradients
-from .imports import hash_package
 from .notes import list_notes
+from .sample import sample_data
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -86,7 +86,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
     if program.functions.has_trainer():
-        from ..trainers.probe import probe_trainer
+        from .probe import probe_trainer
 
         adapter = program.functions.owner
         answer["trainer"] = True
@@ -98,7 +98,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
 
 
 def list_embeddings(program: Program) -> list[str]:
-    from ..fork.growth import list_tables  # it imports PyTorch
+    from ..torch.fork.growth import list_tables  # it imports PyTorch
 
     return list_tables(cast("TorchProgram | TorchRecipe", program.network).network)
 

@@ -6,10 +6,10 @@ import contextlib
 import math
 import struct
 
+from ..core.errors import Refused, list_some
+from ..core.functions import read_number
+from ..core.messages import ShardAnswer, ShardRequest
 from ..data.dataset import pick_examples
-from ..runtime.errors import Refused, list_some
-from ..runtime.functions import read_number
-from ..runtime.messages import ShardAnswer, ShardRequest
 from ..runtime.program import Program
 
 

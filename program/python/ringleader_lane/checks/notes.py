@@ -8,15 +8,15 @@ import os
 import sys
 from typing import Any, cast
 
-from ..runtime.errors import describe_hidden, find_function
-from ..runtime.messages import InspectRequest, ShardRequest
+from ..core.errors import describe_hidden, find_function
+from ..core.messages import InspectRequest, ShardRequest
+from ..core.probing import probe_program
+from ..core.versions import note_untested
 from ..runtime.program import Program
-from ..runtime.withheld import VISIBLE
+from ..usercode.withheld import VISIBLE
 from .gradients import Checked
 from .onebatch import compare_with_batch, explain_difference
 from .rounding import explain_rounding, list_rounded
-from .trial import probe_program
-from .versions import note_untested
 
 
 def list_notes(

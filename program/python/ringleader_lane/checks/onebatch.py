@@ -11,10 +11,11 @@ from typing import Any, NamedTuple
 
 import numpy
 
-from ..runtime.errors import list_some
-from ..runtime.messages import ShardRequest
+from ..core.errors import list_some
+from ..core.messages import ShardRequest
+from ..core.probing import probe_program
 from ..runtime.program import Program
-from .trial import Trial, Trials, probe_program
+from .trial import Trial, Trials
 
 MAX_EXAMPLES = 4  # of each of the two shards
 TOLERANCE, COARSE_TOLERANCE = 1e-3, 5e-2  # of a tensor's norm

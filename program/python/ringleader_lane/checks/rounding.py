@@ -12,11 +12,12 @@ from typing import Any, cast
 
 import numpy
 
-from ..runtime.errors import list_some
-from ..runtime.messages import ShardRequest
+from ..core.errors import list_some
+from ..core.messages import ShardRequest
+from ..core.probing import probe_program
 from ..runtime.program import Program
 from ..step.words import BLOCK
-from .trial import Trials, probe_program
+from .trial import Trials
 
 MIN_LOST = 8  # elements of a tensor
 # Each flips some of the last 10 bits of the parameters. Rounding errors have few possible values,

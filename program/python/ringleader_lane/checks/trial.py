@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import numpy
 
+from ..core.functions import Loss, read_number
+from ..core.messages import ShardRequest
+from ..core.sketches import Sketches
 from ..data.columns import Columns, join_columns
-from ..runtime.functions import Loss, read_number
-from ..runtime.messages import ShardRequest
-from .sketches import Sketches
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -29,18 +29,6 @@ class Trial(NamedTuple):
     is_coarse: bool  # numbers of less than 32 bits may have been used
     is_random: bool  # collate or the loss has drawn random numbers
     samples: dict[str, Any]  # elements of the gradients, also if these are sketches
-
-
-@contextlib.contextmanager
-def probe_program() -> Iterator[None]:
-    """Surrounds calls that no step makes. An error proves nothing: a batch may have to be full."""
-    with contextlib.ExitStack() as block:
-        block.enter_context(contextlib.redirect_stdout(None))
-        # Other shapes would be compiled again. Before PyTorch 2.6 they are, which only takes time.
-        if "torch._dynamo" in sys.modules and hasattr(sys.modules["torch"].compiler, "set_stance"):
-            block.enter_context(sys.modules["torch"].compiler.set_stance("force_eager"))
-        block.enter_context(contextlib.suppress(Exception))
-        yield
 
 
 def read_generators() -> bytes:

@@ -14,14 +14,14 @@ from typing import Any, NamedTuple, cast
 
 import numpy
 
+from ..core.channel import map_memory
+from ..core.fingerprint import checksum
+from ..core.memory import hash_memory
+from ..core.messages import ShardAnswer, ShardRequest, ShardsRequest
 from ..data.batches import Batch
-from ..runtime.channel import map_memory
-from ..runtime.memory import hash_memory
-from ..runtime.messages import ShardAnswer, ShardRequest, ShardsRequest
 from ..runtime.program import Program
-from ..step.shards import Shards
 from ..step.words import BLOCK, HEADER, MAX_EXPONENT, NO_ELEMENT
-from .fingerprint import checksum
+from .shards import Shards
 
 FRACTION = 30  # bits of an integer: all that exact32 has, whatever the job's reduction
 CHUNK = 1 << 16  # elements that stay in a core's cache while they are rounded

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
-from ..checks.fingerprint import checksum_globals
-from ..runtime.errors import Refused
+from ..core.errors import Refused
+from ..core.fingerprint import checksum_globals
 
 
 def call_apart(dataset: Callable[[], Any], module: ModuleType) -> Any:

@@ -12,8 +12,8 @@ import struct
 import sys
 from typing import Any, NamedTuple
 
-from ..runtime.errors import Refused
-from ..runtime.messages import Position
+from ..core.errors import Refused
+from ..core.messages import Position
 
 LARGE = 1 << 20  # bytes from which on a tensor lies behind the pickle, and is not copied again
 ALIGNMENT = 64  # bytes, as PyTorch allocates: the bits of a product may depend on it

@@ -6,7 +6,7 @@ import collections
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..runtime.errors import ExampleError, Refused, lacks_memory, list_some
+from ..core.errors import ExampleError, Refused, lacks_memory, list_some
 from .columns import Columns, is_arrow
 from .dataset import Examples
 

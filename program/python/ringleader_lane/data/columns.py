@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from ..checks.fingerprint import Checksum, add_value
+from ..core.fingerprint import Checksum, add_value
 
 Form = dict[str, str]  # for each column, its type and the shape of a row: "float32 [3]"
 EXACT = 2.0**53  # a float64 holds all integers below this

@@ -7,9 +7,9 @@ import zlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, cast
 
-from ..runtime.errors import Refused
-from ..runtime.seeds import seed_libraries
-from .streammessages import Reading, StreamOptions
+from ..core.errors import Refused
+from ..core.seeds import seed_libraries
+from ..core.streammessages import Reading, StreamOptions
 
 if TYPE_CHECKING:
     from .partreader import Block, PartReader

@@ -6,11 +6,11 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
 
-from ..checks.fingerprint import fingerprint
-from ..runtime.errors import ExampleError, Refused, list_some
-from ..runtime.messages import Position, ShardRequest
-from ..runtime.paths import advise_relative
-from ..runtime.seeds import seed_libraries
+from ..core.errors import ExampleError, Refused, list_some
+from ..core.fingerprint import fingerprint
+from ..core.messages import Position, ShardRequest
+from ..core.seeds import seed_libraries
+from ..usercode.paths import advise_relative
 from .columns import Columns
 
 SAMPLED = 64  # examples in the fingerprint of a data set

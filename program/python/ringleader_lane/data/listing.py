@@ -15,11 +15,11 @@ import urllib.parse
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ..checks.fingerprint import fingerprint
-from ..runtime.errors import Code, Refused
-from ..runtime.paths import advise_relative
+from ..core.errors import Code, Refused
+from ..core.fingerprint import fingerprint
+from ..core.streammessages import Listed
+from ..usercode.paths import advise_relative
 from .folders import count_inside
-from .streammessages import Listed
 
 MAX_DEPTH, MAX_ITEMS = 6, 4096  # of the values in a part; a hash stands for the rest
 MIN_SECRET = 8  # characters; a shorter value may be in a name by chance

@@ -6,8 +6,8 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ..checks.fingerprint import checksum, checksum_examples
-from ..runtime.errors import ExampleError, Refused
+from ..core.errors import ExampleError, Refused
+from ..core.fingerprint import checksum, checksum_examples
 from .columns import ColumnError, ColumnReader, Columns, Form, is_table, join_columns
 from .snapshots import Snapshot, keep_example, restore_examples
 

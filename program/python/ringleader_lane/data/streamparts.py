@@ -8,7 +8,7 @@ import urllib.parse
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..checks.fingerprint import fingerprint
+from ..core.fingerprint import fingerprint
 from .listing import Listing, measure_files, spell_part
 
 MAX_MEASURED = 4096  # files whose sizes are in the digest

@@ -15,14 +15,14 @@ import inspect
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..runtime.errors import Refused
-from ..runtime.messages import Position, ShardRequest
-from ..runtime.seeds import seed_libraries
+from ..core.errors import Refused
+from ..core.messages import Position, ShardRequest
+from ..core.seeds import seed_libraries
+from ..core.streammessages import Choice, ChosenPart, PartSize, Reading, StreamOptions
 from .columns import Form
 from .cursor import Cursor, draw_order
 from .dataset import Examples, pick_examples
 from .listing import Listing
-from .streammessages import Choice, ChosenPart, PartSize, Reading, StreamOptions
 from .streamparts import StreamParts
 
 if TYPE_CHECKING:

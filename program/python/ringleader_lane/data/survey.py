@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from ..checks.fingerprint import fingerprint
-from ..runtime.errors import ExampleError, Refused
-from ..runtime.seeds import seed_libraries
+from ..core.errors import ExampleError, Refused
+from ..core.fingerprint import fingerprint
+from ..core.seeds import seed_libraries
+from ..core.streammessages import Spot, Surveyed, SurveyRequest
 from .columns import has_rows, is_arrow
-from .streammessages import Spot, Surveyed, SurveyRequest
 from .streams import NoExamples, Stream
 
 SAMPLED_EXAMPLES = 16  # of a part, in the fingerprint of a stream

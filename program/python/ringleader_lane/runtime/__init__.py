@@ -1,1 +1,1 @@
-"""The processes of a program, and the requests that they answer."""
+"""Opens a program, and chooses the classes that train it."""

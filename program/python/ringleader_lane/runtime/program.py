@@ -14,23 +14,13 @@ import types
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, cast
 
-from ..checks.fingerprint import checksum
-from ..checks.variables import GlobalNumbers
-from ..data.apart import call_apart
-from ..data.batches import Batch, map_batch, pack_batch, unpack_batch
-from ..data.collation import collate_examples
-from ..data.columns import Columns
-from ..data.dataset import IndexedData
-from ..data.listing import Listing
-from ..data.streammessages import StreamRequest
-from ..data.streams import NoExamples, Stream, bind_read
-from ..trainers.opening import open_trainer
-from .channel import map_memory
-from .copies import offer_to_children
-from .errors import MODULE, NotFinite, Refused, refuse_state
-from .functions import Functions, Gathered, Loss, read_number
-from .gpu import refuse_shortage
-from .messages import (
+from ..core.channel import map_memory
+from ..core.copies import offer_to_children
+from ..core.errors import MODULE, NotFinite, Refused, refuse_state
+from ..core.fingerprint import checksum
+from ..core.functions import Functions, Gathered, Loss, read_number
+from ..core.gpu import refuse_shortage
+from ..core.messages import (
     Evaluated,
     ModelRequest,
     Notice,
@@ -40,11 +30,21 @@ from .messages import (
     ShardAnswer,
     ShardRequest,
 )
-from .metrics import read_metrics
-from .modules import Modules, add_to_path
-from .paths import seen_paths, watch_paths
-from .seeds import save_generators, seed_imports, seed_libraries
-from .withheld import watch_environment
+from ..core.metrics import read_metrics
+from ..core.seeds import save_generators, seed_imports, seed_libraries
+from ..core.streammessages import StreamRequest
+from ..data.apart import call_apart
+from ..data.batches import Batch, map_batch, pack_batch, unpack_batch
+from ..data.collation import collate_examples
+from ..data.columns import Columns
+from ..data.dataset import IndexedData
+from ..data.listing import Listing
+from ..data.streams import NoExamples, Stream, bind_read
+from ..scripts.opening import open_trainer
+from ..step.variables import GlobalNumbers
+from ..usercode.modules import Modules, add_to_path
+from ..usercode.paths import seen_paths, watch_paths
+from ..usercode.withheld import watch_environment
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram

@@ -14,10 +14,10 @@ import sys
 import threading
 from typing import Any
 
-from ..runtime.errors import Refused
-from ..trainers.deferred import answer_for_gpu, stay_on_host
-from ..trainers.folder import Folder
-from ..trainers.libraries import LIGHTNING, refuse_sharding
+from ..core.errors import Refused
+from ..core.libraries import LIGHTNING, refuse_sharding
+from ..trainers.attributes.folder import Folder
+from ..trainers.lazy_cuda import answer_for_gpu, stay_on_host
 from .intercepting import NO_CALL, Call, Interception, prepare_script
 
 # Variables that switch trackers off.

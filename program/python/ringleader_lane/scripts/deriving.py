@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions
-from ..runtime.messages import Plan
+from ..core.errors import Refused
+from ..core.functions import Functions
+from ..core.messages import Plan
 from ..trainers.adapter import Adapter
-from ..trainers.lightningchecks import count_devices
-from ..trainers.opening import choose_adapter
+from ..trainers.lightning.checks import count_devices
 from ..trainers.orders import name_order
+from .opening import choose_adapter
 
 
 def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list[str]) -> Adapter:

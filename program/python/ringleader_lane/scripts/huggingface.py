@@ -7,12 +7,12 @@ from typing import Any
 
 from transformers.trainer_utils import TrainOutput, speed_metrics
 
+from ..core.patching import replace_attributes
 from ..state.trees import decode_tree
 from ..torch.tensors import list_tensors, load_tensors, store_tensor
-from ..trainers.clocks import Reading
-from ..trainers.deferred import replace_attributes
-from ..trainers.huggingface import HuggingFaceAdapter
-from ..trainers.huggingfacechecks import is_tracker
+from ..trainers.huggingface.adapter import HuggingFaceAdapter
+from ..trainers.huggingface.checks import is_tracker
+from ..usercode.clocks import Reading
 from .loading import Result, load_state, print_note
 
 

@@ -16,12 +16,19 @@ from typing import Any, NamedTuple, NoReturn
 
 import torch
 
-from ..runtime.errors import Refused
-from ..runtime.seeds import seed_libraries
-from ..trainers.deferred import has_gpu, replace_attributes
-from ..trainers.libraries import LIGHTNING
-from ..trainers.lightningchecks import count_devices, list_values
-from ..trainers.world import PROPERTIES, World, is_user_asking, patch_libraries, watch_variables
+from ..core.errors import Refused
+from ..core.libraries import LIGHTNING
+from ..core.patching import replace_attributes
+from ..core.seeds import seed_libraries
+from ..trainers.hooks.world import (
+    PROPERTIES,
+    World,
+    is_user_asking,
+    patch_libraries,
+    watch_variables,
+)
+from ..trainers.lazy_cuda import has_gpu
+from ..trainers.lightning.checks import count_devices, list_values
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
 ASSIGNABLE = (

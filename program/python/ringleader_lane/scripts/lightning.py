@@ -6,9 +6,9 @@ from typing import Any
 
 import torch
 
-from ..trainers.deferred import replace_attributes
-from ..trainers.lightning import LightningAdapter
-from ..trainers.lightningtrainer import GATHERED
+from ..core.patching import replace_attributes
+from ..trainers.lightning.adapter import LightningAdapter
+from ..trainers.lightning.trainer import GATHERED
 from .loading import Result, load_state
 
 

@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from ..state.keeper import State
 from ..state.trees import decode_tree
+from ..torch.bulk import CPU
 from ..torch.parts import Parts, TensorTable
 from ..torch.settings import apply_settings
-from ..torch.tensors import CPU, load_tensors
+from ..torch.tensors import load_tensors
 from ..trainers.adapter import Adapter
 
 

@@ -8,12 +8,10 @@ import json
 from collections.abc import Iterable
 from typing import Any, NamedTuple, TypedDict
 
-from ..checks.hidden import Survey, list_changes
-from ..fork.carryover import Fork
-from ..runtime.errors import NotFinite, Refused
-from ..runtime.functions import Functions
-from ..runtime.memory import hash_memory
-from ..runtime.messages import (
+from ..core.errors import NotFinite, Refused
+from ..core.functions import Functions
+from ..core.memory import hash_memory
+from ..core.messages import (
     Beginning,
     KeeperOptions,
     Proof,
@@ -22,8 +20,10 @@ from ..runtime.messages import (
     ShardExtra,
     UpdateRequest,
 )
-from ..runtime.metrics import unpack_metrics
-from .tensorfile import OPTIMIZER, Stored, hash_file, read_file, write_file
+from ..core.metrics import unpack_metrics
+from ..core.tensorfile import OPTIMIZER, Stored, hash_file, read_file, write_file
+from ..usercode.hidden import Survey, list_changes
+from .carryover import Fork
 from .trees import decode_tree, encode_tree, put_number
 
 Place = dict[str, Any]  # what an ArrayTable needs to make an array again: its name, strides, device
@@ -38,7 +38,7 @@ class Tree(TypedDict, total=False):
     parts: Any  # of Keeper.describe_optimizer
     first: Any  # the optimizer's state before step 0, encoded, without its arrays
     optimizer: Any  # its present state, encoded
-    trainer: Any  # what the hooks of a trainer remember; see trainers/hookstate.py
+    trainer: Any  # what the hooks of a trainer remember; see trainers/hooks/state.py
 
 
 class State(NamedTuple):

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy
 
-from ..runtime.errors import Refused
+from ..core.errors import Refused
 
 SEQUENCES: dict[str, Any] = {"list": list, "tuple": tuple, "set": set, "frozenset": frozenset}
 MAPPINGS: dict[str, Any] = {

@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy
 
-from ..runtime.channel import SharedFile
+from ..core.channel import SharedFile
 from .devicesum import DeviceSum, Kernel
 from .words import Range, Words, list_gaps
 

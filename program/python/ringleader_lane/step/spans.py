@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ..runtime.errors import Refused
+from ..core.errors import Refused
 
 if TYPE_CHECKING:
     import torch

@@ -14,8 +14,8 @@ from typing import Any
 
 import numpy
 
-from ..runtime.channel import SharedFile
-from ..runtime.messages import Unfit, WordsRequest
+from ..core.channel import SharedFile
+from ..core.messages import Unfit, WordsRequest
 
 BLOCK = 256  # elements that share an exponent
 MAX_EXPONENT = 96  # see exact.MaxExponent

@@ -16,7 +16,8 @@ from typing import Any
 import torch
 
 from ..step.words import Words
-from .tensors import CPU, Tensors, wrap_memory
+from .bulk import CPU
+from .tensors import Tensors, wrap_memory
 
 Gradients = tuple[torch.Tensor | None, ...]
 

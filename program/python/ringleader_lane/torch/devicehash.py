@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import numpy
 import torch
 
-from ..runtime.memory import KEYS, ROW
+from ..core.memory import KEYS, ROW
 from .bulk import CPU, transfer_tensors
 
 ROW_BYTES = 8 * ROW

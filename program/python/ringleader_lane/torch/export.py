@@ -6,8 +6,8 @@ import base64
 
 import torch
 
-from ..runtime.messages import Outline
-from ..state.tensorfile import TYPES
+from ..core.messages import Outline
+from ..core.tensorfile import TYPES
 from .tensors import can_store, list_tensors, store_tensor
 
 

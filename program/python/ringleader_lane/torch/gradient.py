@@ -12,11 +12,12 @@ import torch
 from ..step.completion import Completion, Habits
 from ..step.gradient import Gradient
 from ..step.words import BLOCK, LARGE, OneByOne, Range, Words, lay_out
+from .bulk import CPU
 from .bypass import Bypass
 from .devicesum import Pin, TorchKernel
 from .lookups import Lookups
 from .senders import DeviceSender, HostSender
-from .tensors import CPU, Tensors, dense_strides, wrap_memory
+from .tensors import Tensors, dense_strides, wrap_memory
 
 
 def lay_out_dense(parameters: Tensors, tables: Collection[str]) -> dict[str, int]:

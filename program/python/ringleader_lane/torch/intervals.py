@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
-from ..runtime.errors import Refused
+from ..core.errors import Refused
 
 # Entries that have no state. Those without an effect here serve Lightning's logs.
 BESIDE_SCHEDULER = ("interval", "frequency", "monitor", "strict", "name", "reduce_on_plateau")

@@ -11,16 +11,17 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from ..checks.fingerprint import checksum
-from ..runtime.errors import NotFinite, Refused
-from ..runtime.functions import Gathered, Loss
-from ..runtime.messages import ShardExtra, ShardRequest
-from ..runtime.seeds import seed_libraries
-from ..state.tensorfile import pack_tensors, unpack_tensors
-from ..step.encoded import Joined, explain_unfit, join_encoded, pack_encoded
+from ..core.errors import NotFinite, Refused
+from ..core.fingerprint import checksum
+from ..core.functions import Gathered, Loss
+from ..core.messages import ShardExtra, ShardRequest
+from ..core.seeds import seed_libraries
+from ..core.tensorfile import pack_tensors, unpack_tensors
+from .bulk import CPU
+from .encoded import Joined, explain_unfit, join_encoded, pack_encoded
 from .moving import move_batch
 from .recipe import TorchRecipe, is_like
-from .tensors import CPU, Tensors, hash_tensors, load_tensor, store_tensor
+from .tensors import Tensors, hash_tensors, load_tensor, store_tensor
 from .watch import Watch
 
 LARGE_BUFFER = 1 << 20  # bytes from which on encode reads a buffer without a copy of its own

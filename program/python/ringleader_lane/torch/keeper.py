@@ -10,23 +10,23 @@ from typing import Any
 import numpy
 import torch
 
-from ..checks.hidden import Survey
-from ..fork.carryover import Fork
-from ..fork.growth import find_grown
-from ..fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
-from ..fork.optimizers import Carrier, Source
-from ..fork.tables import describe_tables
-from ..runtime.channel import map_memory
-from ..runtime.errors import Refused, find_function
-from ..runtime.messages import (
+from ..core.channel import map_memory
+from ..core.errors import Refused, find_function
+from ..core.messages import (
     Beginning,
     KeeperOptions,
     Settings,
     ShardExtra,
 )
+from ..core.tensorfile import Stored
+from ..state.carryover import Fork
 from ..state.keeper import Keeper, State
-from ..state.tensorfile import Stored
-from .bulk import copy_tensors, list_finite, transfer_tensors
+from ..usercode.hidden import Survey
+from .bulk import CPU, copy_tensors, list_finite, transfer_tensors
+from .fork.growth import find_grown
+from .fork.model import carry_settings, carry_tensors, describe_beginning, infer_beginning
+from .fork.optimizers import Carrier, Source
+from .fork.tables import describe_tables
 from .gradient import lay_out_dense
 from .intervals import note_missing_interval
 from .notes import Accumulation
@@ -36,7 +36,6 @@ from .rows import list_declared, refuse_dense
 from .settings import apply_settings, has_extra_state, read_settings
 from .tables import explain_dense
 from .tensors import (
-    CPU,
     Tensors,
     Visit,
     hash_tensors,

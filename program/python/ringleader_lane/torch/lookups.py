@@ -18,7 +18,7 @@ from typing import Any
 
 import torch
 
-from ..runtime.dynamo import uses_dynamo
+from ..core.dynamo import uses_dynamo
 from .bypass import Bypass, has_hooks_of_program
 
 LARGE_TABLE = 1 << 19  # elements; the dense gradient of a smaller table is cheaper

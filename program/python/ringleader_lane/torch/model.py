@@ -11,20 +11,20 @@ from typing import Any
 import numpy
 import torch
 
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions, Loss, split_loss
-from ..runtime.messages import Outline
-from ..state.tensorfile import Stored
+from ..core.errors import Refused
+from ..core.functions import Functions, Loss, split_loss
+from ..core.libraries import note_wrapped
+from ..core.messages import Outline
+from ..core.tensorfile import Stored
 from ..step.spans import Spans
-from ..trainers.libraries import note_wrapped
 from .batches import select_batch
+from .bulk import CPU
 from .export import outline_state_dict
 from .gradient import TorchGradient
 from .moving import MoveStrays, compute_on, move_batch
 from .notes import note_outsiders, note_views
 from .rows import note_sparse
 from .tensors import (
-    CPU,
     can_store,
     hash_tensors,
     is_strided,

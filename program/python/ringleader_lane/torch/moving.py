@@ -13,7 +13,7 @@ import torch
 from torch.nn import functional
 from torch.utils._pytree import tree_leaves, tree_map_only
 
-from ..runtime.dynamo import without_dynamo
+from ..core.dynamo import without_dynamo
 from .bulk import CPU
 
 READERS = (torch.Tensor.numpy, torch.Tensor.__array__)  # of the host's memory

@@ -11,7 +11,7 @@ import numpy
 import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
-from ..checks.hidden import Survey
+from ..usercode.hidden import Survey
 from .tensors import Tensors, list_tensors
 
 

@@ -9,10 +9,10 @@ from typing import Any
 import numpy
 import torch
 
-from ..runtime.errors import Refused, is_local
-from ..runtime.functions import Functions
+from ..core.errors import Refused, is_local
+from ..core.functions import Functions
+from ..core.tensorfile import Stored, load_array, store_array
 from ..state.keeper import ArrayTable, Place
-from ..state.tensorfile import Stored, load_array, store_array
 from ..state.trees import refuse_value
 from .intervals import is_setting, read_intervals, read_monitors
 from .tensors import can_store, dense_strides, load_tensor, store_tensor

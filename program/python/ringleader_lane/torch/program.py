@@ -8,15 +8,15 @@ from typing import Any
 
 import torch
 
-from ..runtime.errors import NotFinite, advise_step
-from ..runtime.functions import Functions, Loss
-from ..runtime.memory import drop_writes, release_memory
-from ..runtime.messages import BindRequest, ShardExtra, ShardRequest
+from ..core.errors import NotFinite, advise_step
+from ..core.functions import Functions, Loss
+from ..core.memory import drop_writes, release_memory
+from ..core.messages import BindRequest, ShardExtra, ShardRequest
 from ..step.spans import Spans
-from .bulk import clone_tensors, copy_tensors, transfer_tensors
+from .bulk import CPU, clone_tensors, copy_tensors, transfer_tensors
 from .devicesum import READ_ONLY, Pin
 from .model import TorchModel
-from .tensors import CPU, cut_vector, wrap_memory
+from .tensors import cut_vector, wrap_memory
 from .watch import Watch
 
 

@@ -10,19 +10,18 @@ from typing import Any
 
 import torch
 
-from ..runtime.errors import NotFinite, Refused
-from ..runtime.functions import Functions, Loss
-from ..runtime.memory import drop_writes, release_memory
-from ..runtime.messages import Settings, ShardExtra, ShardRequest
+from ..core.errors import NotFinite, Refused
+from ..core.functions import Functions, Loss
+from ..core.memory import drop_writes, release_memory
+from ..core.messages import Settings, ShardExtra, ShardRequest
 from ..state.keeper import State
 from ..step.spans import Spans
-from .bulk import clone_tensors, copy_tensors, transfer_tensors
+from .bulk import CPU, clone_tensors, copy_tensors, transfer_tensors
 from .gradient import lay_out_dense
 from .model import TorchModel
 from .rows import Rows, list_declared
 from .settings import apply_settings, read_extra
 from .tensors import (
-    CPU,
     Tensors,
     can_store,
     dense_strides,

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 import torch
 
-from ..runtime.errors import Refused
-from ..runtime.messages import Published, RowsRequest, ShardExtra, UpdateRequest
-from ..state.tensorfile import Stored, unpack_tensors
+from ..core.errors import Refused
+from ..core.messages import Published, RowsRequest, ShardExtra, UpdateRequest
+from ..core.tensorfile import Stored, unpack_tensors
 from .bulk import CPU, clone_tensors, transfer_tensors
 from .keeper import TorchKeeper
 from .parts import TensorTable

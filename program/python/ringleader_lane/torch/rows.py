@@ -9,10 +9,10 @@ from typing import Any
 import numpy
 import torch
 
-from ..runtime.errors import NotFinite, Refused
-from ..state.tensorfile import pack_tensors, store_array, unpack_tensors
-from .bulk import transfer_tensors
-from .tensors import CPU, Tensors
+from ..core.errors import NotFinite, Refused
+from ..core.tensorfile import pack_tensors, store_array, unpack_tensors
+from .bulk import CPU, transfer_tensors
+from .tensors import Tensors
 
 INDICES, VALUES = "indices/", "values/"  # come before the name of a table in packed rows
 

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 import torch
 
-from ..runtime.memory import hash_memory
+from ..core.memory import hash_memory
 from ..step.devicesum import DeviceSum
 from ..step.words import Range, Words
 from .bypass import Bypass

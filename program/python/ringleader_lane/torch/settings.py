@@ -8,8 +8,8 @@ from typing import Any
 import numpy
 import torch
 
-from ..runtime.messages import Settings
-from ..state.tensorfile import Stored
+from ..core.messages import Settings
+from ..core.tensorfile import Stored
 from ..state.trees import decode_tree, encode_tree
 from .tensors import load_tensor, store_tensor
 

@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch.optim.lr_scheduler import LRScheduler
 
-from ..fork.carryover import is_same
+from ..state.carryover import is_same
 
 Path = tuple[Any, ...]  # the name of a part, and keys in its state
 Group = dict[str, Any]  # an element of param_groups

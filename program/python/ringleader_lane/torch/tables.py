@@ -8,14 +8,14 @@ from typing import Any
 
 import torch
 
-from ..checks.fingerprint import checksum
-from ..runtime.errors import NotFinite, Refused
+from ..core.errors import NotFinite, Refused
+from ..core.fingerprint import checksum
+from ..core.tensorfile import Stored
 from ..state.keeper import Place
-from ..state.tensorfile import Stored
-from .bulk import clone_tensors, list_finite, transfer_tensors
+from .bulk import CPU, clone_tensors, list_finite, transfer_tensors
 from .parts import TensorTable
 from .rows import unpack_rows
-from .tensors import CPU, Tensors, hash_tensors
+from .tensors import Tensors, hash_tensors
 
 SLICE_BYTES = 4 << 20  # of all tables together, which members compare in a step beside its rows
 

@@ -11,10 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import torch
 
-from ..checks.fingerprint import split_tensor
-from ..runtime.errors import Refused
-from ..runtime.memory import hash_memory, view_memory
-from ..state.tensorfile import OPTIMIZER, TYPES, Stored
+from ..core.errors import Refused
+from ..core.fingerprint import split_tensor
+from ..core.memory import hash_memory, view_memory
+from ..core.tensorfile import OPTIMIZER, TYPES, Stored
 from .bulk import CPU as CPU  # noqa: PLC0414  for the modules that import it from here
 from .devicehash import hash_on_device
 

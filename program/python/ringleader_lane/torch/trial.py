@@ -9,12 +9,13 @@ from typing import Any
 
 import torch
 
-from ..checks.sketches import LARGE, Sketches
-from ..runtime.functions import Loss
-from ..step.encoded import ROOT, flatten, unflatten
+from ..core.functions import Loss
+from ..core.sketches import LARGE, Sketches
+from .bulk import CPU
+from .encoded import ROOT, flatten, unflatten
 from .model import TorchModel
 from .moving import move_batch
-from .tensors import CPU, Tensors, replace_tensor
+from .tensors import Tensors, replace_tensor
 
 FOLDED_ROWS = 251
 MAX_BUFFER = 1 << 20  # elements; a job lets no shard write a larger one cheaply, so few do

@@ -13,10 +13,11 @@ from typing import Any
 
 import torch
 
-from ..checks.fingerprint import checksum, split_tensor
-from ..runtime.errors import Refused
-from ..runtime.memory import hash_memory, protect_memory
-from .tensors import CPU, hash_tensors, is_dense, is_strided, list_tensors, replace_tensor
+from ..core.errors import Refused
+from ..core.fingerprint import checksum, split_tensor
+from ..core.memory import hash_memory, protect_memory
+from .bulk import CPU
+from .tensors import hash_tensors, is_dense, is_strided, list_tensors, replace_tensor
 
 MAX_TRACED = 16 << 20  # bytes of a tensor that is hashed after each line
 

@@ -9,27 +9,28 @@ from typing import Any, NamedTuple
 
 import torch
 
-from ..checks.versions import note_untested
+from ..core.errors import Refused
+from ..core.functions import Functions, fetch_numbers
+from ..core.libraries import blame_versions
+from ..core.messages import Plan
+from ..core.patching import replace_attributes
+from ..core.seeds import keep_generators, seed_libraries
+from ..core.versions import note_untested
 from ..data.dataset import IndexedData
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions, fetch_numbers
-from ..runtime.messages import Plan
-from ..runtime.seeds import keep_generators, seed_libraries
 from ..torch.intervals import Interval
 from ..torch.moving import move_batch
-from .batches import Batches
-from .clocks import mark_clocks
+from ..usercode.clocks import mark_clocks
+from .attributes.object_names import Views
+from .attributes.owners import DATA, GLOBALS, HOOKS, LAYER
+from .attributes.tracker import Key
 from .companions import Companions
-from .deferred import defer_gpu, replace_attributes
-from .hookstate import SAMPLER, HookState, Report
-from .host import Parts
-from .libraries import blame_versions
-from .memory import Key
-from .objections import Objections
+from .hooks.batches import Batches
+from .hooks.host import Parts
+from .hooks.state import SAMPLER, HookState, Report
+from .hooks.world import note_asked, patch_libraries
+from .lazy_cuda import defer_gpu
 from .orders import EpochData, name_order
-from .owners import DATA, GLOBALS, HOOKS, LAYER
-from .references import Views
-from .world import note_asked, patch_libraries
+from .unsupported import Objections
 
 
 class Computed(NamedTuple):

@@ -6,8 +6,8 @@ import copy
 import inspect
 from typing import Any
 
-from ..runtime.functions import Functions
-from ..runtime.metrics import read_metrics
+from ..core.functions import Functions
+from ..core.metrics import read_metrics
 
 # The second parameter of each function that the job calls. With another one, it is a helper.
 CALLED = {"evaluate": ("config", "_"), "export": ("dir", "folder", "path", "out", "_")}

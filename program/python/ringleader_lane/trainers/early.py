@@ -8,9 +8,9 @@ from typing import Any
 
 from ..torch.tensors import hash_tensors
 from .adapter import Adapter
-from .effects import describe_model
-from .owners import LAYER
-from .values import describe_value
+from .attributes.owners import LAYER
+from .attributes.values import describe_value
+from .hooks.effects import describe_model
 
 
 class EarlyChanges:

@@ -7,22 +7,22 @@ from collections.abc import Callable
 from types import FunctionType
 from typing import Any
 
-from ..checks.fingerprint import fingerprint
-from ..checks.hidden import Survey
-from ..fork.carryover import Fork
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions, Loss
-from ..runtime.messages import Proof, Published, ShardExtra, UpdateRequest
+from ..core.errors import Refused
+from ..core.fingerprint import fingerprint
+from ..core.functions import Functions, Loss
+from ..core.messages import Proof, Published, ShardExtra, UpdateRequest
+from ..core.tensorfile import Stored
+from ..state.carryover import Fork
 from ..state.keeper import State, Tree
-from ..state.tensorfile import Stored
 from ..torch.bulk import copy_tensors
 from ..torch.keeper import TorchKeeper
 from ..torch.parts import TensorTable
 from ..torch.recipe import TorchRecipe
 from ..torch.rowkeeper import RowKeeper
 from ..torch.tensors import Tensors
+from ..usercode.hidden import Survey
 from .adapter import Adapter, name_curve
-from .memory import name_key
+from .attributes.tracker import name_key
 
 STATE_PARTS = {
     "validated": "the numbers of the last validation",

@@ -10,12 +10,12 @@ from typing import Any
 import torch
 from torch.utils import data
 
-from ..runtime.errors import Refused
-from ..runtime.functions import Functions
-from ..runtime.seeds import keep_generators, seed_libraries
-from .audit import hash_value
-from .owners import GENERATORS
-from .values import ARRAYS, SCALARS, SEQUENCES
+from ..core.errors import Refused
+from ..core.functions import Functions
+from ..core.seeds import keep_generators, seed_libraries
+from .attributes.audit import hash_value
+from .attributes.owners import GENERATORS
+from .attributes.values import ARRAYS, SCALARS, SEQUENCES
 
 MAX_DEPTH = 3  # of the containers in a sampler that are copied
 

@@ -1,0 +1,118 @@
+"""Finds hooks that see other values in a job than in the trainer's own loop."""
+
+from __future__ import annotations
+
+import json
+
+from ..core.errors import list_some
+from ..core.messages import ShardRequest
+from ..core.patching import replace_attributes
+from ..core.probing import probe_program
+from ..runtime.program import Program
+from ..torch.trial import lend_model
+from ..trainers.adapter import Adapter
+from ..trainers.attributes.audit import Audit
+from ..trainers.attributes.owners import HOOKS, LAYER
+from ..trainers.attributes.placeholders import Unavailable
+from ..trainers.attributes.tracker import hide_value
+from ..trainers.attributes.writes import apply_write
+from ..trainers.hooks.state import explain_stale
+from .onebatch import list_differing
+from .trial import Trials
+
+# Powers of 2 change no rounding. The trainer's own scale lies between them, or a limit that only a
+# later step reaches does.
+LOW_SCALE, HIGH_SCALE = 2.0**-17, 2.0**10
+
+
+def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a backward pass that is not linear: a job's is of the loss's sum, and not of its mean."""
+    trials, objections = Trials(program, shard, sketches=True), program.functions.owner.objections
+    tensors: list[str] = []
+    with probe_program():
+        trials.scale = LOW_SCALE
+        low = trials.compute([shard["indices"]])
+        trials.scale = HIGH_SCALE
+        tensors = list_differing(low, trials.compute([shard["indices"]]), HIGH_SCALE / LOW_SCALE)
+    said = len(objections.notes)
+    if tensors:
+        objections.add_difference(
+            "register_hook",
+            f"the backward pass clips, normalizes or shifts the gradient of {list_some(tensors)}; "
+            "want that in a hook before the optimizer's step",
+            "the backward pass sees the gradient of the sum over a shard, and not of the mean",
+        )
+    objections.refuse()
+    return list(objections.notes[said:])
+
+
+def compute_loss(program: Program, shard: ShardRequest) -> float:
+    with lend_model(program.functions.owner.network):
+        return float(program.compute_loss(shard).total)
+
+
+def probe_counting(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a loss of which only a part is divided by the tokens of the step."""
+    adapter: Adapter = program.functions.owner
+    if adapter.plan["shards"] == 1 or adapter.batches.is_cut():
+        return []
+    with probe_program():
+        usual = compute_loss(program, shard)
+        with replace_attributes(adapter, count_factor=2):
+            halved = compute_loss(program, shard)
+        if halved != usual and abs(2 * halved - usual) > 1e-6 * abs(usual):
+            return [
+                "trainer has a loss with a term that is not divided by num_items_in_batch, such as "
+                "an auxiliary loss; train() weighs that term of all batches of a step alike, and "
+                "the job weighs it by their tokens"
+            ]
+    return []
+
+
+def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
+    """Names what a training step hands to the next one. It leaves those writes in this process."""
+    adapter: Adapter = program.functions.owner
+    hooks = adapter.hooks
+    if adapter.plan["shards"] == 1 or not hooks.is_full:
+        return []
+    with probe_program():
+        first = compute_loss(program, shard)
+        writes = hooks.make_codec().decode(hooks.last_report)["writes"]
+        for write in (write for write in writes if write[0] == "extend"):  # the update names others
+            apply_write(hooks.memory, write)
+            if abs(compute_loss(program, shard) - first) > 0:
+                return [explain_stale(write[1][:2])]
+    return []
+
+
+def probe_trainer(program: Program, shard: ShardRequest) -> list[str]:
+    """Returns notes. It makes an update, so discard the process afterwards."""
+    probes = probe_scaling, probe_counting, probe_carrying, probe_hooks
+    return [note for probe in probes for note in probe(program, shard)]
+
+
+def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
+    """Names a hook that reads what stays in the shard."""
+    adapter: Adapter = program.functions.owner
+    hooks, memory, step = adapter.hooks, adapter.hooks.memory, adapter.batches.steps_per_epoch - 1
+    if not adapter.may_differ:
+        return []
+    with probe_program():
+        memory.kept |= memory.pending  # of probe_carrying
+        audit = Audit(memory)
+        answer = program.add_gradient({**shard, "step": step}, program.load_batch(shard))
+        changed = (*memory.scan(HOOKS, LAYER), *audit.take_changes())
+        owners = memory.list_owners(HOOKS, LAYER)
+        left = [key for key in changed if key[0] in owners and not owners[key[0]].is_metric]
+        if not left:
+            return []
+        hooks.reports = [json.loads(answer["extra"]).get("trainer")]
+        hooks.hidden = {key: memory.read_value(key) for key in left}
+        for key in left:
+            memory.write_value(key, hide_value(key))
+        try:
+            with program.network.move_strays(trains=True):  # type: ignore[union-attr]
+                program.functions.call("update", adapter.network, adapter.parts)
+        except Unavailable as error:
+            return [str(error)]
+    return []

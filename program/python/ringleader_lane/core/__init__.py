@@ -1,0 +1,1 @@
+"""Errors, messages, seeds and hashes, which all other folders use."""

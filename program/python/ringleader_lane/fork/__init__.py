@@ -1,1 +1,0 @@
-"""What a forked job takes from its source."""

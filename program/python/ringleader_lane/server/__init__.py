@@ -1,0 +1,1 @@
+"""The entry points of the processes, and the requests that they answer."""

@@ -1,0 +1,193 @@
+"""Runs the user's file on the terminal, for ringleader run and job init --from-trainer.
+
+It exchanges lines of JSON with the command: see driver.go. The command sends a request, gets the
+job's fields, and after the job sends each state that the driver asks for. The script then goes on
+with the trained model.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import sys
+import time
+import traceback
+from typing import Any, NoReturn
+
+import torch
+from torch.optim.optimizer import register_optimizer_step_pre_hook
+
+from ..core.errors import Code, Refused, describe_error
+from ..core.functions import Functions
+from ..core.libraries import blame_versions, refuse_sharding
+from ..runtime.program import run_file
+from ..scripts.deriving import describe_fields, open_derived
+from ..scripts.intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
+from ..scripts.loading import Result
+from ..scripts.opening import call_trainer, hash_examples
+from ..state.keeper import State, read_state
+from ..torch.moving import MoveStrays
+from ..trainers.adapter import Adapter
+from ..trainers.attributes.folder import Folder
+from ..trainers.hooks.world import World
+from ..trainers.lazy_cuda import defer_gpu, has_gpu
+from ..usercode.modules import add_to_path
+
+REQUESTS, ANSWERS, STATE = 4, 5, 6  # files
+
+
+class Driver:
+    def __init__(self) -> None:
+        for file in REQUESTS, ANSWERS, STATE:
+            os.set_inheritable(file, False)
+        self.requests, self.answers = open(REQUESTS, "rb"), open(ANSWERS, "w", encoding="utf-8")  # noqa: SIM115
+        self.request = json.loads(self.requests.readline())
+        self.file, self.config = self.request["file"], self.request["config"]
+        self.before_call = contextlib.ExitStack()
+        self.interception = Interception(self.train, self.request["nproc"], may_use_gpu=True)
+        self.has_trained = False
+        self.loaded = -1  # the step of the state in its file
+        self.modes = contextlib.ExitStack()  # of the code after the call
+
+    def send(self, message: dict[str, Any]) -> None:
+        sys.stdout.flush()
+        print(json.dumps(message), file=self.answers, flush=True)
+
+    def leave(self, error: BaseException | None = None) -> NoReturn:
+        """Ends without the script's finally blocks, which may save a model that is not trained."""
+        if error is not None:
+            if not isinstance(error, Refused):
+                traceback.print_exception(type(error), error, error.__traceback__)
+            self.send({"error": describe_error(error, self.file)})
+        sys.stdout.flush()
+        os._exit(1)
+
+    def derive_job(self, functions: Functions, parts: list[Any], gpu: bool) -> Adapter:
+        with defer_gpu(), blame_versions():
+            adapter = open_derived(functions, parts, self.request["nproc"], self.request["waive"])
+            adapter.check_job()
+            examples = hash_examples(adapter.data)
+        self.send({"job": describe_fields(adapter, gpu), "examples": examples})
+        return adapter
+
+    def run_function(self) -> None:
+        try:
+            add_to_path(self.file, self.request["project"])
+            functions = Functions(run_file(self.file, self.request["source"]), 1)
+            parts = call_trainer(functions, self.config, self.request["nproc"])
+            is_lightning = isinstance(parts[-1], dict) or not hasattr(parts[0], "args")
+            arguments = parts[-1] if isinstance(parts[-1], dict) else {}
+            gpu = wants_gpu(arguments) if is_lightning else has_gpu()
+            self.derive_job(functions, parts, gpu)
+        except Exception as error:
+            self.leave(error)
+        self.leave()
+
+    def run_script(self) -> None:
+        Code.file, Code.folder = self.file, os.path.dirname(self.file)
+        run = prepare_script(self.file, self.request["source"], self.config)
+        self.interception.install()
+        sys.excepthook = print_error
+        self.before_call.enter_context(register_optimizer_step_pre_hook(self.refuse_loop))
+        self.before_call.enter_context(defer_gpu())
+        try:
+            run()
+        except BaseException as error:
+            if self.has_trained or isinstance(error, KeyboardInterrupt):
+                raise
+            if isinstance(error, Refused):
+                self.leave(error)
+            if not isinstance(error, SystemExit):
+                try:
+                    refuse_sharding(error)
+                except Refused as refusal:
+                    self.leave(refusal)
+            if not isinstance(error, SystemExit) or error.code:
+                raise
+        if not self.has_trained:
+            self.leave(Refused(NO_CALL))
+
+    def refuse_loop(self, *_: Any) -> None:
+        self.leave(
+            Refused(
+                "steps an optimizer in a loop of its own, and ringleader run takes the place of "
+                "Trainer.fit or Trainer.train; want a program with dataset, model and loss "
+                "(docs/guides/trainer/programs.md)"
+            )
+        )
+
+    def train(self, call: Call) -> Any:
+        """Takes the place of fit or train."""
+        if self.has_trained:
+            self.leave(
+                Refused(
+                    "calls fit or train a second time, and a run has one job; the first training is "
+                    "complete and stored; want one script for each training"
+                )
+            )
+        self.before_call.close()
+        try:
+            with self.interception.suspend():
+                result = self.train_as_job(call)
+        except KeyboardInterrupt:
+            self.leave()
+        except Exception as error:
+            self.leave(error)
+        self.has_trained, World.size = True, 0  # the rest of the script is one process
+        if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
+            self.modes.enter_context(MoveStrays(torch.device("cuda")))
+        self.send({"trained": True})
+        return result
+
+    def read_state(self, step: int) -> State:
+        """Asks the command for a state. It is valid until the next call."""
+        if step != self.loaded:
+            self.send({"load": step})
+            if not self.requests.readline():
+                self.leave()
+            self.loaded = step
+        return read_state(os.dup(STATE))
+
+    def train_as_job(self, call: Call) -> Any:
+        if call.checkpoint and not self.request["resumes"]:
+            raise Refused(
+                f"resumes from {call.checkpoint}, and a job resumes from its own checkpoints; want "
+                "no such argument and an empty folder of outputs, or the weights loaded by the script"
+            )
+        functions, began = Functions(sys.modules["__main__"], 1), time.time()
+        functions.is_script = True
+        adapter = self.derive_job(functions, call.parts, call.wants_gpu)
+        usual = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the command stores a checkpoint
+        if not (line := self.requests.readline()):
+            self.leave()
+        signal.signal(signal.SIGINT, usual)
+        result = Result(**json.loads(line), read_state=self.read_state)
+        is_lightning = call.trainer is not call.parts[0]
+        Folder.path = str(
+            call.trainer.default_root_dir if is_lightning else call.trainer.args.output_dir
+        )
+        adapter.begin_job()
+        with torch.enable_grad():
+            if not is_lightning:
+                from ..scripts.huggingface import finish_training
+
+                return finish_training(adapter, result, began)  # type: ignore[arg-type]
+            from ..scripts.lightning import finish_fit
+
+            return finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+
+
+def print_error(kind: Any, error: BaseException, frames: Any) -> None:
+    """Leaves out the frames that have started the script."""
+    first = frames
+    while first and first.tb_frame.f_code.co_filename != Code.file:
+        first = first.tb_next
+    traceback.print_exception(kind, error, first or frames)
+
+
+def main() -> None:
+    sys.path.pop(0)  # the place of this package
+    driver = Driver()
+    driver.run_script() if driver.request["script"] else driver.run_function()

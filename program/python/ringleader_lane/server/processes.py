@@ -1,0 +1,277 @@
+"""The process that opens a program, and its copies, which compute."""
+
+from __future__ import annotations
+
+import ctypes
+import faulthandler
+import functools
+import gc
+import importlib
+import os
+import signal
+import sys
+from collections.abc import Callable, Mapping
+from typing import NoReturn, cast
+
+from ..core.channel import Channel
+from ..core.copies import Heritage
+from ..core.debugging import examine_error, take_terminal
+from ..core.errors import (
+    DO_NOT_EXIT,
+    USE_LESS_MEMORY,
+    ExampleError,
+    NotFinite,
+    Refused,
+    describe_error,
+    is_away,
+    is_local,
+    print_trace,
+)
+from ..core.gpu import is_gpu_broken
+from ..core.messages import (
+    DebugRequest,
+    Empty,
+    Ended,
+    Failure,
+    LeftOpen,
+    ModelRequest,
+    Opened,
+    OpenRequest,
+    ProcessId,
+    ReferenceRequest,
+)
+from ..core.seeds import seed_imports
+from ..core.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
+from ..data.streamparts import find_parts
+from ..data.streams import Stream
+from ..runtime.program import Program, load_functions
+from ..scripts.opening import hash_examples, reach_trainer
+from ..usercode.bytecode import Compilations
+from ..usercode.modules import add_to_path
+
+SET_PARENT_DEATH_SIGNAL = 1  # of prctl
+
+Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
+
+
+def main() -> None:
+    """Answers the worker on the socket with the number in the first argument, until it has gone."""
+    control, crashes = Channel(int(sys.argv[1])), int(sys.argv[2])
+    faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
+    sys.path.pop(0)  # the place of this package
+    os.dup2(2, 1)  # what the program prints goes to the worker's log
+    opener = Opener(control)
+    serve(control, functools.partial(getattr, opener), lambda: opener.file)
+    opener.end_lanes()
+
+
+class Opener:
+    """Opens the program, and forks a copy of this process for each lane. Methods are requests."""
+
+    def __init__(self, control: Channel) -> None:
+        self.control = control
+        self.worker = os.getppid()
+        self.program: Program
+        self.file = ""
+        self.lanes: set[int] = set()
+        self.compilations = Compilations()
+
+    def debug(self, request: DebugRequest) -> Empty:
+        take_terminal(request["breakpoints"], request["on_error"])
+        return {}
+
+    def open(self, request: OpenRequest, *files: int) -> Opened:
+        self.file = request["file"]
+        # serve notices the end of the worker, but not before the program is open.
+        end_with_parent(self.worker)
+        self.program = Program(request, files)
+        program, is_script = self.program, self.program.functions.is_script
+        sampled = hash_examples(program.functions.owner.data) if is_script else ""
+        return {"examples": len(program.data), "joint": program.is_joint, "sampled": sampled}
+
+    def reference(self, request: ReferenceRequest, *files: int) -> Empty:
+        """Trains with the program's own trainer instead of opening it."""
+        self.file = request["file"]
+        end_with_parent(self.worker)
+        add_to_path(self.file, request["project"])
+        with seed_imports(request["seed"]):
+            functions = load_functions(request)
+            parts = reach_trainer(functions, request)
+        from ..checks.library_run import write_references
+
+        write_references(request, functions, parts, files)
+        return {}
+
+    def model(self, request: ModelRequest) -> LeftOpen:
+        self.program.open_network(request)
+        importlib.import_module(".lane", __package__)  # once for all copies
+        self.heritage = Heritage(self.control.socket.fileno())
+        outlive_parent()
+        left = self.heritage
+        return {
+            "threads": left.threads,
+            "native": left.native,
+            "sockets": left.sockets,
+            "uncompiled": self.compilations.count_unstored(),
+        }
+
+    def list_parts(self, request: ListRequest) -> Listed:
+        return cast(Stream, self.program.data).listing.describe(request["folders"])
+
+    def find_parts(self, request: FindRequest) -> Found:
+        listing = cast(Stream, self.program.data).listing
+        return {"listed": find_parts(listing, request["count"], request["digest"])}
+
+    def choose_parts(self, request: Choice) -> Chosen:
+        stream = cast(Stream, self.program.data)
+        stream.choose_parts(request)
+        sizes = "" if request["digest"] else stream.parts.list_sizes()
+        return {"digest": stream.parts.digest, "sizes": sizes}
+
+    def forget(self, _: Empty) -> Empty:
+        self.program.network.forget_parameters()
+        return {}
+
+    def fork(self, _: Empty, socket: int, crashes: int) -> ProcessId:
+        parent = os.getpid()
+        sys.stdout.flush()
+        gc.freeze()  # a lane need not look for garbage in what it shares with this process
+        pid = os.fork()
+        if pid == 0:
+            self.control.close()
+            run_lane(self.program, self.heritage, socket, crashes, parent)
+        os.close(socket)
+        os.close(crashes)
+        self.lanes.add(pid)
+        return {"pid": pid}
+
+    def wait(self, request: ProcessId) -> Ended:
+        """Says how a lane has ended."""
+        _, status = os.waitpid(request["pid"], 0)
+        self.lanes.discard(request["pid"])
+        code = os.waitstatus_to_exitcode(status)
+        if code >= 0:
+            return {"how": f"exit status {code}; {DO_NOT_EXIT}", "signal": 0}
+        how = f"signal {-code}: {signal.strsignal(-code)}"
+        if code == -signal.SIGKILL:  # the kernel has sent it if no memory is left
+            how += f"; if the machine had no memory left, {USE_LESS_MEMORY}"
+        return {"how": how, "signal": -code}
+
+    def end_lanes(self) -> None:
+        """Ends the lanes, and the processes that they have started."""
+        for pid in self.lanes:
+            os.killpg(pid, signal.SIGKILL)
+
+
+def run_lane(
+    program: Program, heritage: Heritage, socket: int, crashes: int, parent: int
+) -> NoReturn:
+    """Computes for the worker in a copy of the process that has opened the program."""
+    os.setsid()  # a group for the processes that the program starts
+    end_with_parent(parent)
+    prefer_in_shortage()
+    keep_memory()
+    faulthandler.enable(crashes, all_threads=False)
+    trace_exits(crashes)
+    from .lane import Lane  # it imports NumPy, which must come after the program's own imports
+
+    channel, lane = Channel(socket), Lane(program)
+    program.tell = channel.send
+    take_over = functools.cache(heritage.take_over)  # its error is the answer to the first request
+
+    def find_method(op: str) -> Method:
+        take_over()
+        method: Method = getattr(lane, op)
+        return method
+
+    try:
+        serve(channel, find_method, lambda: program.file, has_gpu=program.device != "cpu")
+    finally:
+        os._exit(0)
+
+
+def trace_exits(crashes: int) -> None:
+    """Makes os._exit in this process write where it was called, as a crash does."""
+    plain_exit, lane = os._exit, os.getpid()
+
+    def trace_and_exit(status: int) -> NoReturn:
+        if os.getpid() == lane:
+            faulthandler.dump_traceback(crashes, all_threads=False)
+        plain_exit(status)
+
+    os._exit = trace_and_exit
+
+
+def end_with_parent(parent: int) -> None:
+    """Makes the kernel end this process with its parent, also in the middle of a shard."""
+    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
+    if os.getppid() != parent:
+        os._exit(0)
+
+
+def outlive_parent() -> None:
+    """Ends the effect of end_with_parent."""
+    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, 0)
+
+
+def prefer_in_shortage() -> None:
+    """Makes the kernel end this process before the worker if the machine has no memory left."""
+    with open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
+        file.write("1000")
+
+
+def keep_memory() -> None:
+    """Makes the C library keep freed memory for the next shard.
+
+    It would give large blocks back to the kernel, which then fills them with zeros again and again:
+    a sixth of a step's time in a small network.
+    """
+    trim_threshold, mmap_threshold = -1, -3
+    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):  # not in every C library
+        # Older versions refuse more than 32 MiB.
+        _ = mallopt(mmap_threshold, 1 << 30) or mallopt(mmap_threshold, 32 << 20)
+        mallopt(trim_threshold, (1 << 31) - 1)
+
+
+def serve(
+    channel: Channel,
+    find_method: Callable[[str], Method],
+    file: Callable[[], str],
+    has_gpu: bool = False,
+) -> None:
+    """Answers each request. A request that fails has an error as its answer."""
+    own = os.getpid()
+    while True:
+        request, files = channel.receive()
+        if request is None:
+            return
+        broken = False
+        try:
+            reply = find_method(request["op"])(request, *files)
+        except BaseException as error:  # SystemExit too
+            if os.getpid() != own:
+                end_copy(error, file())
+            computes = has_gpu and request["op"] not in ("read", "survey")
+            broken = computes and is_gpu_broken()
+            is_certain = isinstance(error, (Refused, ExampleError)) and type(error) is not NotFinite
+            shown = examine_error(error, file())
+            reply = Failure(
+                error=describe_error(shown, file(), may_be_late=broken),
+                local=broken or is_local(shown),
+                away=is_away(shown, request["op"]),
+                doubted=broken or (computes and not is_certain),
+            )
+        if os.getpid() != own:
+            os._exit(0)  # a copy that the program has made of itself must not answer
+        channel.send(reply)
+        if broken:
+            return
+
+
+def end_copy(error: BaseException, file: str) -> NoReturn:
+    """Ends a copy that the program has made of its process, as an exception ends Python."""
+    if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+        os._exit(error.code or 0)
+    print_trace(error, file)
+    os._exit(1)

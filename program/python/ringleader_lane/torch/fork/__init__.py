@@ -1,0 +1,1 @@
+"""What a forked job with PyTorch takes from its source."""

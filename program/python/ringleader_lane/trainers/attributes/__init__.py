@@ -1,0 +1,1 @@
+"""Finds, compares and stores the values that hooks keep in attributes."""

@@ -1,0 +1,296 @@
+"""The attributes that hooks change. They become a part of the job's state.
+
+An attribute that still has the value with which the training began needs no storing, since each
+process has it from the opening.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import math
+import sys
+from collections.abc import Collection, Iterable, Iterator
+from types import FunctionType, MethodType, ModuleType
+from typing import Any
+
+from ...core.tensorfile import OPTIMIZER
+from ...usercode.ownership import is_users_class
+from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
+from .object_names import add_reference, list_tensors_in, locate_tensors
+from .owners import (
+    DATA,
+    GENERATORS,
+    GLOBALS,
+    HOOKS,
+    LAYER,
+    Owner,
+    is_metric,
+    is_plain_foreign,
+    is_users_code,
+    is_users_object,
+)
+from .placeholders import Placeholder, is_placeholder
+from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
+
+Key = tuple[str, str]  # the names of an owner and of its attribute
+
+PREFIX = OPTIMIZER + "trainer"  # of the arrays in a checkpoint; see shareModel in state.go
+MAX_DEPTH = 4  # of the owners that others hold
+FUNCTIONS = FunctionType, MethodType, functools.partial
+
+
+class Memory:
+    def __init__(self) -> None:
+        self.owners: dict[str, Owner] = {}
+        self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
+        self.seen: dict[Key, Any] = {}  # describe_value at the last scan
+        self.first: dict[Key, Any] = {}  # the values of the beginning that is_lasting accepts
+        self.functions: dict[Key, Any] = {}  # that each process has
+        self.foreign: set[str] = set()  # the owners that are objects of libraries
+        self.given: set[Key] = set()  # their attributes that had a value at the beginning
+        self.noticed: set[Key] = set()  # a scan has seen them change
+        self.pending: set[Key] = set()  # changed, and not kept yet
+        self.kept: set[Key] = set()
+
+    def add_owner(self, name: str, value: Any, kind: str, skipped: Collection[str] = ()) -> str:
+        """Returns the name that the object gets, or "" if it needs none."""
+        if id(value) in self.known or type(value) in (*SCALARS, list, tuple, dict, MethodType):
+            return ""
+        self.known.add(id(value))
+        while name in self.owners:
+            name += "'"
+        self.owners[name] = Owner(value, kind, skipped)
+        add_reference(name, value)
+        return name
+
+    def add_tensors(self, network: Any) -> None:
+        """The state has their values anyway. A hook may give a parameter an attribute."""
+        for name, p in network.named_parameters(prefix="model"):
+            self.add_owner(name, p, LAYER)
+        for name, buffer in network.named_buffers(prefix="model"):
+            self.known.add(id(buffer))
+            add_reference(name, buffer)
+
+    def add_held(self, takes_foreign: bool) -> None:
+        """Adds what the owners refer to. takes_foreign: also the objects of libraries."""
+        added = list(self.owners)
+        for _ in range(MAX_DEPTH):
+            found = [
+                (name + suffix, value, self.owners[name].kind)
+                for name in added
+                for suffix, value in self.owners[name].list_held()
+                if type(value) not in SCALARS and id(value) not in self.known
+            ]
+            kinds = (base for name in added for base in type(self.owners[name].value).__mro__)
+            classes = [kind for kind in dict.fromkeys(kinds) if is_users_class(kind)]
+            modules = [sys.modules[kind.__module__] for kind in classes]
+            found += [("", code, GLOBALS) for code in (*classes, *modules)]
+            added = [n for held in found if (n := self.add_found(*held, takes_foreign))]
+
+    def add_found(self, name: str, value: Any, kind: str, takes_foreign: bool) -> str:
+        if is_placeholder(value):
+            return ""
+        if is_users_object(value):
+            return self.add_owner(name, value, kind)
+        if is_users_code(value):
+            is_named = issubclass(type(value), (type, ModuleType))
+            return self.add_owner(value.__name__ if is_named else name, value, GLOBALS)
+        if not takes_foreign or not is_plain_foreign(value):
+            return ""
+        if name := self.add_owner(name, value, DATA if kind == DATA else GLOBALS):
+            self.foreign.add(name)
+        return name
+
+    def adopt_metrics(self, layers: Iterable[tuple[str, Any]]) -> None:
+        """Follows hooks that put a new metric in the place of an old one."""
+        for name, layer in layers:
+            if is_metric(layer) and name in self.owners and self.owners[name].value is not layer:
+                self.known.discard(id(self.owners[name].value))
+                self.known.add(id(layer))
+                self.owners[name] = Owner(layer, HOOKS)
+                add_reference(name, layer)
+
+    def list_owners(self, *kinds: str) -> dict[str, Owner]:
+        return {name: o for name, o in self.owners.items() if not kinds or o.kind in kinds}
+
+    def list_metrics(self) -> dict[str, Any]:
+        return {name: owner.value for name, owner in self.owners.items() if owner.is_metric}
+
+    def read_value(self, key: Key) -> Any:
+        return self.owners[key[0]].attributes.get(key[1], MISSING)
+
+    def read_scalars(self, kind: str) -> dict[Key, Any]:
+        """Returns the attributes that are plain numbers."""
+        return {
+            (name, attribute): value
+            for name, owner in self.list_owners(kind).items()
+            if not owner.is_metric
+            for attribute, value in owner.list_attributes().items()
+            if type(value) in (bool, int, float)
+        }
+
+    def write_value(self, key: Key, value: Any) -> None:
+        owner = self.owners[key[0]]
+        if value is MISSING:
+            owner.attributes.pop(key[1], None)
+        else:
+            owner.attributes[key[1]] = value
+        if owner.is_metric:
+            owner.value._computed = None
+
+    def scan(self, *kinds: str) -> set[Key]:
+        """Returns the attributes that have changed since the last scan, unless they are kept."""
+        owners = self.list_owners(*kinds)
+        now = {
+            (name, attribute): describe_value(value, self.known)
+            for name, owner in owners.items()
+            for attribute, value in owner.list_attributes().items()
+            if (name, attribute) not in self.kept
+        }
+        gone = {key for key in self.seen.keys() - now.keys() - self.kept if key[0] in owners}
+        changed = {key for key, text in now.items() if self.seen.get(key, MISSING) != text}
+        for key in gone:
+            del self.seen[key]
+        self.seen.update(now)
+        self.noticed |= changed | gone
+        return changed | gone
+
+    def begin(self) -> None:
+        """Takes the present values for those that each process has."""
+        self.scan()
+        self.noticed = set()
+        foreign = (key for key in self.seen if key[0] in self.foreign)
+        self.given = {key for key in foreign if self.read_value(key) is not None}
+        self.first = {key: v for key in self.seen if is_lasting(v := self.read_value(key))}
+        self.functions = {k: v for k in self.seen if type(v := self.read_value(k)) in FUNCTIONS}
+
+    def collect_changes(self) -> None:
+        """A function that was taken away and put back is no change."""
+        self.pending |= {key for key in self.scan() if not self.is_lazy(key)}
+        self.pending -= {key for key, f in self.functions.items() if self.read_value(key) is f}
+
+    def is_lazy(self, key: Key) -> bool:
+        """Tells whether a library has made an object at its first use, as each process will."""
+        if key[0] not in self.foreign or key in self.given:
+            return False
+        try:
+            simplify_value(self.read_value(key), self.known)
+        except Unstorable:
+            return True
+        return False
+
+    def forget_caches(self, keeps_lists: bool) -> None:
+        """Follows batches. A generator, or a layer with only new single numbers, has no cache.
+
+        keeps_lists: nor is a global list one.
+        """
+        changed = self.scan(LAYER, DATA, GLOBALS)
+        caching = {key[0] for key in changed if type(self.read_value(key)) not in SCALARS}
+        lasting = self.list_owners(LAYER).keys() - caching
+        lasting |= {name for name in self.foreign if type(self.owners[name].value) in GENERATORS}
+        self.pending |= {key for key in changed if key[0] in lasting}
+        variables = self.list_owners(GLOBALS).keys() - self.foreign if keeps_lists else ()
+        self.pending |= {
+            k for k in changed if k[0] in variables and type(self.read_value(k)) is list
+        }
+
+    def keep_changes(self) -> None:
+        self.kept |= self.pending
+        self.pending = set()
+
+    def list_lost(self, keys: Iterable[Key]) -> list[Key]:
+        """Returns those that a checkpoint cannot store."""
+        return [key for key in sorted(keys) if self.simplify_attribute(key, False) is LOST]
+
+    def copy_views(self, begin: int, end: int) -> None:
+        """Gives the kept tensors that lie between two addresses memory of their own."""
+        for t in (t for key in self.kept for t in list_tensors_in(self.read_value(key))):
+            if begin <= t.data_ptr() < end:
+                t.data = t.detach().clone()
+
+    def read_kept(self, codec: Codec, for_shards: bool = False) -> list[Any]:
+        """Returns JSON with the values of the kept attributes."""
+        if self.kept and not for_shards:
+            locate_tensors()
+        return [[*key, self.encode_value(key, codec, for_shards)] for key in sorted(self.kept)]
+
+    def simplify_attribute(self, key: Key, for_shards: bool) -> Any:
+        value = self.read_value(key)
+        if key in self.first and value is self.first[key]:
+            value = {STATE: read_state(value)}
+        try:
+            return simplify_value(value, self.known, for_shards)
+        except Unstorable:
+            return LOST
+
+    def encode_value(self, key: Key, codec: Codec, for_shards: bool) -> Any:
+        try:
+            return codec.encode(self.simplify_attribute(key, for_shards), name_array(key))
+        except Unstorable:
+            return LOST
+
+    def write_kept(
+        self, entries: Iterable[Any], codec: Codec, restored: Collection[str] = ()
+    ) -> None:
+        """Undoes read_kept. restored names the owners that have loaded a state of their own."""
+        for name, attribute, tree in entries:
+            if name not in self.owners:  # a fork may have other callbacks
+                continue
+            key = name, attribute
+            self.kept.add(key)
+            self.noticed.add(key)
+            if tree == MISSING:
+                self.write_value(key, MISSING)
+            elif tree != LOST or name not in restored:
+                old = self.first.get(key, self.read_value(key))
+                self.write_value(key, revive_value(codec.decode(tree), old, name_key(key)))
+
+    @contextlib.contextmanager
+    def watch_reads(self) -> Iterator[set[Key]]:
+        """Collects the attributes of the owners of hooks that are read before they are assigned."""
+        owners = {n: o for n, o in self.list_owners(HOOKS).items() if not o.is_metric}
+        owners = {n: o for n, o in owners.items() if type(o.attributes) is dict}
+        before = {id(o.value): (name, o.list_attributes()) for name, o in owners.items()}
+        reads: set[Key] = set()
+
+        def get_attribute(owner: Any, attribute: str) -> Any:
+            name, values = before.get(id(owner), ("", {}))
+            now = object.__getattribute__(owner, "__dict__").get(attribute, MISSING)
+            if (
+                name
+                and now is values.get(attribute, MISSING)
+                and attribute not in owners[name].skipped
+            ):
+                reads.add((name, attribute))
+            return object.__getattribute__(owner, attribute)
+
+        kinds: set[Any] = {type(o.value) for o in owners.values()}
+        kinds = {k for k in kinds if k.__getattribute__ is object.__getattribute__}
+        for kind in kinds:
+            kind.__getattribute__ = get_attribute
+        try:
+            yield reads
+        finally:
+            for kind in kinds:
+                del kind.__getattribute__
+
+
+def is_lasting(value: Any) -> bool:
+    """Tells whether a value can take another content. A large array is not held for that."""
+    return has_state(value) or (type(value) in ARRAYS and math.prod(value.shape) <= MAX_SENT)
+
+
+def name_key(key: Key) -> str:
+    return ".".join(key).replace(" .", " ")
+
+
+def name_array(key: Key) -> str:
+    return f"{PREFIX}/{name_key(key)}"
+
+
+def hide_value(key: Key) -> Placeholder:
+    return Placeholder(
+        f"{name_key(key)}, which the training sets in each shard, and which stays there; want "
+        "training_step to log or return it, or a buffer"
+    )

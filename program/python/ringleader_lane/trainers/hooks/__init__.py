@@ -1,0 +1,1 @@
+"""Carries the state of hooks between shards, updates and checkpoints."""

@@ -1,0 +1,80 @@
+"""Observes what hooks do to the model and the optimizer."""
+
+from __future__ import annotations
+
+from collections.abc import Sized
+from typing import Any
+
+import torch
+
+from ...torch.tensors import hash_tensors, list_tensors
+from ..attributes.owners import is_metric
+from ..attributes.values import describe_value
+from .host import Host, Parts
+
+
+def is_setting(value: Any) -> bool:
+    parts = value if type(value) in (list, tuple) else [value]
+    return all(isinstance(part, (int, float)) for part in parts)
+
+
+def read_rates(parts: Parts) -> dict[str, Any]:
+    """Returns the numbers in the optimizer's groups and in the schedulers."""
+
+    def pick(values: Any) -> dict[str, Any]:
+        names = (n for n in values if n in ("_last_lr", "last_epoch") or "params" in values)
+        return {n: values[n] for n in names if n != "params" and is_setting(values[n])}
+
+    groups, schedulers = parts[0].param_groups, [vars(c["scheduler"]) for c in parts[1]]
+    return {"groups": list(map(pick, groups)), "schedulers": list(map(pick, schedulers))}
+
+
+def write_rates(parts: Parts, rates: dict[str, Any]) -> None:
+    groups = parts[0].param_groups
+    groups += [{"params": []} for _ in rates["groups"][len(groups) :]]
+    for group, values in zip(groups, rates["groups"], strict=False):
+        group.update(values)
+    for config, values in zip(parts[1], rates["schedulers"], strict=False):
+        config["scheduler"].__dict__.update(values)
+
+
+def describe_model(network: torch.nn.Module) -> Any:
+    """Returns what changes with anything that a forward pass reads from the tensors and modes."""
+    tensors = list(list_tensors(network)[0].values())
+    hashes = hash_tensors(tensors, next(network.parameters()).device)
+    return hashes, [t.requires_grad for t in tensors], [m.training for m in network.modules()]
+
+
+def describe_training(adapter: Host) -> Any:
+    parts = adapter.parts[0].state_dict(), [s.state_dict() for s in adapter.list_schedulers()]
+    rates = read_rates(adapter.parts)
+    return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
+
+
+def describe_structure(adapter: Host) -> dict[str, Any]:
+    """Returns what the state of a job cannot have, by the words for it."""
+    loader, layers = adapter.loader, adapter.network.named_modules(prefix="model")
+    sized = loader.dataset, getattr(loader.batch_sampler, "sampler", None)
+    sizes = [len(x) for x in sized if isinstance(x, Sized)]
+    sizes += [getattr(loader.batch_sampler, name, 0) for name in ("batch_size", "drop_last")]
+    found: dict[str, Any] = {"the length of the training data or of its batches": sizes}
+    for name, layer in layers:
+        found |= describe_layer(name, layer)
+    return found
+
+
+def describe_layer(name: str, layer: Any) -> dict[str, Any]:
+    if is_metric(layer):  # a new one may take the place of one with the same settings
+        public = {n: x for n, x in vars(layer).items() if n[0] != "_"}
+        settings = {n: x for n, x in public.items() if type(x) in (int, float, str)}
+        return {f"the settings of {name}": (type(layer), settings)}
+    hooks = [layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks]
+    hooks += [p._backward_hooks for p in layer._parameters.values() if p is not None]
+    return {
+        f"the layers at {name}": (id(layer), type(layer)),
+        f"the forward or backward hooks of {name}": [len(x or ()) for x in hooks],
+        **{
+            f"{name}.{n}, a buffer with persistent=False": describe_value(layer._buffers.get(n), ())
+            for n in sorted(layer._non_persistent_buffers_set)
+        },
+    }

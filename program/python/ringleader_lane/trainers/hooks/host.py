@@ -1,0 +1,35 @@
+"""What the state of hooks needs of a trainer's adapter. adapter.py describes each member."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+import torch
+
+from ...core.functions import Functions
+from ...core.messages import Plan
+from ..attributes.tracker import Key
+from .batches import Batches
+
+Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
+
+
+class Host(Protocol):
+    functions: Functions
+    plan: Plan
+    network: Any
+    loader: Any
+    batches: Batches
+    parts: Parts
+    shard_hooks: list[str]
+    steps: int
+    may_differ: bool
+
+    def find_device(self) -> torch.device: ...
+    def list_schedulers(self) -> list[Any]: ...
+    def probe_step(self, step: int) -> tuple[set[Key], float]: ...
+    def read_batch(self) -> Any: ...
+    def wishes_stop(self) -> bool: ...
+    def wish_stop(self, wished: bool) -> None: ...
+    def read_library(self, for_shards: bool) -> dict[str, Any]: ...
+    def write_library(self, state: dict[str, Any]) -> None: ...

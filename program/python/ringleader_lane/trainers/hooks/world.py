@@ -1,0 +1,102 @@
+"""Shows the user's code the number of the trainer's processes, which the libraries must not see.
+
+Each process of a job is alone for its library. A script may derive a learning rate from the number.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import sys
+from collections.abc import Iterator
+from typing import Any, ClassVar
+
+from ...core.patching import replace_attributes
+from ...usercode.ownership import is_users_file
+
+# Modules, their classes, and the property that has the number.
+PROPERTIES = {
+    "transformers.training_args": ("TrainingArguments", "world_size"),
+    "accelerate.accelerator": ("Accelerator", "num_processes"),
+}
+VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
+
+
+class World:
+    size: ClassVar[int] = 0  # 0: the user's code gets what the library says
+    asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
+
+
+def is_user_asking() -> bool:
+    """Tells whether the function that calls this one was called by the user's code."""
+    frame: Any = sys._getframe(2)
+    while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc"):
+        frame = frame.f_back
+    return is_users_file(frame.f_code.co_filename)
+
+
+@functools.cache
+def patch_property(kind: type, name: str) -> None:
+    plain = vars(kind)[name].fget
+
+    def read(owner: Any) -> Any:
+        return World.size if World.size and is_user_asking() else plain(owner)
+
+    setattr(kind, name, property(read))
+
+
+@functools.cache
+def watch_length(kind: Any) -> None:
+    plain = kind.__len__
+
+    def count(loader: Any) -> Any:
+        if is_user_asking():
+            World.asked.add("the length of a Trainer's DataLoader")
+        return plain(loader)
+
+    kind.__len__ = count
+
+
+def patch_libraries(_: Any = None) -> None:
+    """Patches those that are imported."""
+    for module, (kind, name) in PROPERTIES.items():
+        if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
+            patch_property(found, name)
+    if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
+        watch_length(sys.modules["accelerate.data_loader"].DataLoaderShard)
+
+
+def hide_world() -> contextlib.AbstractContextManager[None]:
+    """Surrounds a validation, which is one process with all data."""
+    return replace_attributes(World, size=0)
+
+
+def tell_library(accelerator: Any, size: int) -> contextlib.AbstractContextManager[None]:
+    """Surrounds a training step. transformers multiplies some losses by the number of processes."""
+    told = {"num_processes": property(lambda _: size)} if size > 1 else {}
+    return replace_attributes(type(accelerator), **told)
+
+
+@contextlib.contextmanager
+def watch_variables() -> Iterator[None]:
+    """A launcher would set VARIABLES, and Accelerate would then form a group of its own."""
+    kind = type(os.environ)
+    plain = kind.__getitem__
+
+    def read(environment: Any, name: str) -> Any:
+        if name in VARIABLES and is_user_asking():
+            World.asked.add(f"the variable {name}")
+        return plain(environment, name)
+
+    with replace_attributes(kind, __getitem__=read):
+        yield
+
+
+def note_asked(processes: int) -> list[str]:
+    return [
+        f"trainer reads {what}, which is that of one process, and not of {processes}; want "
+        "TrainingArguments.world_size, or Lightning's trainer.world_size"
+        for what in sorted(World.asked)
+        if processes > 1
+    ]

@@ -1,0 +1,167 @@
+"""Tells which methods, callbacks and arguments of a transformers.Trainer a job honours."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from typing import Any
+
+import transformers
+from transformers.trainer_pt_utils import AcceleratorConfig
+
+from ..hooks.batches import Batches
+from ..unsupported import Objections
+
+# Overrides of these methods need no state of their own, and no job can waive them.
+EVALUATING = ("evaluate", "evaluation_loop", "prediction_step")
+STATELESS = (
+    *("compute_loss", "compute_loss_context_manager", "autocast_smart_context_manager"),
+    *("_prepare_input", "_prepare_inputs", "_get_num_items_in_batch"),
+    *("create_optimizer", "create_scheduler", "get_optimizer_cls_and_kwargs"),
+    *("get_decay_parameter_names", "get_train_dataloader", "_get_dataloader", "_get_train_sampler"),
+    *("_set_signature_columns_if_needed", "_remove_unused_columns"),
+    *(*EVALUATING, "get_eval_dataloader", "_get_eval_sampler", "save_model", "_save"),
+    *("predict", "get_test_dataloader", "create_model_card", "push_to_hub"),
+)
+
+# The job takes the place of these methods.
+REPLACED = (
+    *("train", "_inner_training_loop", "_run_epoch", "_finalize_training", "get_batch_samples"),
+    *("set_initial_training_values", "_wrap_model"),
+)
+
+# The Trainer's own methods read these arguments, or the adapter compares them with the job.
+FOLLOWED = (
+    *("per_device_train_batch_size", "gradient_accumulation_steps", "num_train_epochs"),
+    *("max_steps", "learning_rate", "lr_scheduler_type", "lr_scheduler_kwargs", "optim"),
+    *("optim_args", "weight_decay", "max_grad_norm", "label_smoothing_factor", "label_names"),
+    *("remove_unused_columns", "bf16", "use_cache", "seed", "data_seed", "length_column_name"),
+    *("train_sampling_strategy", "group_by_length", "per_device_eval_batch_size", "adafactor"),
+    *("prediction_loss_only", "batch_eval_metrics", "metric_for_best_model", "greater_is_better"),
+    *("average_tokens_across_devices", "load_best_model_at_end", "report_to", "torch_compile"),
+)
+FOLLOWED_PREFIXES = (
+    *(
+        "warmup_",
+        "adam_",
+        "eval_",
+        "include_",
+        "gradient_checkpointing",
+        "activation_checkpointing",
+    ),
+)
+# The same, but workers of version 0.6 refuse them or, if they are waived, leave them out.
+WAIVABLE = ("neftune_noise_alpha", "use_liger_kernel", "liger_kernel_config", "tf32", "eval_delay")
+
+# These arguments change no weight. The job has its own hardware, logs and checkpoints.
+HARMLESS = (
+    *("output_dir", "use_cpu", "no_cuda", "local_rank", "do_train", "do_eval", "do_predict"),
+    *("disable_tqdm", "run_name", "project", "skip_memory_metrics", "full_determinism"),
+    *("torch_empty_cache_steps", "overwrite_output_dir", "ignore_data_skip", "_n_gpu"),
+    *("half_precision_backend", "use_legacy_prediction_loop"),
+    *("restore_callback_states_from_checkpoint", "enable_jit_checkpoint", "fsdp_config"),
+    *("resume_from_checkpoint",),  # only scripts read it, and pass it to train()
+)
+HARMLESS_PREFIXES = (
+    *("log_", "logging_", "save_", "dataloader_", "ddp_", "hub_", "trackio_", "push_to_hub"),
+    "torch_compile_",
+)
+
+# These optimizers need nothing but step().
+OPTIMIZERS = ("adamw_torch", "adamw_torch_fused", "adafactor", "sgd", "adagrad", "rmsprop")
+
+# The reason, and what a waiver does.
+REASONS = {
+    "fp16": ("a job skips no step; want bf16", "the job computes in float32"),
+    "auto_find_batch_size": ("no machine decides a job's batch", "the batch stays as it is"),
+}
+
+# Each Trainer has one of these callbacks. They only show its progress.
+SHOWING = (
+    "ProgressCallback",
+    "PrinterCallback",
+    "NotebookProgressCallback",
+    "JITCheckpointCallback",
+)
+
+
+def check_arguments(objections: Objections, arguments: Any) -> dict[str, Any]:
+    """Returns the defaults of the arguments that the Trainer must not see.
+
+    A field of a subclass of TrainingArguments is read only by methods, which the job calls.
+    """
+    defaults = {}
+    for field in dataclasses.fields(transformers.TrainingArguments):
+        name = field.name
+        is_followed = name in FOLLOWED or name.startswith(FOLLOWED_PREFIXES)
+        if is_followed or name in HARMLESS or name.startswith(HARMLESS_PREFIXES):
+            continue
+        if is_default(getattr(arguments, name), field):
+            continue
+        if name not in WAIVABLE:
+            objections.add(name, *REASONS.get(name, ("an argument that the job does not follow",)))
+        if objections.is_waived(name) and field.default is not dataclasses.MISSING:
+            defaults[name] = field.default
+    if arguments.optim not in OPTIMIZERS:
+        want = f"the job only calls step(); want one of {', '.join(OPTIMIZERS)}"
+        objections.add("optim", want, "the job does so")
+    if arguments.torch_compile:
+        objections.notes.append("trainer has torch_compile, and the job runs the model uncompiled")
+    if not objections.plan["nproc"]:
+        check_seeds(objections, arguments)
+    return {name: x for name, x in defaults.items() if name != "accelerator_config"}
+
+
+def check_seeds(objections: Objections, arguments: Any) -> None:
+    for name, default in ("seed", transformers.TrainingArguments.seed), ("data_seed", None):
+        if (seed := getattr(arguments, name)) not in (default, objections.plan["seed"]):
+            reason = f"the job draws the order and the dropout; want what.seed: {seed}"
+            objections.add(name, reason, "it has its own seed")
+
+
+def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:
+    """TrainingArguments replaces some defaults by empty values of another type."""
+    if field.name == "accelerator_config":
+        return bool(value == AcceleratorConfig())
+    if field.default in (None, "", "none", dataclasses.MISSING):
+        return value in (None, False, "", [], {})
+    return bool(value == field.default)
+
+
+def is_tracker(callback: Any) -> bool:
+    """Tells whether a callback only reports, to a terminal or to a service."""
+    modules = [kind.__module__ for kind in type(callback).__mro__]
+    is_integration = any(name.startswith("transformers.integrations") for name in modules)
+    return is_integration or type(callback).__name__ in SHOWING
+
+
+def note_saves(arguments: Any, steps: int, batches: Batches, has_best: bool) -> list[str]:
+    """Names the checkpoints that a script's Trainer would leave, and a run does not."""
+    strategy, every = arguments.save_strategy, arguments.save_steps
+    period = {"no": math.inf, "best": 1, "epoch": batches.steps_per_epoch}.get(
+        getattr(strategy, "value", strategy)
+    )
+    period = period or (every * steps if every < 1 else every) or math.inf
+    left = min(math.ceil(steps / period), arguments.save_total_limit or math.inf)
+    kept = ["best"] * has_best + ["last"] * (strategy != "best")
+    text = f"trainer would leave more checkpoints in output_dir; a run writes the {' and the '.join(kept)}"
+    return [text] if left > len(kept) else []
+
+
+def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:
+    """Returns what.stop for a callback, if that does the same."""
+    if (
+        type(callback) is not transformers.EarlyStoppingCallback
+        or callback.early_stopping_threshold
+    ):
+        return None
+    return {**describe_best(arguments), "patience": callback.early_stopping_patience}
+
+
+def describe_best(arguments: Any) -> dict[str, str]:
+    return {"max" if arguments.greater_is_better else "min": name_metric(arguments)}
+
+
+def name_metric(arguments: Any) -> str:
+    """Returns the name of metric_for_best_model among the numbers of an evaluation."""
+    return "eval_" + (arguments.metric_for_best_model or "loss").removeprefix("eval_")

@@ -1,0 +1,203 @@
+"""Tells which hooks, callbacks and arguments of Lightning a job honours."""
+
+from __future__ import annotations
+
+import inspect
+from typing import Any
+
+import torch
+
+from ...core.messages import Plan
+from ..unsupported import Objections, list_overridden
+
+# These hooks run before the training, in a shard, or in a validation. They need no state of their
+# own unless they are seen to have an effect, and no job can waive them.
+STATELESS = (
+    *("prepare_data", "setup", "configure_model", "on_fit_start", "on_train_start"),
+    *("train_dataloader", "on_before_batch_transfer", "on_after_batch_transfer", "training_step"),
+    *("configure_optimizers", "configure_gradient_clipping", "lr_scheduler_step"),
+    *("configure_callbacks", "val_dataloader", "validation_step"),
+    *("on_validation_start", "on_validation_epoch_start", "on_validation_batch_start"),
+    *("on_validation_batch_end", "on_validation_epoch_end", "on_validation_end"),
+    *("test_step", "test_dataloader", "predict_step", "predict_dataloader", "teardown"),
+    *("freeze", "unfreeze", "load_from_checkpoint", "to_onnx", "to_torchscript", "from_datasets"),
+)
+
+# The job's Trainer gets these arguments.
+FOLLOWED = (
+    *("max_epochs", "max_steps", "min_epochs", "min_steps", "accumulate_grad_batches"),
+    *("gradient_clip_val", "gradient_clip_algorithm", "limit_val_batches", "log_every_n_steps"),
+    *("check_val_every_n_epoch", "val_check_interval", "num_sanity_val_steps", "default_root_dir"),
+)
+# These shorten an epoch, which only a job with what.program.nproc can.
+LIMITS = ("limit_train_batches", "overfit_batches", "fast_dev_run")
+
+# These arguments change no weight. The job has its own hardware, logs and checkpoints.
+HARMLESS = (
+    *("accelerator", "devices", "num_nodes", "callbacks", "logger", "benchmark", "deterministic"),
+    *("enable_checkpointing", "enable_progress_bar", "enable_model_summary", "inference_mode"),
+    *("enable_autolog_hparams", "limit_test_batches", "limit_predict_batches", "profiler"),
+    *("detect_anomaly", "barebones", "model_registry", "suggest_integrations"),
+    "use_distributed_sampler",  # the adapter compares it with the loader
+)
+
+BFLOAT16 = ("bf16-mixed", "bf16")
+PRECISIONS = (32, "32", "32-true", *BFLOAT16)
+
+# These callbacks only show or store what the job's curves, pages and checkpoints have.
+SHOWING = (
+    *("ProgressBar", "ModelSummary", "LearningRateMonitor", "DeviceStatsMonitor", "Checkpoint"),
+    *("ThroughputMonitor", "SaveConfigCallback"),
+)
+# These decide by the clock, or train by themselves.
+UNFIT = ("Timer", "BatchSizeFinder", "LearningRateFinder", "SpikeDetection")
+
+
+def list_hooks(objections: Objections, owner: Any, base: type) -> list[str]:
+    """Mutes the waived hooks of a module or a data module, and returns those of the training."""
+    for_others = [name for name in dir(base) if name.startswith(("on_test_", "on_predict_"))]
+    of_torch = dir(torch.nn.Module) if isinstance(owner, torch.nn.Module) else []
+    stateless = {*STATELESS, *for_others, *of_torch}
+    return [
+        name for name in objections.mute_waived(owner, base, stateless) if name not in stateless
+    ]
+
+
+def has_hook(owner: Any, base: type, name: str) -> bool:
+    return owner is not None and name in list_overridden(owner, base)
+
+
+def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]) -> dict[str, Any]:
+    """Returns the arguments for the job's Trainer, and objects to those that it must lack."""
+    parameters, chosen = inspect.signature(library.Trainer).parameters, {}
+    for name, value in given.items():
+        if name not in parameters:
+            objections.add(name, "no argument of Lightning's Trainer")
+        elif name in HARMLESS or is_default(name, value, parameters[name].default):
+            continue
+        elif name == "val_check_interval" and not isinstance(value, (int, float)):
+            objections.add(
+                name, "a time, and no clock decides a job's result", "each epoch has one"
+            )
+        elif name in FOLLOWED or (name in LIMITS and objections.plan["nproc"]):
+            if name in ("max_epochs", "max_steps") or not objections.is_waived(name):
+                chosen[name] = value
+        elif name in LIMITS:
+            objections.add(name, "want what.program.nproc", "each epoch has all examples")
+        elif name != "sync_batchnorm" or is_spread(objections.plan, given):
+            check_argument(objections, library, name, value)
+    return chosen
+
+
+def is_spread(plan: Plan, given: dict[str, Any]) -> bool:
+    """Tells whether the examples of one round lie in several shards."""
+    processes = plan["nproc"] or count_devices(given)
+    return processes > 1 or bool(plan["shards"] > given.get("accumulate_grad_batches", 1))
+
+
+def is_default(name: str, value: Any, default: Any) -> bool:
+    if name == "limit_train_batches":
+        return is_all(value)
+    return bool(value == default) or (name == "plugins" and not value)
+
+
+def check_argument(objections: Objections, library: Any, name: str, value: Any) -> None:
+    if name == "precision":
+        if value not in PRECISIONS:
+            want = f"{value}; want one of {', '.join(map(repr, PRECISIONS))}"
+            objections.add(name, want, "the job computes in float32")
+    elif name == "strategy":
+        kinds = library.strategies.DDPStrategy, library.strategies.SingleDeviceStrategy
+        is_plain = type(value) in kinds and getattr(value, "_ddp_comm_hook", None) is None
+        if not is_plain and not (isinstance(value, str) and value.startswith("ddp")):
+            shown = value if isinstance(value, str) else type(value).__name__
+            objections.add(name, f"{shown}; want ddp", "each worker holds the whole model")
+    elif name == "plugins":
+        environment = library.plugins.ClusterEnvironment
+        if not all(isinstance(plugin, environment) for plugin in list_values(value)):
+            objections.add(name, "the job has its own precision and checkpoints")
+    elif name == "sync_batchnorm":
+        objections.add(name, "a shard sees no other", "each shard has its own statistics")
+    else:
+        objections.add(name, "an argument that the job does not follow")
+
+
+def choose_callbacks(objections: Objections, callbacks: list[Any], base: type) -> list[Any]:
+    """Returns the callbacks that the job calls."""
+    chosen = []
+    for callback in callbacks:
+        kind = type(callback)
+        names = {c.__name__ for c in kind.__mro__ if "lightning" in c.__module__.partition(".")[0]}
+        if objections.is_waived(kind.__name__):
+            continue
+        if "Timer" in names and callback._duration is None:
+            objections.notes.append(f"trainer has a {kind.__name__}, which the job does not call")
+        elif names.intersection(UNFIT):
+            reason = "a callback that decides by the clock or by other steps than the job's"
+            objections.add(kind.__name__, reason, "it is not called")
+        elif not names.intersection(SHOWING):
+            objections.mute_waived(callback, base, ())
+            chosen.append(callback)
+        elif kind.__name__ not in names:
+            objections.notes.append(
+                f"trainer has a {kind.__name__}, which the job does not call: it has its own "
+                "checkpoints and shows its own progress"
+            )
+    return chosen
+
+
+def note_savers(savers: list[Any], best: dict[str, str] | None) -> list[str]:
+    """Names what a script's ModelCheckpoints would write, and a run does not."""
+    notes = []
+    for saver in savers:
+        is_ranked = {saver.mode: saver.monitor} == best
+        is_timed = saver._every_n_train_steps or saver._train_time_interval
+        if saver.monitor and not is_ranked:
+            notes.append(f"a second monitor, {saver.monitor}; its best model is the last one")
+        elif saver.save_top_k == -1:
+            notes.append("save_top_k=-1; a run writes only the best ones and the last")
+        elif is_ranked and (is_timed or saver._every_n_epochs != 1):
+            notes.append("an interval; a run chooses the best model among all validations")
+    return [f"trainer has a ModelCheckpoint with {text}" for text in dict.fromkeys(notes)]
+
+
+def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:
+    """Returns what.stop for a callback, if that does the same."""
+    if type(callback) is not library.callbacks.EarlyStopping:
+        return None
+    limits = callback.stopping_threshold, callback.divergence_threshold
+    if callback.min_delta or limits != (None, None) or callback._check_on_train_epoch_end:
+        return None
+    return {callback.mode: callback.monitor, "patience": max(callback.patience, 1)}
+
+
+def is_all(limit: Any) -> bool:
+    """Tells whether a limit of batches is the fraction 1.0, and not one batch."""
+    return limit is None or (isinstance(limit, float) and limit == 1)
+
+
+def list_values(value: Any) -> list[Any]:
+    """Reads an argument that may be None, one object or several."""
+    if hasattr(value, "__iter__") and hasattr(value, "__len__") and not isinstance(value, str):
+        return list(value)
+    return [] if value is None else [value]
+
+
+def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
+    """Returns the arguments, the loaders and the data module of what trainer returns."""
+    arguments, data = (
+        (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])
+    )
+    is_module = len(data) == 1 and isinstance(data[0], library.LightningDataModule)
+    return (arguments, [], data[0]) if is_module else (arguments, data, None)
+
+
+def count_devices(arguments: dict[str, Any]) -> int:
+    """Returns the processes that the arguments name. The machine has no say, so "auto" is one."""
+    devices = arguments.get("devices")
+    if isinstance(devices, str) and (devices.isdigit() or "," in devices):
+        devices = int(devices) if devices.isdigit() else devices.strip(",").split(",")
+    if not isinstance(devices, (int, str, type(None))):
+        devices = len(devices)
+    nodes: int = arguments.get("num_nodes", 1)
+    return nodes * (devices if isinstance(devices, int) and devices > 0 else 1)

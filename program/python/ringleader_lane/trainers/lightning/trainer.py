@@ -1,0 +1,188 @@
+"""Makes a real Trainer of Lightning for a job. It has no hardware, files or trackers of its own."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import logging
+import warnings
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+
+from ...core.errors import Refused
+from ...usercode.clocks import Reading
+from .base import LightningBase
+from .loaders import spread_loader
+
+GATHERED = ("callback_metrics", "logged_metrics", "progress_bar_metrics")
+
+
+@contextlib.contextmanager
+def hide_advice() -> Iterator[None]:
+    """What Lightning says about hardware and loaders is not true of a job."""
+    before = logging.root.manager.disable
+    logging.disable(max(before, logging.INFO))
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            yield
+    finally:
+        logging.disable(before)
+
+
+def make_trainer(adapter: LightningBase, arguments: dict[str, Any], has_logger: bool) -> Any:
+    library = adapter.library
+    library.utilities.rank_zero_only.rank = 0  # whatever a launcher has set
+    intercept_logs(library)
+    precision = make_precision(adapter)
+    trainer = make_class(library)(
+        **arguments,
+        **dict.fromkeys(
+            ("enable_checkpointing", "enable_progress_bar", "enable_model_summary"), False
+        ),
+        accelerator="cpu",
+        devices=1,
+        strategy=make_strategy(adapter),
+        plugins=[adapter.find("plugins.environments", "LightningEnvironment")(), precision],
+        logger=make_logger(adapter) if has_logger else False,
+        profiler=make_profiler(adapter),
+    )
+    trainer.ringleader = adapter
+    trainer.strategy.world_size = adapter.processes
+    return trainer
+
+
+@functools.cache
+def make_class(library: Any) -> Any:
+    class Trainer(library.Trainer):  # type: ignore[misc]
+        ringleader: LightningBase
+
+        @property
+        def estimated_stepping_batches(self) -> Any:
+            return self.ringleader.steps or super().estimated_stepping_batches
+
+        @property
+        def num_devices(self) -> int:
+            return self.ringleader.processes // self.num_nodes or 1
+
+        @property
+        def num_nodes(self) -> int:
+            nodes: int = self.ringleader.arguments.get("num_nodes", 1)
+            return nodes
+
+        def save_checkpoint(self, filepath: Any, *_: Any, **__: Any) -> None:
+            self.ringleader.hooks.add_note(
+                "trainer calls save_checkpoint, which writes no file in a job; "
+                "checkpoint export --dir writes one for any of the job's checkpoints"
+            )
+
+    def watch_reads(name: str) -> property:
+        def read(trainer: Trainer) -> Any:
+            trainer.ringleader.hooks.become_full(name)
+            return getattr(library.Trainer, name).fget(trainer)
+
+        return property(read)
+
+    for name in GATHERED:
+        setattr(Trainer, name, watch_reads(name))
+    return Trainer
+
+
+@functools.cache
+def intercept_logs(library: Any) -> None:
+    """Gives the calls of self.log to the adapter, if the module has a trainer of a job."""
+    plain = library.LightningModule.log
+    names = list(inspect.signature(plain).parameters)[3:]
+
+    @functools.wraps(plain)
+    def log(module: Any, name: str, value: Any, *arguments: Any, **options: Any) -> None:
+        options |= dict(zip(names, arguments, strict=False))
+        adapter = getattr(module._trainer, "ringleader", None)
+        if adapter is None:
+            plain(module, name, value, **options)
+        elif type(value) is Reading:  # no state may have it
+            adapter.hooks.figures[name] = float(value)
+        elif adapter.take_log(name, value, options):
+            plain(adapter.network, name, value, **options)
+
+    library.LightningModule.log = log
+
+
+def make_strategy(adapter: LightningBase) -> Any:
+    class Strategy(adapter.library.strategies.SingleDeviceStrategy):  # type: ignore[misc,name-defined]
+        has_told = False  # about reduce
+
+        @property
+        def root_device(self) -> torch.device:
+            return next(adapter.network.parameters(), torch.empty(0)).device
+
+        def all_gather(self, tensor: Any, *_: Any, **__: Any) -> Any:
+            if adapter.processes > 1 and adapter.hooks.report is not None:
+                raise Refused(
+                    "trainer calls all_gather in a training step, and a shard sees no other; "
+                    "want one process, or a program with encode and joint_loss",
+                    "trainer",
+                )
+            return tensor[None] if adapter.processes > 1 else tensor
+
+        def reduce(self, tensor: Any, *_: Any, **__: Any) -> Any:
+            if adapter.processes > 1 and adapter.hooks.report is not None and not self.has_told:
+                self.has_told = True
+                adapter.functions.tell_note(
+                    "trainer calls strategy.reduce in a training step, and gets the value of its "
+                    "own shard, which sees no other"
+                )
+            return tensor
+
+        def process_dataloader(self, loader: Any) -> Any:
+            """The job reads the training data itself, and each of its processes may validate."""
+            if isinstance(loader, torch.utils.data.DataLoader):
+                vars(loader).update(persistent_workers=False, pin_memory=False)
+                if adapter.trainer.training:
+                    vars(loader).update(num_workers=0)
+            nproc = 0 if adapter.objections.is_waived("sampler") else adapter.plan["nproc"]
+            return spread_loader(adapter.library, adapter.trainer, loader, nproc, adapter.arguments)
+
+    return Strategy()
+
+
+def make_precision(adapter: LightningBase) -> Any:
+    class Precision(adapter.library.plugins.Precision):  # type: ignore[misc,name-defined]
+        precision = "bf16-mixed" if adapter.has_bfloat16 else "32-true"
+
+        def forward_context(self) -> Any:
+            if not adapter.has_bfloat16:
+                return contextlib.nullcontext()
+            return torch.autocast(adapter.find_device().type, torch.bfloat16, cache_enabled=False)
+
+    return Precision()
+
+
+def make_logger(adapter: LightningBase) -> Any:
+    class Logger(adapter.find("loggers.logger", "DummyLogger")):  # type: ignore[misc]
+        @property
+        def save_dir(self) -> str:
+            return str(adapter.trainer.default_root_dir)
+
+        log_dir = save_dir
+
+        def log_metrics(self, metrics: dict[str, Any], step: int | None = None) -> None:
+            adapter.record_metrics(metrics, step)
+
+    return Logger()
+
+
+def make_profiler(adapter: LightningBase) -> Any:
+    """Lightning tells its profiler of each hook, as "[Callback]NAME.hook"."""
+
+    class Profiler(adapter.library.profilers.PassThroughProfiler):  # type: ignore[misc,name-defined]
+        @contextlib.contextmanager
+        def profile(self, action: str) -> Iterator[str]:
+            owner, _, hook = action.partition("]")[2].rpartition(".")
+            with adapter.watch_hook(f"{hook} of {owner.partition('{')[0]}"):
+                yield action
+
+    return Profiler()

@@ -1,0 +1,1 @@
+"""Tells whose code something is, and watches what the user's code imports and reads."""
