@@ -114,12 +114,13 @@ func repeatFiles(spec job.Spec, old *logpb.Job) string {
 	return p.Files
 }
 
-// repeatUnrevised lets a submission repeat the old job of its key, which may be nil, if version 0.6
-// has opened that. Such a job has no gradient version, and may have another first gradient.
+// repeatUnrevised lets a submission repeat the old job of its key, which may be nil, if an earlier
+// version has opened that. Such a job has a lower gradient version, and may have another first
+// gradient.
 func repeatUnrevised(p *job.Program, old *logpb.Job) {
 	first, err := job.FromCanonical(old.GetSpec())
-	if was := &first.What.Program; err == nil && p.GradientVersion > 0 && was.GradientVersion == 0 {
-		if p.GradientVersion = 0; p.Numerics != "" && was.Numerics != "" {
+	if was := &first.What.Program; err == nil && p.GradientVersion > was.GradientVersion {
+		if p.GradientVersion = was.GradientVersion; p.Numerics != "" && was.Numerics != "" {
 			p.Numerics = was.Numerics
 		}
 	}

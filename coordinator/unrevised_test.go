@@ -27,5 +27,9 @@ func TestKeyOfAnUnrevisedJob(t *testing.T) {
 		if repeatUnrevised(&again, &logpb.Job{Spec: text}); (again == spec.What.Program) != (version == 0) {
 			t.Errorf("after a job with the gradient version %d: %+v", version, again)
 		}
+		again.GradientVersion, again.Numerics = job.InstalledCodeVersion, "third"
+		if repeatUnrevised(&again, &logpb.Job{Spec: text}); again != spec.What.Program {
+			t.Errorf("with installed code, after a job with the gradient version %d: %+v", version, again)
+		}
 	}
 }

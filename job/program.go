@@ -61,8 +61,8 @@ type Program struct {
 	// Workers of version 0.5 would read this stream in another way, and the field keeps the job
 	// from them. It is not part of the digest.
 	StreamVersion int `yaml:"stream_version" json:"stream_version,omitzero"`
-	// Workers of version 0.6 may compute wrong gradients for this program, and the field keeps the
-	// job from them. It is not part of the digest.
+	// Workers of earlier versions may compute wrong gradients for this program, and the field keeps
+	// the job from them. It is not part of the digest.
 	GradientVersion int `yaml:"gradient_version" json:"gradient_version,omitzero"`
 	// The versions and the bits of a first gradient, where the job was submitted. Workers must have
 	// the same. It is not part of the digest.
@@ -96,8 +96,14 @@ const (
 // StreamVersion is the highest what.program.stream_version that this program reads.
 const StreamVersion = 2
 
-// GradientVersion is the highest what.program.gradient_version that this program computes.
-const GradientVersion = 2
+// The values of what.program.gradient_version, beside 0.
+const (
+	// GradientVersion keeps a job from workers of version 0.6.
+	GradientVersion = 2
+	// InstalledCodeVersion also keeps it from those of 0.7, which take all installed code for a
+	// library.
+	InstalledCodeVersion = 3
+)
 
 // maxShuffleBlock bounds the memory for the order of the open blocks.
 const maxShuffleBlock = 1 << 24
@@ -155,7 +161,7 @@ func (c *checker) checkProgram(w *What) {
 	if len(p.DataSample) > 4096 || !isPrintable(p.DataSample) {
 		c.addError("what.program.data_sample", "is %q; want no value: submitting the job fills it in", clipText(p.DataSample))
 	}
-	c.checkInt("what.program.gradient_version", int64(p.GradientVersion), 0, GradientVersion)
+	c.checkInt("what.program.gradient_version", int64(p.GradientVersion), 0, InstalledCodeVersion)
 	c.checkProject(p)
 	if w.HasOwnOptimizer() && w.Mixed == "allow" {
 		c.addError("what.mixed", "is \"allow\" with the optimizer of a program; want refuse, because unlike workers would update to other bits")

@@ -22,6 +22,9 @@ func (p *Program) numericsPrefix() string { return p.Versions + " gradient " }
 // GradientVersion returns what.program.gradient_version for a job with this how.device. The program
 // may have been opened on a CPU for the lack of a GPU.
 func (p *Program) GradientVersion(device string) int {
+	if p.PathMatters {
+		return job.InstalledCodeVersion
+	}
 	isRevised := p.Revised
 	if device == "cuda" && p.options.isOnHost() {
 		isRevised = p.Compiles
@@ -38,7 +41,17 @@ func (p *Program) isPinnedUnrevised(w *job.What) bool {
 	return p.Revised && w.Program.GradientVersion < job.GradientVersion
 }
 
+// admitsOwnershipByPath tells whether a job has been opened, and workers of version 0.7 may train
+// it. Its batches and its first values may then follow from their view of installed code.
+func admitsOwnershipByPath(w *job.What) bool {
+	return w.Program.Numerics != "" && w.Program.GradientVersion < job.InstalledCodeVersion
+}
+
 func (p *Program) noteRevision(w *job.What) {
+	if p.PathMatters && admitsOwnershipByPath(w) {
+		p.note("an earlier version has opened this job, so its installed packages may see one process, and its state may lack " +
+			"what hooks change in them or in namespace packages; if the trainer depends on that, submit the job again, from its start")
+	}
 	if p.isPinnedUnrevised(w) {
 		p.note("version 0.6 has opened this job, and its workers may compute wrong gradients for this program; " +
 			"if one of them has trained a step, submit the job again, from its start")
@@ -73,7 +86,8 @@ func (p *Program) compare(ctx context.Context, w *job.What) error {
 	case here == want.Numerics || isMixed:
 		return nil
 	case strings.HasPrefix(want.Numerics, p.numericsPrefix()) && want.GradientVersion < job.GradientVersion &&
-		(p.Hooks || p.Revised && p.Compiles && !p.options.isOnHost()):
+		(p.Hooks || p.Revised && p.Compiles && !p.options.isOnHost()),
+		strings.HasPrefix(want.Numerics, p.numericsPrefix()) && p.PathMatters && admitsOwnershipByPath(w):
 		return nil // the pinned gradient may be the wrong one
 	case strings.HasPrefix(want.Numerics, p.numericsPrefix()):
 		return fmt.Errorf("%s: this worker computes other bits with the same versions: %s, and %s where the job was submitted; "+

@@ -33,6 +33,7 @@ type keeper struct {
 	rows    *pyproc.RowsRequest // of the coming update, for its replay; nil without tables
 	safe    *os.File            // a copy of the state, if the process is alone; may be nil
 	step    ringleader.Step     // after the last update
+	lostAt  ringleader.Step     // where the job was when it last went back; see repeatsLostUpdate
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -242,7 +243,7 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 	var err error
 	grad := device.SharedFile(u.Device, u.Grad)
 	// Step 0 is checked before members compare what they have written. No state has a rehearsal's.
-	if !u.Rehearsal && (u.Step == 0 || u.Last || p.isChecked(u.Step)) {
+	if !u.Rehearsal && (k.repeatsLostUpdate(u.Step) || u.Step == 0 || u.Last || p.isChecked(u.Step)) {
 		answer, err = k.updateTwice(ctx, request, grad)
 	} else {
 		began := time.Now()

@@ -54,6 +54,8 @@ type Description struct {
 	Sampled  string `json:"-"`        // hash of some examples of a script
 	// Hooks: it has a trainer of which workers of version 0.6 would leave something out.
 	Hooks bool `json:"hooks"`
+	// PathMatters: it has a trainer with code that workers of version 0.7 misjudge by its path.
+	PathMatters bool `json:"path_matters"`
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen

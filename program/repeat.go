@@ -33,6 +33,16 @@ func (p *Program) isChecked(step ringleader.Step) bool {
 	return int(step) == 1<<power+counter.Below(key, uint64(power), 1<<power)
 }
 
+// repeatsLostUpdate reports whether a trainer repeats the last update before its job went back.
+// The members may have differed after it. They compare only hashes, and a check names the attribute.
+// The caller holds mu.
+func (k *keeper) repeatsLostUpdate(step ringleader.Step) bool {
+	if step < k.step {
+		k.lostAt = k.step
+	}
+	return k.source.program.Trainer && step+1 == k.lostAt
+}
+
 // updateTwice makes an update, and repeats it in a new process that has loaded the state from
 // before. That process refuses the program if it gets another state, and otherwise goes on.
 func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, grad *os.File) (answer published, err error) {

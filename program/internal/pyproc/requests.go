@@ -40,6 +40,7 @@ type OpenRequest struct {
 	Script          bool              `json:"script"`
 	Scratch         string            `json:"scratch"` // a folder for what a script writes
 	Plan            Plan              `json:"plan"`
+	OwnedByPath     bool              `json:"owned_by_path"` // see usercode/ownership.py
 	Stream          *Stream           `json:"stream,omitempty"`
 	Data            string            `json:"data,omitempty"` // digest of a data set of Ringleader
 	Items           int               `json:"items"`          // in its catalogue

@@ -7,9 +7,10 @@ from typing import Any
 import numpy
 import pytest
 
-from ringleader_lane.core.errors import ExampleError, describe_error
+from ringleader_lane.core.errors import ExampleError
 from ringleader_lane.data.collation import collate_examples
 from ringleader_lane.data.dataset import Examples
+from ringleader_lane.usercode.blame import describe_error
 
 
 def collate(rows: list[Any]) -> Any:

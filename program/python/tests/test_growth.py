@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 from jobs import Job
 
-from ringleader_lane.core.errors import Refused, describe_error
+from ringleader_lane.core.errors import Refused
+from ringleader_lane.usercode.blame import describe_error
 
 torch = pytest.importorskip("torch")
 

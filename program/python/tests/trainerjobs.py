@@ -89,6 +89,7 @@ class Job:
             **{"file": "/program.py", "source": source, "config": {}, "seed": 1, "device": "cpu"},
             **{"recipe": True, "sparse": False, "shards": plan["shards"], "plan": self.plan},
             **{"withheld": [], "project": "", "files": {}, "script": False},
+            "owned_by_path": plan.get("owned_by_path", False),
         }
         self.program = program = Program(opening, [])
         self.examples = len(program.data)

@@ -23,6 +23,7 @@ from ..runtime.keepers import open_keeper
 from ..runtime.program import Program
 from ..state.keeper import read_state
 from ..usercode.imports import hash_package
+from ..usercode.ownership import Ownership
 from ..usercode.paths import list_read
 from .gradients import Checked, check_encoder, check_gradients
 from .notes import list_notes
@@ -94,6 +95,7 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         answer["hooks"] = adapter.may_differ or adapter.is_corrected
         if request["advise"]:
             answer["notes"] += probe_trainer(program, request["shards"][0])
+        answer["path_matters"] = Ownership.path_matters
     return answer
 
 

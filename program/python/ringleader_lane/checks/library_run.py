@@ -12,7 +12,7 @@ from typing import Any
 
 import torch
 
-from ..core.errors import Refused, describe_error
+from ..core.errors import Refused
 from ..core.functions import Functions
 from ..core.libraries import LIGHTNING, is_instance
 from ..core.messages import ReferenceRequest, ReferenceShard
@@ -25,6 +25,7 @@ from ..trainers.hooks.world import tell_library
 from ..trainers.lightning.checks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from ..trainers.lightning.loaders import spread_loader
 from ..trainers.orders import EpochData, name_order
+from ..usercode.blame import describe_error
 
 
 class Done(BaseException):

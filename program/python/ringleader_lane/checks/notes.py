@@ -8,11 +8,12 @@ import os
 import sys
 from typing import Any, cast
 
-from ..core.errors import describe_hidden, find_function
+from ..core.errors import find_function
 from ..core.messages import InspectRequest, ShardRequest
 from ..core.probing import probe_program
 from ..core.versions import note_untested
 from ..runtime.program import Program
+from ..usercode.blame import describe_hidden
 from ..usercode.withheld import VISIBLE
 from .gradients import Checked
 from .onebatch import compare_with_batch, explain_difference

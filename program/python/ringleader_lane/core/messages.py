@@ -63,6 +63,7 @@ class Plan(TypedDict):
 class _OpenOptions(TypedDict, total=False):
     plan: Plan
     script: bool  # what.program.script
+    owned_by_path: bool  # see usercode/ownership.py
     scratch: str  # a folder for what a script writes; it may not exist yet
     stream: StreamRequest
     data: str  # the digest of a data set of Ringleader
@@ -330,6 +331,7 @@ class Description(TypedDict, total=False):
     plain: bool
     revised: bool
     hooks: bool
+    path_matters: bool
     trainer: bool
     compiles: bool
     versions: str

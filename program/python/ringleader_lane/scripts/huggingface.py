@@ -12,7 +12,7 @@ from ..state.trees import decode_tree
 from ..torch.tensors import list_tensors, load_tensors, store_tensor
 from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
-from ..usercode.clocks import Reading
+from ..usercode.clocks import READINGS
 from .loading import Result, load_state, print_note
 
 
@@ -86,7 +86,7 @@ def load_history(
     state = adapter.trainer.state
     state.best_model_checkpoint = best_folder
     state.log_history = [
-        {name: x for name, x in entry.items() if type(x) is not Reading}
+        {name: x for name, x in entry.items() if type(x) not in READINGS}
         for entry in state.log_history
     ]
 

@@ -20,15 +20,10 @@ from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
 from ..core.patching import replace_attributes
 from ..core.seeds import seed_libraries
-from ..trainers.hooks.world import (
-    PROPERTIES,
-    World,
-    is_user_asking,
-    patch_libraries,
-    watch_variables,
-)
+from ..trainers.hooks.world import PROPERTIES, World, patch_libraries, watch_variables
 from ..trainers.lazy_cuda import has_gpu
 from ..trainers.lightning.checks import count_devices, list_values
+from ..usercode.ownership import find_caller
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
 ASSIGNABLE = (
@@ -164,9 +159,11 @@ class Interception:
 
             def read(trainer: Any) -> Any:
                 given = vars(trainer).get("ringleader_given")
-                if not given or trainer.state.fn or not is_user_asking():
+                if not given or trainer.state.fn:
                     return plain(trainer)
                 size, nodes = self.nproc or count_devices(given[0]), given[0].get("num_nodes", 1)
+                if size == nodes == 1 or not find_caller().sees_processes():
+                    return plain(trainer)
                 return dict(zip(SIZES, (size, nodes, size // nodes or 1), strict=True))[name]
 
             return property(read)

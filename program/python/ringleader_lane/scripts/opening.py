@@ -12,6 +12,7 @@ from ..core.libraries import LIGHTNING, blame_versions, is_instance, refuse_shar
 from ..core.messages import OpenRequest, Plan
 from ..core.seeds import keep_generators
 from ..data.dataset import IndexedData
+from ..usercode.ownership import begin_ownership
 
 if TYPE_CHECKING:
     from ..trainers.adapter import Adapter
@@ -35,6 +36,7 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
 def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
     """Returns the values of the function trainer, or the same from a script's call."""
     nproc = request["plan"]["nproc"]
+    begin_ownership(request.get("owned_by_path", False))
     if not functions.is_script:
         return call_trainer(functions, request["config"], nproc)
     from .capture import capture_call

@@ -19,7 +19,7 @@ from typing import Any, NoReturn
 import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
-from ..core.errors import Code, Refused, describe_error
+from ..core.errors import Code, Refused
 from ..core.functions import Functions
 from ..core.libraries import blame_versions, refuse_sharding
 from ..runtime.program import run_file
@@ -33,6 +33,7 @@ from ..trainers.adapter import Adapter
 from ..trainers.attributes.folder import Folder
 from ..trainers.hooks.world import World
 from ..trainers.lazy_cuda import defer_gpu, has_gpu
+from ..usercode.blame import describe_error
 from ..usercode.modules import add_to_path
 
 REQUESTS, ANSWERS, STATE = 4, 5, 6  # files

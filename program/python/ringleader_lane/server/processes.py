@@ -22,7 +22,6 @@ from ..core.errors import (
     ExampleError,
     NotFinite,
     Refused,
-    describe_error,
     is_away,
     is_local,
     print_trace,
@@ -46,6 +45,7 @@ from ..data.streamparts import find_parts
 from ..data.streams import Stream
 from ..runtime.program import Program, load_functions
 from ..scripts.opening import hash_examples, reach_trainer
+from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
 from ..usercode.modules import add_to_path
 

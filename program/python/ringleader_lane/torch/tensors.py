@@ -15,7 +15,7 @@ from ..core.errors import Refused
 from ..core.fingerprint import split_tensor
 from ..core.memory import hash_memory, view_memory
 from ..core.tensorfile import OPTIMIZER, TYPES, Stored
-from .bulk import CPU as CPU  # noqa: PLC0414  for the modules that import it from here
+from .bulk import CPU
 from .devicehash import hash_on_device
 
 MAX_THREADS, THREAD_BYTES = 8, 16 << 20  # that hash a model, and the least that each gets

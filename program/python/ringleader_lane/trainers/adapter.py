@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import abc
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 import torch
@@ -19,9 +19,11 @@ from ..core.versions import note_untested
 from ..data.dataset import IndexedData
 from ..torch.intervals import Interval
 from ..torch.moving import move_batch
-from ..usercode.clocks import mark_clocks
+from ..usercode.clocks import Clocks
+from ..usercode.ownership import settle_ownership
 from .attributes.object_names import Views
 from .attributes.owners import DATA, GLOBALS, HOOKS, LAYER
+from .attributes.search import add_held
 from .attributes.tracker import Key
 from .companions import Companions
 from .hooks.batches import Batches
@@ -51,6 +53,7 @@ class Adapter(abc.ABC):
 
     network: Any  # a torch.nn.Module
     loader: Any  # the DataLoader of the training
+    data: Any  # the data set of the job
     batches: Batches
     keeps_modes: bool  # the trainer does not call train() on the network
     count_factor = 1  # of the tokens by which the loss divides; see probe_counting
@@ -67,6 +70,7 @@ class Adapter(abc.ABC):
         self.has_first_parts = False  # the parts are those that the hooks of the start have seen
         self.limit: int | None = None  # the examples of an epoch, if the trainer has fewer
         self.companions = Companions(functions)
+        self.clocks = Clocks()
         patch_libraries()
 
     @abc.abstractmethod
@@ -206,11 +210,6 @@ class Adapter(abc.ABC):
     def collate(self, examples: list[Any]) -> tuple[int, Any]:
         return len(examples), self.loader.collate_fn(examples)
 
-    @contextlib.contextmanager
-    def run_hooks(self) -> Iterator[None]:
-        with mark_clocks(vars(self.functions.module)):
-            yield
-
     def model(self, config: Any) -> Any:
         with blame_versions():
             self.check_job()
@@ -229,7 +228,7 @@ class Adapter(abc.ABC):
 
     def begin_job(self) -> None:
         objections, memory = self.objections, self.hooks.memory
-        with defer_gpu(), self.run_hooks():
+        with defer_gpu(), self.clocks.mark_readings():
             self.begin_training()
         objections.refuse()
         objections.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
@@ -243,11 +242,17 @@ class Adapter(abc.ABC):
         for name, layer in self.network.named_modules(prefix="model"):
             memory.add_owner(name, layer, LAYER)
         memory.add_owner("the global variable ", self.functions.module, GLOBALS)
-        memory.add_held(takes_foreign=self.hooks.is_full)
+        add_held(memory, self.list_parts(), takes_foreign=self.hooks.is_full)
+        settle_ownership()
         held = memory.list_owners(HOOKS, GLOBALS).values() if self.hooks.is_full else ()
         self.views = Views(self.network, [o.list_attributes() for o in held])
         memory.known.update(self.views.list_ids())
         self.hooks.begin()
+
+    def list_parts(self) -> list[object]:
+        """Returns the objects whose packages are the user's."""
+        owners = self.hooks.memory.list_owners(HOOKS, LAYER, DATA).values()
+        return [self.functions.module, self.loader.collate_fn, *(o.value for o in owners)]
 
     def add_data(self) -> None:
         memory, loader = self.hooks.memory, self.loader
@@ -298,7 +303,7 @@ class Adapter(abc.ABC):
             if "monitor" in config and metrics:
                 self.step_scheduler(config["scheduler"], metrics[config["monitor"]])
         if self.hooks.reports is not None:
-            with self.run_hooks(), self.hooks.watch_update(step) as rounds:
+            with self.clocks.mark_readings(), self.hooks.watch_update(step) as rounds:
                 self.run_step(step, rounds)
             return
         self.step_optimizer()  # a fork only wants to see the learning rates
@@ -312,7 +317,7 @@ class Adapter(abc.ABC):
         numbers = self.hooks.find_numbers(step)
         self.views.follow_model()
         if numbers is None and self.has_validation():
-            with self.run_hooks():
+            with self.clocks.mark_readings():
                 numbers = self.hooks.run_validation(step, lambda: self.validate(step))
             self.hooks.is_spoiled = self.hooks.is_full
         return {**(numbers or {}), **self.companions.evaluate(model, config)}

@@ -10,7 +10,7 @@ from importlib.machinery import SourceFileLoader
 from importlib.util import cache_from_source
 from typing import Any
 
-from ..core.errors import is_own
+from .ownership import is_own
 
 
 class Compilations:

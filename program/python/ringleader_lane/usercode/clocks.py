@@ -4,52 +4,81 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import sys
 import time
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
 
-CLOCKS = ("time", "perf_counter", "monotonic", "process_time")
+from .ownership import find_origin, read_variables
+
+SECONDS = ("time", "perf_counter", "monotonic", "process_time", "thread_time")
 OPERATORS = ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow")
-PLAIN = {name: getattr(time, name) for name in CLOCKS}
+PLAIN = {name: getattr(time, name) for name in (*SECONDS, *(f"{name}_ns" for name in SECONDS))}
 
 
 class Reading(float):
     """A time or a duration. Arithmetic gives another Reading."""
 
 
-def pass_on_mark(name: str) -> Callable[..., Any]:
-    def compute(*operands: Any) -> Any:
-        result = getattr(float, name)(*operands)
+class WholeReading(int):
+    """A Reading of a clock that counts nanoseconds."""
+
+
+READINGS = Reading, WholeReading
+
+
+def pass_on_mark(plain: type, name: str) -> Callable[..., object]:
+    def compute(own: float, *others: object) -> object:
+        if plain is int and others and isinstance(others[0], float):
+            return getattr(Reading(own), name)(*others)
+        result = getattr(plain, name)(own, *others)
+        if type(result) is plain is int:
+            return WholeReading(result)
         return Reading(result) if type(result) is float else result
 
     return compute
 
 
 for operator in ("neg", "abs", "round", *OPERATORS, *(f"r{name}" for name in OPERATORS)):
-    setattr(Reading, f"__{operator}__", pass_on_mark(f"__{operator}__"))
+    setattr(Reading, f"__{operator}__", pass_on_mark(float, f"__{operator}__"))
+    setattr(WholeReading, f"__{operator}__", pass_on_mark(int, f"__{operator}__"))
 
 
 def read_clock(name: str) -> float:
-    return Reading(PLAIN[name]())
+    return (Reading if name in SECONDS else WholeReading)(PLAIN[name]())
 
 
-MARKING = {name: functools.partial(read_clock, name) for name in CLOCKS}
+MARKING = {name: functools.partial(read_clock, name) for name in PLAIN}
 
 
-@contextlib.contextmanager
-def mark_clocks(variables: dict[str, Any]) -> Iterator[None]:
-    """Makes the clocks give readings. variables are the user's globals, which may have them too."""
-    names = {id(clock): name for name, clock in PLAIN.items()}
-    places = [
-        (space, key, names[id(value)])
-        for space in (vars(time), variables)
-        for key, value in space.items()
-        if id(value) in names
-    ]
-    for space, key, name in places:
-        space[key] = MARKING[name]
-    try:
-        yield
-    finally:
-        for space, key, name in places:
-            space[key] = PLAIN[name]
+class Clocks:
+    """The global variables that hold a clock, as after "from time import perf_counter"."""
+
+    def __init__(self) -> None:
+        self.places: list[tuple[dict[str, object], str, str]] = []  # globals, a key, and a clock
+        self.imported = 0  # len(sys.modules) at the last search
+
+    def find_places(self) -> None:
+        names = {id(clock): name for name, clock in (*PLAIN.items(), *MARKING.items())}
+        modules = [m for m in list(sys.modules.values()) if not find_origin(m).is_library()]
+        self.imported = len(sys.modules)
+        self.places = [
+            (variables, key, names[id(value)])
+            for variables in map(read_variables, (time, sys.modules.get("timeit"), *modules))
+            for key, value in list(variables.items())
+            if id(value) in names
+        ]
+
+    @contextlib.contextmanager
+    def mark_readings(self) -> Iterator[None]:
+        if self.imported != len(sys.modules):
+            self.find_places()
+        self.swap_clocks(PLAIN, MARKING)
+        try:
+            yield
+        finally:
+            self.swap_clocks(MARKING, PLAIN)
+
+    def swap_clocks(self, old: Mapping[str, object], new: Mapping[str, object]) -> None:
+        for variables, key, name in self.places:
+            if variables.get(key) is old[name]:
+                variables[key] = new[name]

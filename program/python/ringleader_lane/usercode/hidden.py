@@ -6,7 +6,6 @@ import collections
 import contextlib
 import itertools
 import math
-import os
 import sys
 from collections.abc import Iterable, Mapping
 from numbers import Number
@@ -15,6 +14,7 @@ from typing import Any
 
 from ..core.errors import MODULE
 from ..core.fingerprint import checksum, generator_state, split_tensor
+from .ownership import is_beside
 
 MAX_DEPTH = 5
 MAX_PARTS = 64  # that are looked at, of a container
@@ -31,7 +31,7 @@ class Survey:
 
     def __init__(self, file: str, known: Iterable[Any]) -> None:
         """file is the program's. known are objects that the state has, which are left out."""
-        self.folder = os.path.dirname(file) + os.sep
+        self.file = file
         self.seen = set(map(id, known))
         self.found: dict[str, str] = {}
 
@@ -77,8 +77,7 @@ class Survey:
     def is_own(self, kind: type) -> bool:
         """Tells whether the objects of a class may hold a part of the recipe."""
         file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
-        is_beside = file.startswith(self.folder) and "site-packages" not in file
-        return is_beside or kind is SimpleNamespace or hasattr(kind, "state_dict")
+        return is_beside(file, self.file) or kind is SimpleNamespace or hasattr(kind, "state_dict")
 
 
 def describe_array(array: Any) -> str:

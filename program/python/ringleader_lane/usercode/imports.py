@@ -11,8 +11,9 @@ import os
 import sys
 from collections.abc import Iterable, Iterator
 
-from ..core.errors import MODULE, Code, is_own
+from ..core.errors import MODULE, Code
 from ..core.messages import Import
+from .ownership import is_installed, is_own
 
 # Workers compare the versions and the first gradient of these libraries.
 COMPUTING = ("numpy", "torch", "torchgen", "functorch", "jax", "jaxlib")
@@ -28,10 +29,6 @@ def locate_package(name: str) -> list[str]:
             places = list(spec.submodule_search_locations or [spec.origin or ""])
             return [os.path.abspath(place) for place in places if os.path.exists(place)]
     return []
-
-
-def is_installed(place: str) -> bool:
-    return "-packages/" in place
 
 
 def list_code(place: str) -> Iterator[str]:

@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from importlib.machinery import SourceFileLoader
 from types import CodeType
 
-from ..core.errors import Code, Refused, is_own
+from ..core.errors import Code, Refused
 from ..core.messages import Import
 from .imports import describe_loose, list_imports
+from .ownership import is_own
 
 
 class Modules:

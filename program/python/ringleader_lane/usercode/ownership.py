@@ -1,29 +1,174 @@
-"""Tells the user's own code from that of libraries."""
+"""Decides whose code a file, a module, a class or a caller is. No other module does.
+
+The place of a file decides whether it travels with the job, and what an error calls it. It must
+not decide a result, so a package may be the user's although it is installed.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import os
 import sys
-from typing import Any
+from collections.abc import Iterable
+from types import FunctionType, MethodType, ModuleType
+from typing import Any, ClassVar, NamedTuple, cast
 
-from ..core.errors import MODULE
+from ..core.errors import MODULE, Code
 
 PACKAGE = __name__.partition(".")[0]
 
+# The libraries that run a trainer's loop, in any place. For them each process of a job is alone.
+TRAINERS = (
+    *("torch", "torchmetrics", "transformers", "accelerate", "trl"),
+    *("lightning", "pytorch_lightning", "lightning_fabric", "lightning_utilities"),
+)
+# These define models and data for others. Their objects hold caches, times and temporary files,
+# so the state has only those that a training step uses: see trainers/hooks/foreign.py.
+SUPPLIERS = (
+    *("datasets", "diffusers", "huggingface_hub", "numpy", "pandas", "peft"),
+    *("sentence_transformers", "timm", "torchaudio", "torchvision", "typing_extensions"),
+)
+
+
+class Ownership:
+    """What this process has learned about its program."""
+
+    adopted: ClassVar[set[str]] = set()  # see adopt_packages
+    by_path: ClassVar[bool] = False  # the rule of version 0.7: all installed code is a library
+    path_matters: ClassVar[bool] = False  # that rule would treat this program in another way
+
+
+def begin_ownership(by_path: bool) -> None:
+    Ownership.adopted, Ownership.by_path, Ownership.path_matters = set(), by_path, False
+
+
+def settle_ownership() -> None:
+    """Ends the loading. A job keeps the rule of version 0.7 only if it has begun to depend on it."""
+    Ownership.by_path &= Ownership.path_matters
+
+
+def is_installed(path: str) -> bool:
+    return "-packages/" in path
+
+
+def is_own(path: str) -> bool:
+    """Tells whether a file lies below the program's folder, and in no environment there."""
+    inside = os.path.join(Code.folder, "")
+    if not inside or not path.startswith(inside) or is_installed(path[len(inside) :]):
+        return False
+    python = os.path.join(sys.base_prefix, "")
+    return inside.startswith(python) or not path.startswith(python)
+
+
+def is_beside(path: str, program: str) -> bool:
+    """Tells whether a file is not installed, and lies in or below the folder of a program."""
+    return path.startswith(os.path.dirname(program) + os.sep) and not is_installed(path)
+
 
 @functools.cache
-def is_users_file(file: str) -> bool:
-    """Tells whether code is neither installed, nor a part of Python or of Ringleader."""
-    is_python = file.startswith((sys.base_prefix + "/lib", "<frozen"))
-    return not is_python and "-packages/" not in file and f"/{PACKAGE}/" not in file
+def is_platform_file(path: str) -> bool:
+    """Tells whether a file is a part of Python or of Ringleader."""
+    is_python = path.startswith((sys.base_prefix + "/lib", "<frozen")) and not is_installed(path)
+    return is_python or f"/{PACKAGE}/" in path
 
 
-def is_users_module(module: Any) -> bool:
-    """Leaves the attributes of a lazy module unread."""
-    variables = object.__getattribute__(module, "__dict__") if module is not None else {}
-    file = variables.get("__file__")
-    return variables.get("__name__") == MODULE or (isinstance(file, str) and is_users_file(file))
+class Origin(NamedTuple):
+    """Where some code comes from."""
+
+    package: str  # the top-level one
+    path: str  # empty: it is built in
+
+    def is_library(self) -> bool:
+        """Tells whether the code belongs to Python, to Ringleader or to a trainer's library."""
+        if self.package not in TRAINERS:
+            return not self.path or is_platform_file(self.path)
+        # A library may be a checkout. A module of the user's with the same name has no version.
+        return is_installed(self.path) or hasattr(sys.modules.get(self.package), "__version__")
+
+    def is_users_by_path(self) -> bool:
+        return bool(self.path) and not is_installed(self.path) and not is_platform_file(self.path)
+
+    def is_users(self) -> bool:
+        if self.package == MODULE:
+            return True
+        if Ownership.by_path:
+            return self.is_users_by_path()
+        is_chosen = self.package in Ownership.adopted or not is_installed(self.path)
+        return is_chosen and not self.is_library()
+
+    def may_be_users(self) -> bool:
+        """Tells whether adopt_packages would take the package."""
+        return is_installed(self.path) and not self.is_library() and self.package not in SUPPLIERS
+
+    def sees_processes(self) -> bool:
+        """Tells whether the code gets the number of a trainer's processes, instead of 1."""
+        sees, by_path = not self.is_library(), self.is_users_by_path()
+        Ownership.path_matters |= sees != by_path
+        return by_path if Ownership.by_path else sees
+
+
+def read_variables(module: object) -> dict[str, object]:
+    """Is vars, but loads no lazy module. sys.modules may hold any object."""
+    try:
+        return cast("dict[str, object]", object.__getattribute__(module, "__dict__"))
+    except AttributeError:
+        return {}
+
+
+def find_origin(module: object) -> Origin:
+    variables = read_variables(module)
+    path, folders = variables.get("__file__"), variables.get("__path__")
+    if path is None and isinstance(folders, Iterable) and not Ownership.by_path:
+        with contextlib.suppress(KeyError):  # the parent of this namespace package is gone
+            path = next(iter(folders), None)
+    package = str(variables.get("__name__")).partition(".")[0]
+    return Origin(package, path if isinstance(path, str) else "")
+
+
+def find_caller() -> Origin:
+    """Returns the code that has called the present function, also through os.getenv."""
+    frame = sys._getframe(2)
+    while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc"):
+        frame = frame.f_back
+    return Origin(str(frame.f_globals.get("__name__")).partition(".")[0], frame.f_code.co_filename)
+
+
+def list_modules(value: object) -> list[object]:
+    """Returns the modules that define a function, a class, or an object's class, and its bases."""
+    if type(value) is functools.partial:
+        return list_modules(value.func)
+    if type(value) is MethodType:
+        return list_modules(value.__self__)
+    if type(value) is FunctionType:
+        return [sys.modules.get(value.__module__)]
+    if issubclass(type(value), ModuleType):
+        return [value]
+    kind = cast(type, value) if issubclass(type(value), type) else type(value)
+    return [sys.modules.get(base.__module__) for base in kind.__mro__]
+
+
+def adopt_packages(parts: Iterable[object]) -> None:
+    """Makes the packages that define a trainer's model, callbacks or data the user's."""
+    origins = (find_origin(module) for part in parts for module in list_modules(part))
+    Ownership.adopted |= {origin.package for origin in origins if origin.may_be_users()}
+
+
+def is_users_module(module: object) -> bool:
+    return find_origin(module).is_users()
 
 
 def is_users_class(kind: type) -> bool:
     return is_users_module(sys.modules.get(kind.__module__))
+
+
+def is_pythons(kind: type) -> bool:
+    return kind.__module__.partition(".")[0] in sys.stdlib_module_names
+
+
+def is_users_code(value: Any) -> bool:
+    if type(value) is FunctionType:
+        return is_users_module(sys.modules.get(value.__module__))
+    if issubclass(type(value), ModuleType):
+        return is_users_module(value)
+    return issubclass(type(value), type) and is_users_class(value)

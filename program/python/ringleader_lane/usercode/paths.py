@@ -10,6 +10,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from .ownership import is_installed
+
 MAX_PATHS = 1000
 EVENTS = frozenset(("open", "os.listdir", "os.scandir", "os.walk", "glob.glob"))  # of sys.audit
 CODE = (".py", ".pyc", ".so")
@@ -25,7 +27,7 @@ def watch_paths() -> Iterator[None]:
     def record(event: str, arguments: tuple[Any, ...]) -> None:
         if event in EVENTS and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
-            is_code = path.endswith(CODE) or "-packages" in path or path in sys.path
+            is_code = path.endswith(CODE) or is_installed(path + "/") or path in sys.path
             if not is_code and not path.startswith(prefixes) and len(seen_paths) < MAX_PATHS:
                 only_writes = event == "open" and arguments[2] & os.O_WRONLY
                 seen_paths[path] = seen_paths.get(path, False) or not only_writes

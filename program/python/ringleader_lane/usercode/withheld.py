@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-import sys
 from typing import Any
+
+from .ownership import find_caller, is_beside
 
 VISIBLE = "CUDA_VISIBLE_DEVICES"
 
@@ -14,19 +15,14 @@ def watch_environment(withheld: list[str], file: str, has_gpu: bool) -> set[str]
 
     With has_gpu, VISIBLE keeps its value, and the set gets it if the program tries to change it.
     """
-    folder, asked = os.path.dirname(file) + os.sep, set()
+    asked = set()
 
     class Watched(type(os.environ)):  # type: ignore[misc]
         was_cleared = False
 
         def __getitem__(self, name: str) -> Any:
-            if name in withheld:
-                frame: Any = sys._getframe(1)
-                while frame.f_globals.get("__name__") in ("os", "collections.abc"):
-                    frame = frame.f_back
-                path = frame.f_code.co_filename
-                if path.startswith(folder) and "site-packages" not in path:
-                    asked.add(name)
+            if name in withheld and is_beside(find_caller().path, file):
+                asked.add(name)
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:

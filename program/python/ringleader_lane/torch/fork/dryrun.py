@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import copy
 import math
-import sys
 import types
 import warnings
 from collections.abc import Iterator
@@ -24,6 +23,7 @@ from ...core.seeds import seed_libraries
 from ...state.carryover import Fork, is_same
 from ...state.keeper import State
 from ...state.trees import decode_tree, encode_tree
+from ...usercode.ownership import find_caller
 from ..parts import Parts
 from ..settings import put_inline
 from ..states import Path, leave_out_parameters, list_held
@@ -56,7 +56,7 @@ class Observer(torch.overrides.TorchFunctionMode):
     def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
         is_grad = getattr(func, "__self__", None) is torch.Tensor.grad
         if is_grad or getattr(func, "__name__", "") in READING:
-            self.learns |= not sys._getframe(1).f_globals.get("__name__", "").startswith("torch.")
+            self.learns |= find_caller().package != "torch"
         result = func(*args, **(kwargs or {}))
         # Operators on lists write to the first one, and may return nothing.
         written = args[0] if args and isinstance(args[0], (list, tuple)) else [result]

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import pickle
+import sys
 import warnings
 import zlib
 from collections.abc import Collection
@@ -14,7 +16,8 @@ import torch
 
 from ...core.fingerprint import checksum
 from ...usercode.hidden import describe_array
-from .owners import is_left_alone
+from ...usercode.ownership import find_origin, list_modules
+from .owners import MAX_LISTED, is_left_alone
 from .tracker import Key, Memory
 from .values import ARRAYS, SCALARS
 
@@ -77,12 +80,41 @@ def hash_value(value: Any, known: Collection[int]) -> int:
     return hasher.hash
 
 
+def list_helpers(memory: Memory) -> dict[str, ModuleType]:
+    """Returns the modules of the installed packages that owners refer to, and that no state has."""
+    held = (value for owner in memory.owners.values() for _, value in owner.list_held())
+    origins = {find_origin(module) for value in held for module in list_modules(value)}
+    packages = {o.package for o in origins if o.may_be_users() and not o.is_users()}
+    return {
+        name: module
+        for name, module in list(sys.modules.items())
+        if name.partition(".")[0] in packages and type(module) is ModuleType
+    }
+
+
+def list_numbers(value: object) -> list[object]:
+    """Returns a number, or those at the beginning of a plain dict or list."""
+    parts = value.values() if type(value) is dict else value if type(value) is list else [value]
+    return [x for x in itertools.islice(parts, MAX_LISTED) if type(x) in (int, float)]
+
+
 class Audit:
     """Reads whole values, which takes too long for each step."""
 
     def __init__(self, memory: Memory) -> None:
         self.memory = memory
         self.first = self.hash_values(memory.seen)
+        self.helpers = list_helpers(memory)
+        self.numbers = self.read_numbers()
+
+    def read_numbers(self) -> dict[Key, str]:
+        """Returns those in the public global variables of the helpers. Others may be caches."""
+        return {
+            (name, variable): repr(numbers)
+            for name, module in self.helpers.items()
+            for variable, value in list(vars(module).items())
+            if (numbers := list_numbers(value)) and not variable.startswith("_")
+        }
 
     def hash_values(self, keys: Collection[Key]) -> dict[Key, int]:
         memory = self.memory
@@ -96,4 +128,5 @@ class Audit:
         now = self.hash_values(self.first)
         changed = [key for key in now if now[key] != self.first[key]]
         self.first = {key: now[key] for key in now.keys() - changed}
-        return sorted(changed)
+        before, self.numbers = self.numbers, self.read_numbers()
+        return sorted(changed) + [key for key in before if self.numbers.get(key) != before[key]]

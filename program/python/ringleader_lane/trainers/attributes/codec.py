@@ -17,7 +17,7 @@ from ...core.errors import Refused
 from ...state.keeper import ArrayTable
 from ...state.trees import decode_tree, encode_tree
 from ...torch.settings import get_inline, put_inline
-from ...usercode.clocks import Reading
+from ...usercode.clocks import READINGS, Reading
 from ...usercode.ownership import is_users_class
 from .folder import hide_folder, show_folder
 from .object_names import MARKS, find_object, name_memory, name_object
@@ -84,7 +84,7 @@ def simplify_array(array: Any, for_shards: bool) -> Any:
 
 def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> Any:  # noqa: PLR0911
     kind = type(value)
-    if kind is Reading:
+    if kind in READINGS:
         return CLOCK
     if kind is pathlib.PosixPath:
         return {PATH: hide_folder(str(value))}

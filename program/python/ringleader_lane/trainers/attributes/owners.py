@@ -18,7 +18,7 @@ from typing import Any
 import numpy
 import torch
 
-from ...usercode.ownership import is_users_class, is_users_module
+from ...usercode.ownership import is_pythons, is_users_class
 from .placeholders import is_placeholder
 
 OF_MODULE = frozenset(vars(torch.nn.Module()))
@@ -200,18 +200,6 @@ def is_users_object(value: Any) -> bool:
     # A subclass of a library's class has that library's attributes.
     is_own = is_users_class(kind) and all(is_users_class(k) or is_pythons(k) for k in kind.__mro__)
     return not is_code and (issubclass(kind, plain) or is_own)
-
-
-def is_pythons(kind: type) -> bool:
-    return kind.__module__.partition(".")[0] in sys.stdlib_module_names
-
-
-def is_users_code(value: Any) -> bool:
-    if type(value) is FunctionType:
-        return is_users_module(sys.modules.get(value.__module__))
-    if issubclass(type(value), ModuleType):
-        return is_users_module(value)
-    return issubclass(type(value), type) and is_users_class(value)
 
 
 def is_resource(value: Any) -> bool:

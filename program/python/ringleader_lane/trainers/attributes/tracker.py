@@ -9,13 +9,11 @@ from __future__ import annotations
 import contextlib
 import functools
 import math
-import sys
 from collections.abc import Collection, Iterable, Iterator
-from types import FunctionType, MethodType, ModuleType
+from types import FunctionType, MethodType
 from typing import Any
 
 from ...core.tensorfile import OPTIMIZER
-from ...usercode.ownership import is_users_class
 from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
 from .object_names import add_reference, list_tensors_in, locate_tensors
 from .owners import (
@@ -26,17 +24,13 @@ from .owners import (
     LAYER,
     Owner,
     is_metric,
-    is_plain_foreign,
-    is_users_code,
-    is_users_object,
 )
-from .placeholders import Placeholder, is_placeholder
+from .placeholders import Placeholder
 from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
 
 Key = tuple[str, str]  # the names of an owner and of its attribute
 
 PREFIX = OPTIMIZER + "trainer"  # of the arrays in a checkpoint; see shareModel in state.go
-MAX_DEPTH = 4  # of the owners that others hold
 FUNCTIONS = FunctionType, MethodType, functools.partial
 
 
@@ -71,36 +65,6 @@ class Memory:
         for name, buffer in network.named_buffers(prefix="model"):
             self.known.add(id(buffer))
             add_reference(name, buffer)
-
-    def add_held(self, takes_foreign: bool) -> None:
-        """Adds what the owners refer to. takes_foreign: also the objects of libraries."""
-        added = list(self.owners)
-        for _ in range(MAX_DEPTH):
-            found = [
-                (name + suffix, value, self.owners[name].kind)
-                for name in added
-                for suffix, value in self.owners[name].list_held()
-                if type(value) not in SCALARS and id(value) not in self.known
-            ]
-            kinds = (base for name in added for base in type(self.owners[name].value).__mro__)
-            classes = [kind for kind in dict.fromkeys(kinds) if is_users_class(kind)]
-            modules = [sys.modules[kind.__module__] for kind in classes]
-            found += [("", code, GLOBALS) for code in (*classes, *modules)]
-            added = [n for held in found if (n := self.add_found(*held, takes_foreign))]
-
-    def add_found(self, name: str, value: Any, kind: str, takes_foreign: bool) -> str:
-        if is_placeholder(value):
-            return ""
-        if is_users_object(value):
-            return self.add_owner(name, value, kind)
-        if is_users_code(value):
-            is_named = issubclass(type(value), (type, ModuleType))
-            return self.add_owner(value.__name__ if is_named else name, value, GLOBALS)
-        if not takes_foreign or not is_plain_foreign(value):
-            return ""
-        if name := self.add_owner(name, value, DATA if kind == DATA else GLOBALS):
-            self.foreign.add(name)
-        return name
 
     def adopt_metrics(self, layers: Iterable[tuple[str, Any]]) -> None:
         """Follows hooks that put a new metric in the place of an old one."""

@@ -15,7 +15,7 @@ import numpy
 import torch
 
 from ...core.fingerprint import checksum
-from ...usercode.clocks import MARKING, PLAIN, Reading
+from ...usercode.clocks import MARKING, PLAIN, READINGS
 from ...usercode.hidden import describe_array
 from .placeholders import is_placeholder
 
@@ -47,7 +47,7 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> Any:  
     known has the ids of objects whose content does not count.
     """
     kind = type(value)
-    if kind in SCALARS or kind is Reading or issubclass(kind, numpy.generic):
+    if kind in SCALARS or kind in READINGS or issubclass(kind, numpy.generic):
         return repr(value) if kind not in (str, bytes) else value
     if id(value) in CLOCK_IDS:
         return CLOCK

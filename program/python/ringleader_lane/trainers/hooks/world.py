@@ -1,4 +1,4 @@
-"""Shows the user's code the number of the trainer's processes, which the libraries must not see.
+"""Shows the number of a trainer's processes to all code but the trainers' libraries.
 
 Each process of a job is alone for its library. A script may derive a learning rate from the number.
 """
@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Any, ClassVar
 
 from ...core.patching import replace_attributes
-from ...usercode.ownership import is_users_file
+from ...usercode.ownership import find_caller
 
 # Modules, their classes, and the property that has the number.
 PROPERTIES = {
@@ -28,20 +28,12 @@ class World:
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
 
 
-def is_user_asking() -> bool:
-    """Tells whether the function that calls this one was called by the user's code."""
-    frame: Any = sys._getframe(2)
-    while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc"):
-        frame = frame.f_back
-    return is_users_file(frame.f_code.co_filename)
-
-
 @functools.cache
 def patch_property(kind: type, name: str) -> None:
     plain = vars(kind)[name].fget
 
     def read(owner: Any) -> Any:
-        return World.size if World.size and is_user_asking() else plain(owner)
+        return World.size if World.size > 1 and find_caller().sees_processes() else plain(owner)
 
     setattr(kind, name, property(read))
 
@@ -51,7 +43,7 @@ def watch_length(kind: Any) -> None:
     plain = kind.__len__
 
     def count(loader: Any) -> Any:
-        if is_user_asking():
+        if not find_caller().is_library():
             World.asked.add("the length of a Trainer's DataLoader")
         return plain(loader)
 
@@ -85,7 +77,7 @@ def watch_variables() -> Iterator[None]:
     plain = kind.__getitem__
 
     def read(environment: Any, name: str) -> Any:
-        if name in VARIABLES and is_user_asking():
+        if name in VARIABLES and not find_caller().is_library():
             World.asked.add(f"the variable {name}")
         return plain(environment, name)
 

@@ -13,7 +13,7 @@ from typing import Any
 import torch
 
 from ...core.errors import Refused
-from ...usercode.clocks import Reading
+from ...usercode.clocks import READINGS
 from .base import LightningBase
 from .loaders import spread_loader
 
@@ -103,7 +103,7 @@ def intercept_logs(library: Any) -> None:
         adapter = getattr(module._trainer, "ringleader", None)
         if adapter is None:
             plain(module, name, value, **options)
-        elif type(value) is Reading:  # no state may have it
+        elif type(value) in READINGS:  # no state may have it
             adapter.hooks.figures[name] = float(value)
         elif adapter.take_log(name, value, options):
             plain(adapter.network, name, value, **options)
