@@ -10,7 +10,8 @@ from jobs import Job
 torch = pytest.importorskip("torch")
 
 from ringleader_lane.core.errors import Refused  # noqa: E402
-from ringleader_lane.torch.tensors import CPU, hash_tensors, load_tensor, store_tensor  # noqa: E402
+from ringleader_lane.torch.bulk import CPU  # noqa: E402
+from ringleader_lane.torch.tensors import hash_tensors, load_tensor, store_tensor  # noqa: E402
 
 
 def test_lazy_views_are_stored_and_hashed_by_value() -> None:

@@ -23,10 +23,15 @@ from ringleader_lane.step.words import BLOCK, OneByOne, Range, Words
 torch = pytest.importorskip("torch")
 
 from ringleader_lane.torch import devicehash, senders  # noqa: E402
-from ringleader_lane.torch.bulk import copy_tensors, list_finite, transfer_tensors  # noqa: E402
+from ringleader_lane.torch.bulk import (  # noqa: E402
+    CPU,
+    copy_tensors,
+    list_finite,
+    transfer_tensors,
+)
 from ringleader_lane.torch.gradient import TorchGradient  # noqa: E402
 from ringleader_lane.torch.moving import MoveStrays, compute_on, move_batch  # noqa: E402
-from ringleader_lane.torch.tensors import CPU, flat_bytes, hash_tensors  # noqa: E402
+from ringleader_lane.torch.tensors import flat_bytes, hash_tensors  # noqa: E402
 from ringleader_lane.trainers.lightning.logs import Logged  # noqa: E402
 
 pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs the strict device")

@@ -22,8 +22,10 @@ from ..core.tensorfile import write_file
 from ..data.dataset import IndexedData
 from ..torch.tensors import list_tensors, store_tensor
 from ..trainers.hooks.world import tell_library
+from ..trainers.huggingface.private import SAVE_CHECKPOINT
 from ..trainers.lightning.checks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from ..trainers.lightning.loaders import spread_loader
+from ..trainers.lightning.private import find_wrapped
 from ..trainers.orders import EpochData, name_order
 from ..usercode.blame import describe_error
 
@@ -42,7 +44,9 @@ class JobBatches:
         plan, is_short = request["plan"], request["examples"] < len(self.data)
         has_own_order = not name_order(loader) and "sampler" not in plan["waive"]
         if plan["nproc"] and (has_own_order or is_short):
-            self.data.follow_sampler(loader.batch_sampler, request["examples"])
+            self.data.follow_sampler(
+                loader.batch_sampler, find_wrapped(loader), request["examples"]
+            )
         self.seeds: collections.deque[int] = collections.deque()  # of the batches that were read
         self.epoch = 0
         self.tell_epoch: Callable[[int], None] = lambda _: None
@@ -81,7 +85,7 @@ class JobBatches:
                 yield self.loader.collate_fn(examples)
 
 
-class Reference:
+class LibraryRun:
     def __init__(self, request: ReferenceRequest, functions: Functions, jitters: bool) -> None:
         self.request, self.functions, self.jitters = request, functions, jitters
         functions.steps_per_epoch = request["steps_per_epoch"]
@@ -90,8 +94,8 @@ class Reference:
     def begin_batch(self, network: torch.nn.Module, step: int) -> None:
         if step == self.request["until"]:
             raise Done
-        for p in network.parameters() if self.jitters else ():
-            if p.requires_grad and p.dtype == torch.float32:  # flips the last bit
+        for p in network.parameters():
+            if self.jitters and p.requires_grad and p.dtype == torch.float32:  # flips the last bit
                 p.data.view(torch.int32).bitwise_xor_(1)
         self.jitters = False
         seed_libraries(self.batches.seeds.popleft())
@@ -125,7 +129,7 @@ class Reference:
             backward(loss / processes, **options)
 
         vars(trainer).update(training_step=training_step, get_train_dataloader=lambda: self.batches)
-        vars(trainer).update(_save_checkpoint=lambda *_, **__: None)
+        vars(trainer)[SAVE_CHECKPOINT] = lambda *_, **__: None
         handler.callbacks = [callback for callback in handler.callbacks if not is_tracker(callback)]
         trainer.args.gradient_accumulation_steps *= processes
         trainer.args.max_steps = self.request["steps"]
@@ -192,7 +196,7 @@ def write_references(
     for jitters, file in enumerate(files):
         if not (child := os.fork()):
             try:
-                network = Reference(request, functions, bool(jitters)).train(parts)
+                network = LibraryRun(request, functions, bool(jitters)).train(parts)
                 tensors = list_tensors(network)[0].items()
                 write_file(
                     file, {n: store_tensor(t) for n, t in tensors if t.dtype == torch.float32}

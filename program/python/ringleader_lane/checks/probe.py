@@ -16,7 +16,8 @@ from ..trainers.attributes.owners import HOOKS, LAYER
 from ..trainers.attributes.placeholders import Unavailable
 from ..trainers.attributes.tracker import hide_value
 from ..trainers.attributes.writes import apply_write
-from ..trainers.hooks.state import explain_stale
+from ..trainers.hooks.merger import explain_stale
+from ..trainers.hooks.records import read_writes
 from .onebatch import list_differing
 from .trial import Trials
 
@@ -27,23 +28,23 @@ LOW_SCALE, HIGH_SCALE = 2.0**-17, 2.0**10
 
 def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
     """Names a backward pass that is not linear: a job's is of the loss's sum, and not of its mean."""
-    trials, objections = Trials(program, shard, sketches=True), program.functions.owner.objections
+    trials, unsupported = Trials(program, shard, sketches=True), program.functions.owner.unsupported
     tensors: list[str] = []
     with probe_program():
         trials.scale = LOW_SCALE
         low = trials.compute([shard["indices"]])
         trials.scale = HIGH_SCALE
         tensors = list_differing(low, trials.compute([shard["indices"]]), HIGH_SCALE / LOW_SCALE)
-    said = len(objections.notes)
+    said = len(unsupported.notes)
     if tensors:
-        objections.add_difference(
+        unsupported.add_difference(
             "register_hook",
             f"the backward pass clips, normalizes or shifts the gradient of {list_some(tensors)}; "
             "want that in a hook before the optimizer's step",
             "the backward pass sees the gradient of the sum over a shard, and not of the mean",
         )
-    objections.refuse()
-    return list(objections.notes[said:])
+    unsupported.refuse()
+    return list(unsupported.notes[said:])
 
 
 def compute_loss(program: Program, shard: ShardRequest) -> float:
@@ -73,15 +74,17 @@ def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
     """Names what a training step hands to the next one. It leaves those writes in this process."""
     adapter: Adapter = program.functions.owner
     hooks = adapter.hooks
-    if adapter.plan["shards"] == 1 or not hooks.is_full:
+    if adapter.plan["shards"] == 1 or not hooks.state.is_full:
         return []
     with probe_program():
         first = compute_loss(program, shard)
-        writes = hooks.make_codec().decode(hooks.last_report)["writes"]
-        for write in (write for write in writes if write[0] == "extend"):  # the update names others
-            apply_write(hooks.memory, write)
+        writes = read_writes(hooks.state.make_codec().decode(hooks.recorder.last_report))
+        for write in (
+            write for write in writes if write.kind == "extend"
+        ):  # the update names others
+            apply_write(hooks.tracker, write)
             if abs(compute_loss(program, shard) - first) > 0:
-                return [explain_stale(write[1][:2])]
+                return [explain_stale(write.key)]
     return []
 
 
@@ -94,22 +97,22 @@ def probe_trainer(program: Program, shard: ShardRequest) -> list[str]:
 def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
     """Names a hook that reads what stays in the shard."""
     adapter: Adapter = program.functions.owner
-    hooks, memory, step = adapter.hooks, adapter.hooks.memory, adapter.batches.steps_per_epoch - 1
+    hooks, tracker, step = adapter.hooks, adapter.hooks.tracker, adapter.batches.steps_per_epoch - 1
     if not adapter.may_differ:
         return []
     with probe_program():
-        memory.kept |= memory.pending  # of probe_carrying
-        audit = Audit(memory)
+        tracker.kept |= tracker.pending  # of probe_carrying
+        audit = Audit(tracker)
         answer = program.add_gradient({**shard, "step": step}, program.load_batch(shard))
-        changed = (*memory.scan(HOOKS, LAYER), *audit.take_changes())
-        owners = memory.list_owners(HOOKS, LAYER)
-        left = [key for key in changed if key[0] in owners and not owners[key[0]].is_metric]
+        changed = (*tracker.scan(HOOKS, LAYER), *audit.take_changes())
+        owners = tracker.list_owners(HOOKS, LAYER)
+        left = [key for key in changed if key.owner in owners and not owners[key.owner].is_metric]
         if not left:
             return []
-        hooks.reports = [json.loads(answer["extra"]).get("trainer")]
-        hooks.hidden = {key: memory.read_value(key) for key in left}
+        hooks.merger.reports = [json.loads(answer["extra"]).get("trainer")]
+        hooks.state.hidden = {key: tracker.read_value(key) for key in left}
         for key in left:
-            memory.write_value(key, hide_value(key))
+            tracker.write_value(key, hide_value(key))
         try:
             with program.network.move_strays(trains=True):  # type: ignore[union-attr]
                 program.functions.call("update", adapter.network, adapter.parts)

@@ -207,7 +207,7 @@ class ShardExtra(TypedDict, total=False):
     touched: str  # for each summed parameter, 1 if it has a gradient, else 0
     buffers: dict[str, str]  # new values, in base64
     sums: dict[str, int]  # bits of float64
-    trainer: Any  # see trainers/hooks/state.py
+    trainer: Any  # see ShardReport in trainers/hooks/records.py
     checksum: int  # of the encoded values, or of what the joint loss has attached
 
 

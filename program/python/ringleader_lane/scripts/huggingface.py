@@ -10,6 +10,7 @@ from transformers.trainer_utils import TrainOutput, speed_metrics
 from ..core.patching import replace_attributes
 from ..state.trees import decode_tree
 from ..torch.tensors import list_tensors, load_tensors, store_tensor
+from ..trainers.huggingface import private
 from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
 from ..usercode.clocks import READINGS
@@ -51,7 +52,7 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
         load_history(adapter, result, step, folder)
         if arguments.save_strategy != "no" and (arguments.save_strategy != "best" or step == best):
             with replace_attributes(handler, callbacks=called):
-                trainer._save_checkpoint(trainer.model, None)
+                private.save_checkpoint(trainer, trainer.model)
                 handler.on_save(arguments, trainer.state, trainer.control)
     load_history(adapter, result, last, folder)  # on_save has run twice
     state = trainer.state
@@ -75,7 +76,7 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
     state.log_history = history
     trainer.is_in_train = False
     if trainer.place_model_on_device:
-        trainer._move_model_to_device(trainer.model, arguments.device)
+        private.place_model(trainer, trainer.model)
     return TrainOutput(state.global_step, metrics["train_loss"], metrics)
 
 

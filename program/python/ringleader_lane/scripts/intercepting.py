@@ -20,9 +20,11 @@ from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
 from ..core.patching import replace_attributes
 from ..core.seeds import seed_libraries
+from ..trainers.attributes.private import unwrap_compiled
 from ..trainers.hooks.world import PROPERTIES, World, patch_libraries, watch_variables
 from ..trainers.lazy_cuda import has_gpu
 from ..trainers.lightning.checks import count_devices, list_values
+from ..trainers.lightning.private import find_last_checkpoint
 from ..usercode.ownership import find_caller
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
@@ -209,13 +211,10 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
         data = [bound["datamodule"]]
     while data and data[-1] is None:
         data.pop()
-    model = getattr(bound["model"], "_orig_mod", bound["model"])  # torch.compile wraps it
+    model = unwrap_compiled(bound["model"])
     checkpoint = bound.get("ckpt_path")
     if checkpoint == "last":  # the newest one, if there is any
-        savers = (c for c in trainer.checkpoint_callbacks if hasattr(c, "_find_last_checkpoints"))
-        checkpoint = max(
-            (p for c in savers for p in c._find_last_checkpoints(trainer)), default=None
-        )
+        checkpoint = find_last_checkpoint(trainer)
     return Call(trainer, [model, *data, arguments], checkpoint, wants_gpu(given))
 
 

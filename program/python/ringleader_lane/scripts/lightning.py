@@ -7,8 +7,8 @@ from typing import Any
 import torch
 
 from ..core.patching import replace_attributes
+from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
-from ..trainers.lightning.trainer import GATHERED
 from .loading import Result, load_state
 
 
@@ -24,8 +24,9 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
             callback.setup(trainer, module, stage="fit")
     for step in sorted({*result.best, result.last}):
         load_progress(adapter, trainer, result, step)
-        for saver in savers if not trainer.fast_dev_run else ():
-            save_checkpoints(adapter, trainer, saver, result)
+        if not trainer.fast_dev_run:
+            for saver in savers:
+                save_checkpoints(adapter, trainer, saver, result)
     progress = trainer.fit_loop.epoch_progress
     for counts in progress.total, progress.current:
         counts.processed = counts.completed = counts.ready
@@ -34,63 +35,58 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     call_end_hooks(adapter, trainer, called)
     load_state(adapter, result, result.last)
     with replace_attributes(trainer, callbacks=called):
-        adapter.find("trainer.call", "_call_teardown_hook")(trainer)
+        private.call_teardown(adapter.library, trainer)
     trainer.state.status = adapter.find("trainer.states", "TrainerStatus").FINISHED
     trainer.state.stage = None
 
 
 def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, result: Result) -> None:
     """Lets a ModelCheckpoint decide about the step that is loaded."""
-    values, step = saver._monitor_candidates(trainer), trainer.global_step
+    values, step = private.read_candidates(saver, trainer), trainer.global_step
     is_due = is_last = step == result.last
     if {saver.mode: saver.monitor} == adapter.plan["best"]:
         # The job also scores its last step, and the ends of epochs if validations have no period.
-        is_due = adapter.hooks.find_numbers(step) is not None
+        is_due = adapter.hooks.state.find_numbers(step) is not None
         if not adapter.find_period() and step in result.best:
             values[saver.monitor] = torch.tensor(result.scores[result.best.index(step)])
             is_due = True
-        is_due = is_due or saver._should_save_on_train_epoch_end(trainer)
+        is_due = is_due or private.saves_after_training(saver, trainer)
     if is_due and saver.monitor in (None, *values):
-        saver._save_topk_checkpoint(trainer, values)
+        private.save_best(saver, trainer, values)
     if is_last:
-        saver._save_last_checkpoint(trainer, values)
+        private.save_last(saver, trainer, values)
 
 
 def attach_module(adapter: LightningAdapter, trainer: Any) -> None:
     own, module = adapter.trainer, adapter.network
     trainer.state.fn, trainer.training = own.state.fn, True
     trainer.strategy.connect(module)
-    trainer._data_connector.attach_data(module, adapter.loader, datamodule=adapter.datamodule)
+    private.attach_data(trainer, [adapter.loader], adapter.datamodule)
     for layer in module.modules():
         if isinstance(layer, adapter.library.LightningModule):
             layer.trainer = trainer
     trainer.callbacks = adapter.given_callbacks
     trainer.strategy.optimizers = own.optimizers
     trainer.strategy.lr_scheduler_configs = own.lr_scheduler_configs
-    for name in "_combined_loader", "max_batches", "max_epochs", "epoch_progress":
+    for name in "max_batches", "max_epochs", "epoch_progress":
         setattr(trainer.fit_loop, name, getattr(own.fit_loop, name))
     loop = trainer.fit_loop.epoch_loop
     loop.batch_progress = adapter.loop.epoch.batch_progress
     loop.automatic_optimization.optim_progress = adapter.loop.optimization.optim_progress
-    for name in "_combined_loader", "_max_batches":
-        setattr(loop.val_loop, name, getattr(adapter.loop.validation, name))
+    private.share_loaders(own, trainer)
 
 
 def load_progress(adapter: LightningAdapter, trainer: Any, result: Result, step: int) -> None:
     load_state(adapter, result, step)
     adapter.loop.set_progress(step, has_ended=True)
-    trainer.fit_loop.epoch_loop._batches_that_stepped = step
+    private.write_logged_step(trainer, step)
     trainer.should_stop = adapter.trainer.should_stop
-    for name in GATHERED:
-        setattr(
-            trainer._logger_connector,
-            f"_{name}",
-            dict(getattr(adapter.trainer._logger_connector, f"_{name}")),
-        )
+    gathered = private.read_gathered(adapter.trainer)
+    private.write_gathered(trainer, {name: dict(values) for name, values in gathered.items()})
 
 
 def feed_loggers(adapter: LightningAdapter, trainer: Any) -> None:
-    adapter.find("loggers.utilities", "_log_hyperparams")(trainer)
+    private.log_hyperparameters(adapter.library, trainer)
     for logger in trainer.loggers:
         for step, metrics in adapter.history:
             logger.log_metrics(metrics, step)
@@ -100,5 +96,4 @@ def feed_loggers(adapter: LightningAdapter, trainer: Any) -> None:
 def call_end_hooks(adapter: LightningAdapter, trainer: Any, callbacks: list[Any]) -> None:
     with replace_attributes(trainer, callbacks=callbacks):
         for hook in "on_train_end", "on_fit_end":
-            adapter.find("trainer.call", "_call_callback_hooks")(trainer, hook)
-            adapter.find("trainer.call", "_call_lightning_module_hook")(trainer, hook)
+            private.call_hooks(adapter.library, trainer, hook)

@@ -33,7 +33,7 @@ def load_state(adapter: Adapter, result: Result, step: int) -> None:
     optimizer = decode_tree(state.tree["optimizer"], table.get)
     Parts(adapter.parts, adapter.network).write_state(optimizer, state.tree["parts"])
     adapter.functions.step = step
-    adapter.hooks.write_state(state.tree["trainer"], table)
+    adapter.hooks.codec.write_state(state.tree["trainer"], table)
 
 
 def print_note(text: str) -> None:

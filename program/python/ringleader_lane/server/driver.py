@@ -191,4 +191,7 @@ def print_error(kind: Any, error: BaseException, frames: Any) -> None:
 def main() -> None:
     sys.path.pop(0)  # the place of this package
     driver = Driver()
-    driver.run_script() if driver.request["script"] else driver.run_function()
+    if driver.request["script"]:
+        driver.run_script()
+    else:
+        driver.run_function()

@@ -145,7 +145,7 @@ class Lane:
         if shards[0]["settings"] is not None:
             self.recipe.follow_settings(shards[0]["settings"])
         if view := shards[0].get("view"):
-            self.program.functions.owner.hooks.follow_view(view)
+            self.program.functions.owner.hooks.codec.follow_view(view)
             if view.get("attributes"):  # they may be globals
                 self.program.numbers.values = None
 

@@ -38,7 +38,7 @@ class Tree(TypedDict, total=False):
     parts: Any  # of Keeper.describe_optimizer
     first: Any  # the optimizer's state before step 0, encoded, without its arrays
     optimizer: Any  # its present state, encoded
-    trainer: Any  # what the hooks of a trainer remember; see trainers/hooks/state.py
+    trainer: Any  # what the hooks of a trainer remember; see trainers/hooks/checkpoints.py
 
 
 class State(NamedTuple):

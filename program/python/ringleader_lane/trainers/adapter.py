@@ -5,7 +5,7 @@ from __future__ import annotations
 import abc
 import contextlib
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypedDict
 
 import torch
 
@@ -24,15 +24,16 @@ from ..usercode.ownership import settle_ownership
 from .attributes.object_names import Views
 from .attributes.owners import DATA, GLOBALS, HOOKS, LAYER
 from .attributes.search import add_held
-from .attributes.tracker import Key
+from .attributes.tracker import AttributeKey
 from .companions import Companions
+from .hooks.assembly import Hooks
 from .hooks.batches import Batches
-from .hooks.host import Parts
-from .hooks.state import SAMPLER, HookState, Report
+from .hooks.checks import SAMPLER
+from .hooks.records import OptimizerParts, ShardReport
 from .hooks.world import note_asked, patch_libraries
 from .lazy_cuda import defer_gpu
 from .orders import EpochData, name_order
-from .unsupported import Objections
+from .unsupported import Unsupported
 
 
 class Computed(NamedTuple):
@@ -44,6 +45,16 @@ class Computed(NamedTuple):
     logged: Mapping[str, Any]
 
 
+class TrainerJob(TypedDict):
+    """The fields of a job that follow from its trainer."""
+
+    steps: int  # 0: it has no end
+    period: int | None  # the steps between two validations; None: they vary, or there are none
+    stop: dict[str, object] | None  # what.stop
+    best: dict[str, str] | None  # how.checkpoint.best
+    seed: int
+
+
 class Adapter(abc.ABC):
     """The job calls dataset, collate, model, loss, optimizer, update, evaluate and export.
 
@@ -51,7 +62,7 @@ class Adapter(abc.ABC):
     one batch. The update does all that lies between the batches of two steps, validations too.
     """
 
-    network: Any  # a torch.nn.Module
+    network: torch.nn.Module
     loader: Any  # the DataLoader of the training
     data: Any  # the data set of the job
     batches: Batches
@@ -59,11 +70,11 @@ class Adapter(abc.ABC):
     count_factor = 1  # of the tokens by which the loss divides; see probe_counting
     views: Views
     shard_hooks: list[str]  # the user's methods that run in a shard
-    parts: Parts  # Only a scheduler that follows the job's validations has a monitor.
+    parts: OptimizerParts
 
     def __init__(self, functions: Functions, plan: Plan) -> None:
-        self.functions, self.plan, self.objections = functions, plan, Objections(plan)
-        self.hooks = HookState(self, is_full=bool(plan["nproc"]))
+        self.functions, self.plan, self.unsupported = functions, plan, Unsupported(plan)
+        self.hooks = Hooks(self, is_full=bool(plan["nproc"]))
         self.steps = 0  # of the schedules; 0 until the model is open
         self.is_corrected = False  # version 0.6 computes other gradients
         self.may_differ = False  # its workers may train the job otherwise
@@ -78,8 +89,8 @@ class Adapter(abc.ABC):
         """Adds objections to all that the job would not honour."""
 
     @abc.abstractmethod
-    def describe_job(self) -> dict[str, Any]:
-        """Returns the trainer's epochs or steps, period, stop, best and seed. See deriving.py."""
+    def describe_job(self) -> TrainerJob:
+        """See scripts/deriving.py."""
 
     @abc.abstractmethod
     def begin_training(self) -> None:
@@ -87,22 +98,22 @@ class Adapter(abc.ABC):
 
     @abc.abstractmethod
     def add_owners(self) -> None:
-        """Tells hooks.memory of the objects that have hooks."""
+        """Tells hooks.tracker of the objects that have hooks."""
 
     @abc.abstractmethod
     def set_step(self, step: int) -> None:
         """Lets the user's code see a number of completed steps."""
 
     @abc.abstractmethod
-    def compute_loss(self, batch: Any, report: Report) -> Computed:
+    def compute_loss(self, batch: Any, report: ShardReport) -> Computed:
         """report gets what the update needs of this shard."""
 
     @abc.abstractmethod
-    def make_parts(self) -> Parts:
+    def make_parts(self) -> OptimizerParts:
         """Makes a new optimizer and new schedulers, and gives them to the trainer."""
 
     @abc.abstractmethod
-    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+    def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         """Applies the gradient, between the hooks. rounds has the reports of the shards."""
 
     @abc.abstractmethod
@@ -121,7 +132,7 @@ class Adapter(abc.ABC):
     def has_validation(self) -> bool: ...
 
     @abc.abstractmethod
-    def validate(self, step: int) -> dict[str, Any]:
+    def validate(self, step: int) -> dict[str, float]:
         """Runs the trainer's validation apart from its loop."""
 
     @abc.abstractmethod
@@ -138,13 +149,21 @@ class Adapter(abc.ABC):
     def hold_progress(self) -> contextlib.AbstractContextManager[None]:
         """Lets a block compute a loss in the middle of an update."""
 
+    def leaves_validations_to_job(self, period: int | None) -> bool:
+        """Tells whether the job's validations, and no hook, stop the training or step a scheduler."""
+        return not self.hooks.state.is_full and self.unsupported.validates_every(period)
+
+    def find_wrapped_sampler(self) -> object:
+        """Returns the user's sampler if the library has put it into one of its own, or None."""
+        return None
+
     def count_best(self) -> int:
         """Returns how many of the best checkpoints the trainer keeps."""
         return 1
 
     def begin_fork(self) -> None:
         """Follows a state of another job, which may have ended."""
-        self.hooks.stopped = ""
+        self.hooks.state.stopped = ""
         self.wish_stop(False)
 
     def read_batch(self, step: int = 0) -> Any:
@@ -156,7 +175,7 @@ class Adapter(abc.ABC):
             data = IndexedData(self.data, lambda: None)
             return self.collate(data.read_examples(list(range(size))))
 
-    def probe_step(self, step: int) -> tuple[set[Key], float]:
+    def probe_step(self, step: int) -> tuple[set[AttributeKey], float]:
         """Returns the attributes that a training step reads, and its loss for read_batch."""
         from ..torch.trial import lend_model  # it sets up PyTorch for a job, and not for a script
 
@@ -168,14 +187,14 @@ class Adapter(abc.ABC):
             self.hold_progress(),
             lend_model(self.network),
             replace_attributes(self.functions, step=step, shard=0),
-            self.hooks.memory.watch_reads() as reads,
+            self.hooks.tracker.watch_reads() as reads,
             torch.enable_grad(),
         ):
             seed_libraries(0)
             loss = float(self.loss(self.network, batch, step)["loss"].detach())
         for layer, mode in modes:
             layer.training = mode
-        self.hooks.has_computed = True
+        self.hooks.state.has_computed = True
         return reads, loss
 
     def step_scheduler(self, scheduler: Any, metric: float | None) -> None:
@@ -188,7 +207,7 @@ class Adapter(abc.ABC):
     def follows_sampler(self) -> bool:
         """Tells whether an epoch has the order of the trainer's own sampler."""
         is_usual = bool(name_order(self.loader)) and self.limit is None
-        is_waived = self.objections.is_waived("sampler") and self.limit is None
+        is_waived = self.unsupported.is_waived("sampler") and self.limit is None
         has_sampler = type(self.loader.batch_sampler) is torch.utils.data.BatchSampler
         return bool(self.plan["nproc"]) and has_sampler and not is_usual and not is_waived
 
@@ -196,7 +215,7 @@ class Adapter(abc.ABC):
         if not self.follows_sampler():
             return None
         data = EpochData(self.loader.dataset, self.functions)
-        data.follow_sampler(self.loader.batch_sampler, self.limit)
+        data.follow_sampler(self.loader.batch_sampler, self.find_wrapped_sampler(), self.limit)
         return data
 
     def dataset(self, config: Any) -> Any:
@@ -210,66 +229,74 @@ class Adapter(abc.ABC):
     def collate(self, examples: list[Any]) -> tuple[int, Any]:
         return len(examples), self.loader.collate_fn(examples)
 
-    def model(self, config: Any) -> Any:
+    def model(self, config: Any) -> torch.nn.Module:
         with blame_versions():
             self.check_job()
             self.begin_job()
         return self.network
 
     def check_job(self) -> None:
-        objections = self.objections
-        objections.steps = self.steps = self.functions.steps
-        objections.steps_per_epoch = self.batches.steps_per_epoch = self.functions.steps_per_epoch
+        unsupported = self.unsupported
+        unsupported.steps = self.steps = self.functions.steps
+        unsupported.steps_per_epoch = self.batches.steps_per_epoch = self.functions.steps_per_epoch
         if any(getattr(x, "track_running_stats", False) for x in self.network.modules()):
             self.plan["shuffle"] = self.plan["shuffle"] or "all"  # as the submission will
-        objections.check_loader(self.loader, self.follows_sampler())
+        unsupported.check_loader(self.loader, self.follows_sampler(), self.find_wrapped_sampler())
         self.check_trainer()
-        objections.refuse()
+        unsupported.refuse()
 
     def begin_job(self) -> None:
-        objections, memory = self.objections, self.hooks.memory
+        unsupported = self.unsupported
         with defer_gpu(), self.clocks.mark_readings():
             self.begin_training()
-        objections.refuse()
-        objections.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
-        objections.notes += self.companions.list_notes(self.loader.collate_fn)
-        memory.add_tensors(self.network)
-        if self.hooks.is_full:  # for attributes that hooks add
-            memory.add_owner("optimizer", self.parts[0], GLOBALS, set(vars(self.parts[0])))
-        memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
+        unsupported.refuse()
+        unsupported.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
+        unsupported.notes += self.companions.list_notes(self.loader.collate_fn)
+        if is_full := self.hooks.state.is_full:
+            self.has_first_parts = self.may_differ = True
+        self.track_objects(is_full)
+        self.hooks.begin()
+
+    def track_objects(self, is_full: bool) -> None:
+        tracker = self.hooks.tracker
+        tracker.add_tensors(self.network)
+        if is_full:  # for attributes that hooks add
+            tracker.add_owner(
+                "optimizer", self.parts.optimizer, GLOBALS, set(vars(self.parts.optimizer))
+            )
+        tracker.known.update(map(id, (self.parts.optimizer, *self.list_schedulers())))
         self.add_data()
         self.add_owners()
         for name, layer in self.network.named_modules(prefix="model"):
-            memory.add_owner(name, layer, LAYER)
-        memory.add_owner("the global variable ", self.functions.module, GLOBALS)
-        add_held(memory, self.list_parts(), takes_foreign=self.hooks.is_full)
+            tracker.add_owner(name, layer, LAYER)
+        tracker.add_owner("the global variable ", self.functions.module, GLOBALS)
+        add_held(tracker, self.list_parts(), takes_foreign=is_full)
         settle_ownership()
-        held = memory.list_owners(HOOKS, GLOBALS).values() if self.hooks.is_full else ()
+        held = tracker.list_owners(HOOKS, GLOBALS).values() if is_full else ()
         self.views = Views(self.network, [o.list_attributes() for o in held])
-        memory.known.update(self.views.list_ids())
-        self.hooks.begin()
+        tracker.known.update(self.views.list_ids())
 
     def list_parts(self) -> list[object]:
         """Returns the objects whose packages are the user's."""
-        owners = self.hooks.memory.list_owners(HOOKS, LAYER, DATA).values()
+        owners = self.hooks.tracker.list_owners(HOOKS, LAYER, DATA).values()
         return [self.functions.module, self.loader.collate_fn, *(o.value for o in owners)]
 
     def add_data(self) -> None:
-        memory, loader = self.hooks.memory, self.loader
-        memory.known.add(id(getattr(loader, "generator", None)))  # the job has its own order
-        memory.add_owner("dataset", loader.dataset, DATA)
-        memory.add_owner("collate_fn", loader.collate_fn, DATA)
-        memory.add_owner("the loader", loader, DATA, vars(loader).keys() - {"collate_fn"})
+        tracker, loader = self.hooks.tracker, self.loader
+        tracker.known.add(id(getattr(loader, "generator", None)))  # the job has its own order
+        tracker.add_owner("dataset", loader.dataset, DATA)
+        tracker.add_owner("collate_fn", loader.collate_fn, DATA)
+        tracker.add_owner("the loader", loader, DATA, vars(loader).keys() - {"collate_fn"})
         if self.follows_sampler():
-            memory.add_owner(SAMPLER, self.data.sampler, DATA, ("generator",))
+            tracker.add_owner(SAMPLER, self.data.sampler, DATA, ("generator",))
 
     def list_schedulers(self) -> list[Any]:
-        return [config["scheduler"] for config in self.parts[1]]
+        return [config["scheduler"] for config in self.parts.schedulers]
 
-    def loss(self, model: Any, batch: tuple[int, Any], step: int) -> dict[str, Any]:
+    def loss(self, model: torch.nn.Module, batch: tuple[int, Any], step: int) -> dict[str, Any]:
         self.set_step(step)
         self.views.follow_model()
-        with self.hooks.watch_shard(batch[0]) as report:
+        with self.hooks.recorder.watch_shard(batch[0]) as report:
             mean, count, weight, logged = self.compute_loss(batch[1], report)
         count = batch[0] if count is None else count
         values = zip(logged, fetch_numbers(list(logged.values())), strict=True)
@@ -279,50 +306,56 @@ class Adapter(abc.ABC):
             total = total.detach() + (total - total.detach()) * weight
         return {**sums, "loss": total, "count": count}
 
-    def optimizer(self, model: Any, config: Any, steps: int) -> Parts:
+    def optimizer(self, model: torch.nn.Module, config: Any, steps: int) -> OptimizerParts:
         """Makes the parts again, for the job's device and first weights, unless hooks know them."""
         is_same, self.steps = steps == self.steps, steps
         self.set_step(0)
         if self.has_first_parts and is_same:
-            if self.parts[0].state and self.find_device().type != "cpu":
-                self.parts[0].load_state_dict(self.parts[0].state_dict())  # moves the state
+            if self.parts.optimizer.state and self.find_device().type != "cpu":
+                self.parts.optimizer.load_state_dict(
+                    self.parts.optimizer.state_dict()
+                )  # moves the state
         else:
-            scalars = self.hooks.memory.read_scalars(HOOKS)  # loading has made the same call
+            scalars = self.hooks.tracker.read_scalars(HOOKS)  # loading has made the same call
             self.parts = self.make_parts()
             for key, value in scalars.items():
-                self.hooks.memory.write_value(key, value)
-            self.hooks.memory.known.update(map(id, (self.parts[0], *self.list_schedulers())))
+                self.hooks.tracker.write_value(key, value)
+            self.hooks.tracker.known.update(
+                map(id, (self.parts.optimizer, *self.list_schedulers()))
+            )
         self.has_first_parts = False
         return self.parts
 
-    def update(self, model: Any, parts: Parts, step: int, steps_per_epoch: int) -> None:
+    def update(
+        self, model: torch.nn.Module, parts: OptimizerParts, step: int, steps_per_epoch: int
+    ) -> None:
         metrics = self.functions.metrics  # of a validation after the step before
         self.set_step(step)
         self.views.follow_model()
-        for config in parts[1]:
+        for config in parts.schedulers:
             if "monitor" in config and metrics:
                 self.step_scheduler(config["scheduler"], metrics[config["monitor"]])
-        if self.hooks.reports is not None:
-            with self.clocks.mark_readings(), self.hooks.watch_update(step) as rounds:
+        if self.hooks.merger.reports is not None:
+            with self.clocks.mark_readings(), self.hooks.merger.watch_update(step) as rounds:
                 self.run_step(step, rounds)
             return
         self.step_optimizer()  # a fork only wants to see the learning rates
-        for config in parts[1]:
+        for config in parts.schedulers:
             interval = Interval(config["interval"] == "epoch", config["frequency"])
             if not config.get("reduce_on_plateau") and interval.is_due(step, steps_per_epoch):
                 self.step_scheduler(config["scheduler"], None)
 
-    def report_numbers(self, model: Any, config: Any, step: int) -> dict[str, Any]:
+    def report_numbers(self, model: torch.nn.Module, config: Any, step: int) -> dict[str, float]:
         """Is evaluate. It validates only if the step's update has not."""
-        numbers = self.hooks.find_numbers(step)
+        numbers = self.hooks.state.find_numbers(step)
         self.views.follow_model()
         if numbers is None and self.has_validation():
             with self.clocks.mark_readings():
-                numbers = self.hooks.run_validation(step, lambda: self.validate(step))
-            self.hooks.is_spoiled = self.hooks.is_full
+                numbers = self.hooks.validations.run_validation(step, lambda: self.validate(step))
+            self.hooks.validations.is_spoiled = self.hooks.state.is_full
         return {**(numbers or {}), **self.companions.evaluate(model, config)}
 
-    def export(self, model: Any, directory: str) -> None:
+    def export(self, model: torch.nn.Module, directory: str) -> None:
         self.save_model(directory)
         self.companions.export(model, directory)
 

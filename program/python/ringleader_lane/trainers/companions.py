@@ -6,6 +6,8 @@ import copy
 import inspect
 from typing import Any
 
+import torch
+
 from ..core.functions import Functions
 from ..core.metrics import read_metrics
 
@@ -44,9 +46,9 @@ class Companions:
         functions.owner, functions.wanted = functions.module, {}
         return functions.call(name, *arguments)
 
-    def evaluate(self, model: Any, config: Any) -> dict[str, float]:
+    def evaluate(self, model: torch.nn.Module, config: Any) -> dict[str, float]:
         return read_metrics(self.call("evaluate", model, config)) if self.has("evaluate") else {}
 
-    def export(self, model: Any, directory: str) -> None:
+    def export(self, model: torch.nn.Module, directory: str) -> None:
         if self.has("export"):
             self.call("export", model, directory)

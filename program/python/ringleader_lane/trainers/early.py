@@ -21,19 +21,18 @@ class EarlyChanges:
 
     def __init__(self, adapter: Adapter, hooks: list[str]) -> None:
         self.adapter, self.hooks = adapter, hooks
-        if hooks and adapter.hooks.step_reads is None:
-            adapter.hooks.step_reads = adapter.probe_step(adapter.functions.step)[0]
-            adapter.hooks.memory.scan()
+        if hooks and adapter.hooks.merger.step_reads is None:
+            adapter.hooks.merger.step_reads = adapter.probe_step(adapter.functions.step)[0]
+            adapter.hooks.tracker.scan()
         self.before = self.describe() if hooks else None
 
     def describe(self) -> Any:
-        state = self.adapter.hooks
-        memory = state.memory
+        merger, tracker = self.adapter.hooks.merger, self.adapter.hooks.tracker
         values = (
-            memory.read_value(key) for key in sorted((state.step_reads or set()) - state.written)
+            tracker.read_value(key) for key in sorted((merger.step_reads or set()) - merger.written)
         )
-        described = [describe_value(value, memory.known) for value in values]
-        settings = memory.read_scalars(LAYER)
+        described = [describe_value(value, tracker.known) for value in values]
+        settings = tracker.read_scalars(LAYER)
         return describe_model(self.adapter.network), described, settings
 
     def check(self) -> None:
@@ -41,7 +40,7 @@ class EarlyChanges:
             self.note("the model")
 
     def note(self, what: str) -> None:
-        self.adapter.hooks.add_note(
+        self.adapter.hooks.state.add_note(
             f"trainer changes {what} in {' or '.join(self.hooks)}, before the last backward pass of "
             "a step; the job makes the change after it, so gradients differ from the trainer's"
         )

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from types import FunctionType
 from typing import Any
 
+import torch
+
 from ..core.errors import Refused
 from ..core.fingerprint import fingerprint
 from ..core.functions import Functions, Loss
@@ -22,7 +24,8 @@ from ..torch.rowkeeper import RowKeeper
 from ..torch.tensors import Tensors
 from ..usercode.hidden import Survey
 from .adapter import Adapter, name_curve
-from .attributes.tracker import name_key
+from .attributes.tracker import AttributeKey
+from .hooks.assembly import Hooks
 
 STATE_PARTS = {
     "validated": "the numbers of the last validation",
@@ -39,12 +42,12 @@ class TrainerRecipe(TorchRecipe):
         self.adapter.is_corrected |= (
             bool(self.running) and batches.accumulated > 1 and not batches.is_cut()
         )
-        self.notes += [("trainer", text) for text in self.adapter.objections.notes]
+        self.notes += [("trainer", text) for text in self.adapter.unsupported.notes]
 
     def add_gradient(
         self, loss: Loss, graph: Any, early: bool, again: Callable[[], Any]
     ) -> ShardExtra:
-        report = self.adapter.hooks.last_report
+        report = self.adapter.hooks.recorder.last_report
         extra = super().add_gradient(loss, graph, early, again)
         return extra if report is None else {**extra, "trainer": report}
 
@@ -58,39 +61,39 @@ class TrainerRecipe(TorchRecipe):
     def load_model(self, state: State) -> None:
         super().load_model(state)
         table = TensorTable(self.device, state.tensors)
-        self.adapter.hooks.write_state(state.tree.get("trainer", {}), table)
+        self.adapter.hooks.codec.write_state(state.tree.get("trainer", {}), table)
 
 
 class TrainerKeeper(TorchKeeper):
     def begin(self, state: State) -> None:
-        self.hooks = self.functions.owner.hooks
+        self.hooks: Hooks = self.functions.owner.hooks
         self.told: set[str] = set()  # notes
         self.has_left_out = False
-        self.was_full = self.hooks.is_full  # at the beginning of the last update
-        self.hooks.begin_updates()
+        self.was_full = self.hooks.state.is_full  # at the beginning of the last update
+        self.hooks.checks.begin_updates()
         super().begin(state)
-        self.view = self.hooks.read_view()
+        self.view = self.hooks.codec.read_view()
 
     def restore(self, state: State) -> None:
         super().restore(state)
-        self.hooks.check_waivers(state.tree.get("trainer", {}))
-        self.hooks.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
+        self.hooks.codec.check_waivers(state.tree.get("trainer", {}))
+        self.hooks.codec.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
 
     def carry_over(self, state: State, fork: Fork) -> None:
         super().carry_over(state, fork)
-        self.hooks.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
+        self.hooks.codec.write_state(state.tree.get("trainer", {}), self.make_table(state.tensors))
         self.functions.owner.begin_fork()
 
     def collect_state(self, whole: bool) -> tuple[dict[str, Stored], Tree]:
         tensors, tree = super().collect_state(whole)
         table = self.make_table()
-        if own := self.hooks.read_state(table, whole):
+        if own := self.hooks.codec.read_state(table, whole):
             tree["trainer"] = own
         return {**tensors, **table.stored}, tree
 
     def take_gradient(self, shards: list[ShardExtra]) -> None:
         super().take_gradient(shards)
-        self.hooks.reports = [shard.get("trainer") for shard in shards]
+        self.hooks.merger.reports = [shard.get("trainer") for shard in shards]
 
     def take_buffers(self, shards: list[ShardExtra]) -> None:
         """Running statistics take accumulated batches one after the other, as in the trainer."""
@@ -111,7 +114,9 @@ class TrainerKeeper(TorchKeeper):
             copy_tensors([self.tensors[n].detach() for n in first], list(first.values()))
         copy_tensors([self.tensors[n].detach() for n in merged], list(merged.values()))
 
-    def follow_buffer(self, name: str, first: Tensors, before: Tensors, own: Tensors) -> Any:
+    def follow_buffer(
+        self, name: str, first: Tensors, before: Tensors, own: Tensors
+    ) -> torch.Tensor:
         """own has what a batch has made of the first values. Returns what it makes of before."""
         prefix, _, key = name.rpartition(".")
         layer, counter = (
@@ -119,7 +124,7 @@ class TrainerKeeper(TorchKeeper):
             name.replace(key, "num_batches_tracked"),
         )
         if not getattr(layer, "track_running_stats", False) or not getattr(layer, "momentum", None):
-            self.hooks.add_note(
+            self.hooks.state.add_note(
                 f"trainer writes {name} in each accumulated batch, and a step keeps only the first"
             )
             return before[name]
@@ -129,20 +134,22 @@ class TrainerKeeper(TorchKeeper):
 
     def apply_gradient(self) -> float | None:
         rate, vector = super().apply_gradient(), self.recipe.gradient.vector
-        self.hooks.memory.copy_views(vector.data_ptr(), vector.data_ptr() + vector.nbytes)
-        self.view = self.hooks.read_view()
+        self.hooks.tracker.copy_views(vector.data_ptr(), vector.data_ptr() + vector.nbytes)
+        self.view = self.hooks.codec.read_view()
         return rate
 
     def describe(self) -> Published:
-        return {**super().describe(), "view": self.view, "stopped": self.hooks.stopped}
+        return {**super().describe(), "view": self.view, "stopped": self.hooks.state.stopped}
 
     def update(self, request: UpdateRequest) -> Published:
-        self.was_full = self.hooks.is_full
+        self.was_full = self.hooks.state.is_full
         answer, hooks = super().update(request), self.hooks
-        self.notes += [text for text in hooks.notes if text not in self.told]
-        self.told.update(hooks.notes)
-        figures = {name_curve(n): x for n, x in hooks.figures.items() if abs(x) < float("inf")}
-        return {**answer, "view": self.view, "stopped": hooks.stopped, "figures": figures}
+        self.notes += [text for text in hooks.state.notes if text not in self.told]
+        self.told.update(hooks.state.notes)
+        figures = {
+            name_curve(n): x for n, x in hooks.state.figures.items() if abs(x) < float("inf")
+        }
+        return {**answer, "view": self.view, "stopped": hooks.state.stopped, "figures": figures}
 
     def combine(self, hashes: dict[str, int]) -> int:
         """Members also compare what their shards get from the hooks."""
@@ -150,11 +157,11 @@ class TrainerKeeper(TorchKeeper):
         return combined ^ hash_text(json.dumps(self.view)) if "library" in self.view else combined
 
     def is_spoiled(self) -> bool:
-        return bool(self.hooks.is_spoiled)
+        return self.hooks.validations.is_spoiled
 
     def survey_program(self) -> Survey:
         """Looks at classes and functions, unless the state has what the update changes."""
-        owners = (owner.value for owner in self.hooks.memory.owners.values())
+        owners = (owner.value for owner in self.hooks.tracker.owners.values())
         survey = Survey(self.file, [x for x in owners if type(x) not in (type, FunctionType)])
         survey.seen.update(map(id, self.tensors.values()))
         variables = () if self.was_full else vars(self.functions.module).items()
@@ -173,8 +180,14 @@ class TrainerKeeper(TorchKeeper):
 
     def make_proof(self, before: dict[str, str]) -> Proof:
         """Names the part of the hooks' state that differs."""
-        proof, state = super().make_proof(before), self.hooks.read_state(self.make_table(), True)
-        parts = {name_key((owner, name)): tree for owner, name, tree in state.get("attributes", ())}
+        proof, state = (
+            super().make_proof(before),
+            self.hooks.codec.read_state(self.make_table(), True),
+        )
+        parts = {
+            AttributeKey(owner, name).describe(): tree
+            for owner, name, tree in state.get("attributes", ())
+        }
         parts |= {words: state.get(key) for key, words in STATE_PARTS.items()}
         hashes = {name: str(hash_text(json.dumps(tree))) for name, tree in parts.items()}
         return {**proof, "state": hashes | proof["state"]}

@@ -34,13 +34,13 @@ class EpochData:
         # A sampler that counts its passes: the hash of the first, a copy, and the copy's passes.
         self.advanced: tuple[int, Any, int] | None = None
 
-    def follow_sampler(self, batches: Any, limit: int | None) -> None:
-        """batches is the BatchSampler of a loader. limit shortens an epoch."""
+    def follow_sampler(self, batches: Any, wrapped: object, limit: int | None) -> None:
+        """batches is a BatchSampler, and limit shortens an epoch. See find_wrapped_sampler."""
         self.sampler, self.size = batches.sampler, batches.batch_size
         self.length = len(self.sampler)
         if count_replicas(self.sampler) > 1:
             self.spread, self.length = self.sampler, self.length * self.sampler.num_replicas
-            self.sampler = find_wrapped(self.spread) or range(len(self.spread.dataset))
+            self.sampler = wrapped or range(len(self.spread.dataset))
         self.length = min(self.length, limit or self.length)
 
     def __len__(self) -> int:
@@ -137,7 +137,8 @@ class EpochData:
             return copy.deepcopy(value)
         made = copy.copy(value)
         holder: Any = made if isinstance(made, (list, dict)) else getattr(made, "__dict__", {})
-        for key in range(len(holder)) if isinstance(holder, list) else list(holder):
+        keys = range(len(holder)) if isinstance(holder, list) else list(holder)
+        for key in keys:
             holder[key] = self.copy_sampler(holder[key], depth + 1)
         return made
 
@@ -147,12 +148,6 @@ class EpochData:
         if isinstance(own.get("generator"), torch.Generator):  # each pass seeds it
             del own["generator"]
         return hash_value(own, [id(self.dataset)])
-
-
-def find_wrapped(sampler: Any) -> Any:
-    """Returns the sampler in a DistributedSamplerWrapper of Lightning, or None."""
-    is_wrapper = type(sampler).__name__ == "DistributedSamplerWrapper"
-    return sampler.dataset._sampler if is_wrapper and "lightning" in sampler.__module__ else None
 
 
 def count_replicas(sampler: Any) -> int:

@@ -12,13 +12,13 @@ from torch.utils import data
 from ..core.errors import Refused
 from ..core.messages import Plan
 from .hooks.batches import Batches
-from .orders import count_replicas, find_wrapped, name_order
+from .orders import count_replicas, name_order
 
 EACH_EPOCH = -1  # as what.validate.every
 DERIVE = "job init --from-trainer writes the trainer's own fields"
 
 
-class Objections:
+class Unsupported:
     """Compares a trainer with its job. Each objection has a name that the job can waive."""
 
     def __init__(self, plan: Plan) -> None:
@@ -92,7 +92,7 @@ class Objections:
                 "the job cuts an epoch in another way",
             )
 
-    def check_loader(self, loader: Any, follows_sampler: bool) -> None:
+    def check_loader(self, loader: Any, follows_sampler: bool, wrapped: object) -> None:
         """The job takes dataset and collate_fn from a DataLoader, and does not iterate it."""
         for name in list_overridden(loader, data.DataLoader):
             self.add(name, f"a method of {type(loader).__name__} that the job does not call")
@@ -108,7 +108,7 @@ class Objections:
             reason = f"want what.program.drop_last: {str(batches.drop_last).lower()}"
             self.add("drop_last", reason, "an epoch ends as the job says")
         if follows_sampler:
-            self.check_replicas(batches.sampler)
+            self.check_replicas(batches.sampler, wrapped)
         want, shuffle = "none" if follows_sampler else name_order(loader), self.plan["shuffle"]
         if not want:
             kind = type(batches.sampler).__name__
@@ -125,9 +125,9 @@ class Objections:
                 "a shard has neighbouring examples",
             )
 
-    def check_replicas(self, sampler: Any) -> None:
+    def check_replicas(self, sampler: object, wrapped: object) -> None:
         replicas, kind = count_replicas(sampler), type(sampler)
-        is_plain = kind is data.DistributedSampler or find_wrapped(sampler) is not None
+        is_plain = kind is data.DistributedSampler or wrapped is not None
         if replicas > 1 and not (is_plain and replicas == self.plan["nproc"]):
             want = f"want PyTorch's DistributedSampler for {self.plan['nproc']}, or none"
             reason = f"a {kind.__name__} for {replicas} processes; {want}"

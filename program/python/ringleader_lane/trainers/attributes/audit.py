@@ -18,7 +18,7 @@ from ...core.fingerprint import checksum
 from ...usercode.hidden import describe_array
 from ...usercode.ownership import find_origin, list_modules
 from .owners import MAX_LISTED, is_left_alone
-from .tracker import Key, Memory
+from .tracker import AttributeKey, Tracker
 from .values import ARRAYS, SCALARS
 
 MAX_HASHED = 16 << 20  # bytes of one value
@@ -80,9 +80,9 @@ def hash_value(value: Any, known: Collection[int]) -> int:
     return hasher.hash
 
 
-def list_helpers(memory: Memory) -> dict[str, ModuleType]:
+def list_helpers(tracker: Tracker) -> dict[str, ModuleType]:
     """Returns the modules of the installed packages that owners refer to, and that no state has."""
-    held = (value for owner in memory.owners.values() for _, value in owner.list_held())
+    held = (value for owner in tracker.owners.values() for _, value in owner.list_held())
     origins = {find_origin(module) for value in held for module in list_modules(value)}
     packages = {o.package for o in origins if o.may_be_users() and not o.is_users()}
     return {
@@ -101,29 +101,29 @@ def list_numbers(value: object) -> list[object]:
 class Audit:
     """Reads whole values, which takes too long for each step."""
 
-    def __init__(self, memory: Memory) -> None:
-        self.memory = memory
-        self.first = self.hash_values(memory.seen)
-        self.helpers = list_helpers(memory)
+    def __init__(self, tracker: Tracker) -> None:
+        self.tracker = tracker
+        self.first = self.hash_values(tracker.seen)
+        self.helpers = list_helpers(tracker)
         self.numbers = self.read_numbers()
 
-    def read_numbers(self) -> dict[Key, str]:
+    def read_numbers(self) -> dict[AttributeKey, str]:
         """Returns those in the public global variables of the helpers. Others may be caches."""
         return {
-            (name, variable): repr(numbers)
+            AttributeKey(name, variable): repr(numbers)
             for name, module in self.helpers.items()
             for variable, value in list(vars(module).items())
             if (numbers := list_numbers(value)) and not variable.startswith("_")
         }
 
-    def hash_values(self, keys: Collection[Key]) -> dict[Key, int]:
-        memory = self.memory
-        values = {key: memory.read_value(key) for key in keys if key not in memory.noticed}
+    def hash_values(self, keys: Collection[AttributeKey]) -> dict[AttributeKey, int]:
+        tracker = self.tracker
+        values = {key: tracker.read_value(key) for key in keys if key not in tracker.noticed}
         distinct = {id(x): x for x in values.values() if type(x) not in (*SCALARS, FunctionType)}
-        hashes = {at: hash_value(x, memory.known) for at, x in distinct.items()}
+        hashes = {at: hash_value(x, tracker.known) for at, x in distinct.items()}
         return {key: hashes[id(x)] for key, x in values.items() if id(x) in hashes}
 
-    def take_changes(self) -> list[Key]:
+    def take_changes(self) -> list[AttributeKey]:
         """Returns the attributes that have changed without a scan seeing it, each only once."""
         now = self.hash_values(self.first)
         changed = [key for key in now if now[key] != self.first[key]]

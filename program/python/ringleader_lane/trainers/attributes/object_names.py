@@ -20,20 +20,20 @@ OBJECT, ADDRESS, MEMORY, METHOD, CODE = MARKS
 MAX_PARTS = 4096  # of a container that are searched for tensors
 
 
-class References:
+class ObjectNames:
     objects: ClassVar[dict[str, Any]] = {}
     names: ClassVar[dict[int, str]] = {}  # by id
     places: ClassVar[dict[int, str]] = {}  # of tensors, by data_ptr; they may be outdated
 
 
-def add_reference(name: str, value: Any) -> None:
-    References.names.pop(id(References.objects.get(name)), None)
-    References.objects[name], References.names[id(value)] = value, name
+def add_name(name: str, value: Any) -> None:
+    ObjectNames.names.pop(id(ObjectNames.objects.get(name)), None)
+    ObjectNames.objects[name], ObjectNames.names[id(value)] = value, name
 
 
 def locate_tensors() -> None:
-    tensors = ((name, t) for name, t in References.objects.items() if is_plain_tensor(t))
-    References.places = {t.data_ptr(): name for name, t in tensors}
+    tensors = ((name, t) for name, t in ObjectNames.objects.items() if is_plain_tensor(t))
+    ObjectNames.places = {t.data_ptr(): name for name, t in tensors}
 
 
 def is_plain_tensor(value: Any) -> bool:
@@ -43,9 +43,9 @@ def is_plain_tensor(value: Any) -> bool:
 
 def name_object(value: Any) -> str:
     """Returns a text that stands for a value in each process, or ""."""
-    if name := References.names.get(value if type(value) is int else id(value)):
+    if name := ObjectNames.names.get(value if type(value) is int else id(value)):
         return (ADDRESS if type(value) is int else OBJECT) + name
-    if type(value) is MethodType and (name := References.names.get(id(value.__self__))):
+    if type(value) is MethodType and (name := ObjectNames.names.get(id(value.__self__))):
         is_own = getattr(type(value.__self__), value.__name__, None) is value.__func__
         return f"{METHOD}{value.__name__} {name}" if is_own else ""
     if type(value) in (FunctionType, BuiltinFunctionType) or isinstance(value, (type, enum.Enum)):
@@ -60,8 +60,8 @@ def name_object(value: Any) -> str:
 
 def name_memory(t: Any) -> str:
     """Is name_object for what detach() or state_dict() gives for a tensor of the model."""
-    name = References.places.get(t.data_ptr()) if is_plain_tensor(t) else None
-    own = References.objects.get(name or "")
+    name = ObjectNames.places.get(t.data_ptr()) if is_plain_tensor(t) else None
+    own = ObjectNames.objects.get(name or "")
     if own is None or (own.data_ptr(), own.shape, own.stride()) != (
         t.data_ptr(),
         t.shape,
@@ -76,7 +76,9 @@ def find_code(path: str) -> Any:
     module, _, names = path.partition(" ")
     found = sys.modules.get(module)
     is_torch = module == "torch" or module.startswith(("torch.nn.", "torch._C._nn"))
-    for name in names.split(".") if is_torch or is_users_module(found) else [None]:
+    if not is_torch and not is_users_module(found):
+        return None
+    for name in names.split("."):
         found = getattr(found, name, None) if name and not name.startswith("__") else None
     owner = getattr(type(found) if isinstance(found, enum.Enum) else found, "__module__", None)
     return found if owner == module else None
@@ -87,9 +89,9 @@ def find_object(text: str) -> Any:
     name = text.partition(" ")[2]
     if text.startswith(METHOD):
         method, _, name = name.partition(" ")
-        function = getattr(type(owner := References.objects.get(name)), method, None)
+        function = getattr(type(owner := ObjectNames.objects.get(name)), method, None)
         return MethodType(function, owner) if type(function) is FunctionType else None
-    found = find_code(name) if text.startswith(CODE) else References.objects.get(name)
+    found = find_code(name) if text.startswith(CODE) else ObjectNames.objects.get(name)
     if found is None or text.startswith((OBJECT, CODE)):
         return found
     return id(found) if text.startswith(ADDRESS) else found.detach()
@@ -121,7 +123,7 @@ class Views:
                 continue
             if base.untyped_storage().nbytes() == base.nbytes:
                 ids.add(id(t))
-                add_reference(f"view {len(self.views)}", t)
+                add_name(f"view {len(self.views)}", t)
                 self.views.append((t, base, int(t.storage_offset())))
 
     def list_ids(self) -> list[int]:

@@ -9,7 +9,6 @@ import io
 import json
 import logging
 import random
-import sys
 import threading
 from collections.abc import Callable, Collection, Iterator, MutableMapping
 from types import FunctionType, MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
@@ -19,6 +18,7 @@ import numpy
 import torch
 
 from ...usercode.ownership import is_pythons, is_users_class
+from .metrics import is_metric, list_states
 from .placeholders import is_placeholder
 
 OF_MODULE = frozenset(vars(torch.nn.Module()))
@@ -41,10 +41,6 @@ MANAGED = (
 )
 
 Place = tuple[Callable[[], Any], Callable[[Any], None]]  # reads a value, and writes it
-
-
-def is_metric(value: Any) -> bool:
-    return issubclass(type(value), getattr(sys.modules.get("torchmetrics"), "Metric", ()))
 
 
 class Places(MutableMapping[str, Any]):
@@ -165,7 +161,7 @@ class Owner:
 
     def list_attributes(self) -> dict[str, Any]:
         if self.is_metric:
-            return {n: self.attributes[n] for n in (*self.value._defaults, "_update_count")}
+            return {n: self.attributes[n] for n in list_states(self.value)}
         skipped = self.skipped
         return {n: x for n, x in self.attributes.items() if n not in skipped and n[:2] != "__"}
 
@@ -186,8 +182,9 @@ def unpack_value(name: str, value: Any, levels: int) -> Iterator[tuple[str, Any]
         parts = [(f"[{key if type(key) is str else at!r}]", x) for at, (key, x) in pairs]
     else:
         yield name, value
-    for suffix, part in parts if levels else ():
-        yield from unpack_value(name + suffix, part, levels - 1)
+    if levels:
+        for suffix, part in parts:
+            yield from unpack_value(name + suffix, part, levels - 1)
 
 
 def is_users_object(value: Any) -> bool:

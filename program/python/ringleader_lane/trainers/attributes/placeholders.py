@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
 from ...core.errors import Refused
+from .private import tree_leaves
 
 USES = (
     *("getattr", "getitem", "setitem", "iter", "len", "bool", "contains", "call", "eq", "ne"),
@@ -61,10 +62,8 @@ class Placeholder:
 
     @classmethod
     def __torch_function__(cls, _: Any, __: Any, args: Any = (), kwargs: Any = None) -> NoReturn:
-        from torch.utils._pytree import tree_leaves
-
         found = (x for x in tree_leaves((args, kwargs)) if issubclass(type(x), Placeholder))
-        refuse_use(next(found)._what)
+        Placeholder.refuse(next(found))
 
 
 for use in USES:

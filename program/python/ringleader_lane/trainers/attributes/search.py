@@ -12,7 +12,7 @@ from ...core.patching import replace_attributes
 from ...usercode.ownership import Ownership, adopt_packages, is_users_class, is_users_code
 from .owners import DATA, GLOBALS, Owner, is_plain_foreign, is_users_object
 from .placeholders import is_placeholder
-from .tracker import Memory
+from .tracker import Tracker
 from .values import SCALARS
 
 MAX_DEPTH = 4  # of the owners that others hold
@@ -21,10 +21,10 @@ MAX_DEPTH = 4  # of the owners that others hold
 class Search:
     """Walks from the owners that a tracker has, and leaves the tracker as it is."""
 
-    def __init__(self, memory: Memory, takes_foreign: bool, names: dict[int, str]) -> None:
+    def __init__(self, tracker: Tracker, takes_foreign: bool, names: dict[int, str]) -> None:
         """takes_foreign: also the objects of libraries. names are given in advance, by id."""
         self.takes_foreign, self.names, self.reserved = takes_foreign, names, set(names.values())
-        self.owners, self.known = dict(memory.owners), set(memory.known)
+        self.owners, self.known = dict(tracker.owners), set(tracker.known)
         self.foreign: set[str] = set()
         added = list(self.owners)
         for _ in range(MAX_DEPTH):
@@ -66,21 +66,21 @@ class Search:
         return name
 
 
-def add_held(memory: Memory, parts: list[object], takes_foreign: bool) -> None:
+def add_held(tracker: Tracker, parts: list[object], takes_foreign: bool) -> None:
     """Adds what the owners refer to. The packages of the parts become the user's.
 
     The names of owners are keys in checkpoints, and follow from the order of the search. So a first
     search leaves installed code out, as version 0.7 does, and its names stay.
     """
     with replace_attributes(Ownership, by_path=True):
-        first = Search(memory, takes_foreign, {})
+        first = Search(tracker, takes_foreign, {})
     names = {id(owner.value): name for name, owner in first.owners.items()}
     held = (owner.value for owner in first.owners.values() if owner.kind == DATA)
     adopt_packages([*parts, *(x for x in held if isinstance(x, torch.utils.data.Dataset))])
     with replace_attributes(Ownership, by_path=False):
-        second = Search(memory, takes_foreign, names)
+        second = Search(tracker, takes_foreign, names)
     Ownership.path_matters |= first.known != second.known or first.foreign != second.foreign
     chosen = first if Ownership.by_path else second
     for name, owner in chosen.owners.items():
-        memory.add_owner(name, owner.value, owner.kind)
-    memory.foreign = chosen.foreign
+        tracker.add_owner(name, owner.value, owner.kind)
+    tracker.foreign = chosen.foreign

@@ -11,41 +11,48 @@ import functools
 import math
 from collections.abc import Collection, Iterable, Iterator
 from types import FunctionType, MethodType
-from typing import Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...core.tensorfile import OPTIMIZER
 from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
-from .object_names import add_reference, list_tensors_in, locate_tensors
-from .owners import (
-    DATA,
-    GENERATORS,
-    GLOBALS,
-    HOOKS,
-    LAYER,
-    Owner,
-    is_metric,
-)
+from .metrics import forget_result, is_metric
+from .object_names import add_name, list_tensors_in, locate_tensors
+from .owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER, Owner
 from .placeholders import Placeholder
 from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
 
-Key = tuple[str, str]  # the names of an owner and of its attribute
+if TYPE_CHECKING:
+    from torchmetrics import Metric
+
 
 PREFIX = OPTIMIZER + "trainer"  # of the arrays in a checkpoint; see shareModel in state.go
 FUNCTIONS = FunctionType, MethodType, functools.partial
 
 
-class Memory:
+class AttributeKey(NamedTuple):
+    """Checkpoints store both names, so neither may change."""
+
+    owner: str
+    name: str
+
+    def describe(self) -> str:
+        return ".".join(self).replace(" .", " ")
+
+
+class Tracker:
     def __init__(self) -> None:
         self.owners: dict[str, Owner] = {}
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
-        self.seen: dict[Key, Any] = {}  # describe_value at the last scan
-        self.first: dict[Key, Any] = {}  # the values of the beginning that is_lasting accepts
-        self.functions: dict[Key, Any] = {}  # that each process has
+        self.seen: dict[AttributeKey, Any] = {}  # describe_value at the last scan
+        self.first: dict[
+            AttributeKey, Any
+        ] = {}  # the values of the beginning that is_lasting accepts
+        self.functions: dict[AttributeKey, Any] = {}  # that each process has
         self.foreign: set[str] = set()  # the owners that are objects of libraries
-        self.given: set[Key] = set()  # their attributes that had a value at the beginning
-        self.noticed: set[Key] = set()  # a scan has seen them change
-        self.pending: set[Key] = set()  # changed, and not kept yet
-        self.kept: set[Key] = set()
+        self.given: set[AttributeKey] = set()  # their attributes that had a value at the beginning
+        self.noticed: set[AttributeKey] = set()  # a scan has seen them change
+        self.pending: set[AttributeKey] = set()  # changed, and not kept yet
+        self.kept: set[AttributeKey] = set()
 
     def add_owner(self, name: str, value: Any, kind: str, skipped: Collection[str] = ()) -> str:
         """Returns the name that the object gets, or "" if it needs none."""
@@ -55,7 +62,7 @@ class Memory:
         while name in self.owners:
             name += "'"
         self.owners[name] = Owner(value, kind, skipped)
-        add_reference(name, value)
+        add_name(name, value)
         return name
 
     def add_tensors(self, network: Any) -> None:
@@ -64,7 +71,7 @@ class Memory:
             self.add_owner(name, p, LAYER)
         for name, buffer in network.named_buffers(prefix="model"):
             self.known.add(id(buffer))
-            add_reference(name, buffer)
+            add_name(name, buffer)
 
     def adopt_metrics(self, layers: Iterable[tuple[str, Any]]) -> None:
         """Follows hooks that put a new metric in the place of an old one."""
@@ -73,46 +80,46 @@ class Memory:
                 self.known.discard(id(self.owners[name].value))
                 self.known.add(id(layer))
                 self.owners[name] = Owner(layer, HOOKS)
-                add_reference(name, layer)
+                add_name(name, layer)
 
     def list_owners(self, *kinds: str) -> dict[str, Owner]:
         return {name: o for name, o in self.owners.items() if not kinds or o.kind in kinds}
 
-    def list_metrics(self) -> dict[str, Any]:
+    def list_metrics(self) -> dict[str, Metric]:
         return {name: owner.value for name, owner in self.owners.items() if owner.is_metric}
 
-    def read_value(self, key: Key) -> Any:
-        return self.owners[key[0]].attributes.get(key[1], MISSING)
+    def read_value(self, key: AttributeKey) -> Any:
+        return self.owners[key.owner].attributes.get(key.name, MISSING)
 
-    def read_scalars(self, kind: str) -> dict[Key, Any]:
+    def read_scalars(self, kind: str) -> dict[AttributeKey, Any]:
         """Returns the attributes that are plain numbers."""
         return {
-            (name, attribute): value
+            AttributeKey(name, attribute): value
             for name, owner in self.list_owners(kind).items()
             if not owner.is_metric
             for attribute, value in owner.list_attributes().items()
             if type(value) in (bool, int, float)
         }
 
-    def write_value(self, key: Key, value: Any) -> None:
-        owner = self.owners[key[0]]
+    def write_value(self, key: AttributeKey, value: Any) -> None:
+        owner = self.owners[key.owner]
         if value is MISSING:
-            owner.attributes.pop(key[1], None)
+            owner.attributes.pop(key.name, None)
         else:
-            owner.attributes[key[1]] = value
+            owner.attributes[key.name] = value
         if owner.is_metric:
-            owner.value._computed = None
+            forget_result(owner.value)
 
-    def scan(self, *kinds: str) -> set[Key]:
+    def scan(self, *kinds: str) -> set[AttributeKey]:
         """Returns the attributes that have changed since the last scan, unless they are kept."""
         owners = self.list_owners(*kinds)
         now = {
-            (name, attribute): describe_value(value, self.known)
+            AttributeKey(name, attribute): describe_value(value, self.known)
             for name, owner in owners.items()
             for attribute, value in owner.list_attributes().items()
             if (name, attribute) not in self.kept
         }
-        gone = {key for key in self.seen.keys() - now.keys() - self.kept if key[0] in owners}
+        gone = {key for key in self.seen.keys() - now.keys() - self.kept if key.owner in owners}
         changed = {key for key, text in now.items() if self.seen.get(key, MISSING) != text}
         for key in gone:
             del self.seen[key]
@@ -124,7 +131,7 @@ class Memory:
         """Takes the present values for those that each process has."""
         self.scan()
         self.noticed = set()
-        foreign = (key for key in self.seen if key[0] in self.foreign)
+        foreign = (key for key in self.seen if key.owner in self.foreign)
         self.given = {key for key in foreign if self.read_value(key) is not None}
         self.first = {key: v for key in self.seen if is_lasting(v := self.read_value(key))}
         self.functions = {k: v for k in self.seen if type(v := self.read_value(k)) in FUNCTIONS}
@@ -134,9 +141,9 @@ class Memory:
         self.pending |= {key for key in self.scan() if not self.is_lazy(key)}
         self.pending -= {key for key, f in self.functions.items() if self.read_value(key) is f}
 
-    def is_lazy(self, key: Key) -> bool:
+    def is_lazy(self, key: AttributeKey) -> bool:
         """Tells whether a library has made an object at its first use, as each process will."""
-        if key[0] not in self.foreign or key in self.given:
+        if key.owner not in self.foreign or key in self.given:
             return False
         try:
             simplify_value(self.read_value(key), self.known)
@@ -150,20 +157,20 @@ class Memory:
         keeps_lists: nor is a global list one.
         """
         changed = self.scan(LAYER, DATA, GLOBALS)
-        caching = {key[0] for key in changed if type(self.read_value(key)) not in SCALARS}
+        caching = {key.owner for key in changed if type(self.read_value(key)) not in SCALARS}
         lasting = self.list_owners(LAYER).keys() - caching
         lasting |= {name for name in self.foreign if type(self.owners[name].value) in GENERATORS}
-        self.pending |= {key for key in changed if key[0] in lasting}
+        self.pending |= {key for key in changed if key.owner in lasting}
         variables = self.list_owners(GLOBALS).keys() - self.foreign if keeps_lists else ()
         self.pending |= {
-            k for k in changed if k[0] in variables and type(self.read_value(k)) is list
+            k for k in changed if k.owner in variables and type(self.read_value(k)) is list
         }
 
     def keep_changes(self) -> None:
         self.kept |= self.pending
         self.pending = set()
 
-    def list_lost(self, keys: Iterable[Key]) -> list[Key]:
+    def list_lost(self, keys: Iterable[AttributeKey]) -> list[AttributeKey]:
         """Returns those that a checkpoint cannot store."""
         return [key for key in sorted(keys) if self.simplify_attribute(key, False) is LOST]
 
@@ -179,7 +186,7 @@ class Memory:
             locate_tensors()
         return [[*key, self.encode_value(key, codec, for_shards)] for key in sorted(self.kept)]
 
-    def simplify_attribute(self, key: Key, for_shards: bool) -> Any:
+    def simplify_attribute(self, key: AttributeKey, for_shards: bool) -> Any:
         value = self.read_value(key)
         if key in self.first and value is self.first[key]:
             value = {STATE: read_state(value)}
@@ -188,7 +195,7 @@ class Memory:
         except Unstorable:
             return LOST
 
-    def encode_value(self, key: Key, codec: Codec, for_shards: bool) -> Any:
+    def encode_value(self, key: AttributeKey, codec: Codec, for_shards: bool) -> Any:
         try:
             return codec.encode(self.simplify_attribute(key, for_shards), name_array(key))
         except Unstorable:
@@ -201,22 +208,22 @@ class Memory:
         for name, attribute, tree in entries:
             if name not in self.owners:  # a fork may have other callbacks
                 continue
-            key = name, attribute
+            key = AttributeKey(name, attribute)
             self.kept.add(key)
             self.noticed.add(key)
             if tree == MISSING:
                 self.write_value(key, MISSING)
             elif tree != LOST or name not in restored:
                 old = self.first.get(key, self.read_value(key))
-                self.write_value(key, revive_value(codec.decode(tree), old, name_key(key)))
+                self.write_value(key, revive_value(codec.decode(tree), old, key.describe()))
 
     @contextlib.contextmanager
-    def watch_reads(self) -> Iterator[set[Key]]:
+    def watch_reads(self) -> Iterator[set[AttributeKey]]:
         """Collects the attributes of the owners of hooks that are read before they are assigned."""
         owners = {n: o for n, o in self.list_owners(HOOKS).items() if not o.is_metric}
         owners = {n: o for n, o in owners.items() if type(o.attributes) is dict}
         before = {id(o.value): (name, o.list_attributes()) for name, o in owners.items()}
-        reads: set[Key] = set()
+        reads: set[AttributeKey] = set()
 
         def get_attribute(owner: Any, attribute: str) -> Any:
             name, values = before.get(id(owner), ("", {}))
@@ -226,7 +233,7 @@ class Memory:
                 and now is values.get(attribute, MISSING)
                 and attribute not in owners[name].skipped
             ):
-                reads.add((name, attribute))
+                reads.add(AttributeKey(name, attribute))
             return object.__getattribute__(owner, attribute)
 
         kinds: set[Any] = {type(o.value) for o in owners.values()}
@@ -245,16 +252,12 @@ def is_lasting(value: Any) -> bool:
     return has_state(value) or (type(value) in ARRAYS and math.prod(value.shape) <= MAX_SENT)
 
 
-def name_key(key: Key) -> str:
-    return ".".join(key).replace(" .", " ")
+def name_array(key: AttributeKey) -> str:
+    return f"{PREFIX}/{key.describe()}"
 
 
-def name_array(key: Key) -> str:
-    return f"{PREFIX}/{name_key(key)}"
-
-
-def hide_value(key: Key) -> Placeholder:
+def hide_value(key: AttributeKey) -> Placeholder:
     return Placeholder(
-        f"{name_key(key)}, which the training sets in each shard, and which stays there; want "
+        f"{key.describe()}, which the training sets in each shard, and which stays there; want "
         "training_step to log or return it, or a buffer"
     )

@@ -7,7 +7,7 @@ import contextlib
 import copy
 from collections.abc import Iterator
 from numbers import Number
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import numpy
 import torch
@@ -15,12 +15,27 @@ import torch
 from .codec import Unstorable, revive_value, simplify_value
 from .owners import HOOKS
 from .placeholders import LongList, is_placeholder
-from .tracker import Key, Memory, name_key
+from .tracker import AttributeKey, Tracker
 from .values import ARRAYS, MAX_ITEMS, MAX_SENT, MISSING
 
-Path = tuple[Any, ...]  # a Key, and then keys of dicts
-Write = tuple[str, Path, Any]  # "set", "replace", "add" or "extend", the place, and the value
+Path = tuple[Any, ...]  # an AttributeKey, and then keys of dicts
 MAX_DEPTH = 3
+
+
+WriteKind = Literal["set", "replace", "add", "extend"]
+SentWrite = tuple[WriteKind, Path, object]  # an AttributeWrite in a tree, which has plain tuples
+
+
+class AttributeWrite(NamedTuple):
+    """A change by a shard. Unlike "set", "replace" may build on the old value."""
+
+    kind: WriteKind
+    path: Path
+    value: object  # for "add", the old and the new number
+
+    @property
+    def key(self) -> AttributeKey:
+        return AttributeKey(*self.path[:2])
 
 
 class Shot(NamedTuple):
@@ -70,25 +85,27 @@ def is_number(value: Any) -> bool:
     return type(value) is not bool and issubclass(type(value), (Number, *ARRAYS))
 
 
-def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Write]:
+def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[AttributeWrite]:
     """is_read: the shard has read the attribute, so a new number may build on the old one."""
     old, content = shot
     if not is_same(now, old):
         old = content if isinstance(content, ARRAYS) else old
         if is_read and is_number(old) and is_number(now):
-            yield "add", path, (old, now)
+            yield AttributeWrite("add", path, (old, now))
         elif is_read and old is MISSING and len(path) > 2 and type(now) is list:
-            yield "extend", path, now  # as in a defaultdict
+            yield AttributeWrite("extend", path, now)  # as in a defaultdict
         elif is_read and old is MISSING and len(path) > 2 and isinstance(now, dict) and now:
             yield from list_writes(path, Shot(now, {}), now, is_read)
         else:
             builds_on = is_read and len(path) == 2 and old is not None and old is not MISSING
-            yield "replace" if builds_on else "set", path, now
+            yield AttributeWrite("replace" if builds_on else "set", path, now)
     elif type(now) is LongList:
-        yield from [("extend", path, list(now.appended))] if now.appended else ()
+        if now.appended:
+            yield AttributeWrite("extend", path, list(now.appended))
     elif isinstance(content, ARRAYS):
         is_equal = ((content == now) | ((content != content) & (now != now))).all()  # noqa: PLR0124
-        yield from () if is_equal else [("add", path, (content, copy_small(now)))]
+        if not is_equal:
+            yield AttributeWrite("add", path, (content, copy_small(now)))
     elif isinstance(content, dict):
         for key in {**content, **now}:
             before = content.get(key, Shot(MISSING, None))
@@ -97,7 +114,7 @@ def list_writes(path: Path, shot: Shot, now: Any, is_read: bool) -> Iterator[Wri
         yield from list_appended(path, content, now)
 
 
-def list_appended(path: Path, content: Any, now: Any) -> Iterator[Write]:
+def list_appended(path: Path, content: Any, now: Any) -> Iterator[AttributeWrite]:
     """Is list_writes for a list or a deque. content has its earlier parts, or their number."""
     if type(now) is collections.deque:
         size = count_stayed(content, now)
@@ -106,9 +123,11 @@ def list_appended(path: Path, content: Any, now: Any) -> Iterator[Write]:
         has_start = isinstance(content, int) or all(map(is_same, content, now))
         size = size if has_start and size <= len(now) else -1
     if size < 0:
-        yield "replace", path, copy.copy(now)
+        yield AttributeWrite("replace", path, copy.copy(now))
     elif len(now) > size:
-        yield "extend", path, list(now)[size:] if type(now) is collections.deque else now[size:]
+        yield AttributeWrite(
+            "extend", path, list(now)[size:] if type(now) is collections.deque else now[size:]
+        )
 
 
 def undo_writes(shot: Shot) -> Any:
@@ -129,42 +148,45 @@ def undo_writes(shot: Shot) -> Any:
 
 
 @contextlib.contextmanager
-def record_writes(memory: Memory, reads: set[Key]) -> Iterator[list[Write]]:
+def record_writes(tracker: Tracker, reads: set[AttributeKey]) -> Iterator[list[SentWrite]]:
     """Surrounds a shard, and undoes the writes that it returns. Others, such as caches, stay."""
-    owners = {n: o for n, o in memory.list_owners(HOOKS).items() if not o.is_metric}
+    owners = {n: o for n, o in tracker.list_owners(HOOKS).items() if not o.is_metric}
 
-    def list_keys() -> list[Key]:
-        return [(name, key) for name, owner in owners.items() for key in owner.list_attributes()]
+    def list_keys() -> list[AttributeKey]:
+        return [
+            AttributeKey(name, key)
+            for name, owner in owners.items()
+            for key in owner.list_attributes()
+        ]
 
-    shots = {key: take_shot(memory.read_value(key)) for key in list_keys()}
-    writes: list[Write] = []
+    shots = {key: take_shot(tracker.read_value(key)) for key in list_keys()}
+    writes: list[SentWrite] = []
     try:
         yield writes
     finally:
         for key in sorted({*shots, *list_keys()}):
             shot = shots.get(key, Shot(MISSING, None))
-            found = list(list_writes(key, shot, memory.read_value(key), key in reads))
+            found = list(list_writes(tuple(key), shot, tracker.read_value(key), key in reads))
             with contextlib.suppress(Unstorable):
-                writes += [simplify_write(write, memory) for write in found]
+                writes += [simplify_write(write, tracker) for write in found]
                 if found:
-                    memory.write_value(key, undo_writes(shot))
+                    tracker.write_value(key, undo_writes(shot))
 
 
-def simplify_write(write: Write, memory: Memory) -> Write:
+def simplify_write(write: AttributeWrite, tracker: Tracker) -> SentWrite:
     kind, path, value = write
     if kind == "extend":
-        return kind, path, simplify_value(value, memory.known)
-    return kind, path, simplify_value(value, memory.known, for_shards=type(value) is not list)
+        return kind, path, simplify_value(value, tracker.known)
+    return kind, path, simplify_value(value, tracker.known, for_shards=type(value) is not list)
 
 
-def apply_write(memory: Memory, write: Write) -> None:
-    kind, path, value = write
-    key: Key = path[0], path[1]
-    holder: Any = memory.owners[key[0]].attributes
+def apply_write(tracker: Tracker, write: AttributeWrite) -> None:
+    kind, path, key = write.kind, write.path, write.key
+    holder: Any = tracker.owners[key.owner].attributes
     for part in path[1:-1]:
         has_default = getattr(holder, "default_factory", None)
         holder = holder[part] if has_default else holder.setdefault(part, {})
-    value, last = revive_value(value, None, name_key(key)), path[-1]
+    value, last = revive_value(write.value, None, key.describe()), path[-1]
     if kind == "extend":
         holder.setdefault(last, []).extend(value)
     elif kind == "add":
@@ -175,51 +197,5 @@ def apply_write(memory: Memory, write: Write) -> None:
         holder.pop(last, None)
     else:
         holder[last] = value
-    memory.pending.add(key)
-    memory.noticed.add(key)
-
-
-def read_metric(metric: Any) -> dict[str, Any]:
-    """Returns the attributes of a metric of torchmetrics. Its updates leave them as they are."""
-    states = {name: getattr(metric, name) for name in metric._defaults}
-    copies = {
-        n: x.clone() if isinstance(x, torch.Tensor) else copy.copy(x) for n, x in states.items()
-    }
-    return {**vars(metric), **copies}
-
-
-@contextlib.contextmanager
-def lend_metrics(metrics: dict[str, Any]) -> Iterator[None]:
-    """Gives a shard empty metrics."""
-    saved = {name: dict(vars(metric)) for name, metric in metrics.items()}
-    for metric in metrics.values():
-        vars(metric).update({n: [] for n, x in metric._defaults.items() if isinstance(x, list)})
-        metric.reset()
-    try:
-        yield
-    finally:
-        for name, metric in metrics.items():
-            vars(metric).update(saved[name])
-
-
-def list_updates(metrics: dict[str, Any]) -> dict[str, Any]:
-    """Returns the states of the metrics that a shard has updated."""
-    return {
-        name: {key: getattr(metric, key) for key in (*metric._defaults, "_update_count")}
-        for name, metric in metrics.items()
-        if metric._update_count
-    }
-
-
-def merge_metric(metric: Any, states: dict[str, Any]) -> bool:
-    """Adds the states of a shard, as the metric's forward does. Returns False if it cannot."""
-    before = {name: getattr(metric, name) for name in metric._defaults}
-    count = metric._update_count
-    if any(
-        metric._reductions[n] is None and isinstance(x, torch.Tensor) for n, x in before.items()
-    ):
-        return False
-    vars(metric).update(states, _update_count=count + states["_update_count"], _computed=None)
-    if count:
-        metric._reduce_states(before)
-    return True
+    tracker.pending.add(key)
+    tracker.noticed.add(key)

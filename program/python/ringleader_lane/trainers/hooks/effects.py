@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sized
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
 from ...torch.tensors import hash_tensors, list_tensors
-from ..attributes.owners import is_metric
+from ..attributes.metrics import is_metric
+from ..attributes.private import OF_SCHEDULER, count_hooks, list_unsaved_buffers
 from ..attributes.values import describe_value
-from .host import Host, Parts
+from .host import Host
+from .records import OptimizerParts, Rates
 
 
 def is_setting(value: Any) -> bool:
@@ -18,35 +20,49 @@ def is_setting(value: Any) -> bool:
     return all(isinstance(part, (int, float)) for part in parts)
 
 
-def read_rates(parts: Parts) -> dict[str, Any]:
+def read_rates(parts: OptimizerParts) -> Rates:
     """Returns the numbers in the optimizer's groups and in the schedulers."""
 
-    def pick(values: Any) -> dict[str, Any]:
-        names = (n for n in values if n in ("_last_lr", "last_epoch") or "params" in values)
+    def pick(values: dict[str, object]) -> dict[str, object]:
+        names = (n for n in values if n in OF_SCHEDULER or "params" in values)
         return {n: values[n] for n in names if n != "params" and is_setting(values[n])}
 
-    groups, schedulers = parts[0].param_groups, [vars(c["scheduler"]) for c in parts[1]]
+    groups, schedulers = (
+        parts.optimizer.param_groups,
+        [vars(c["scheduler"]) for c in parts.schedulers],
+    )
     return {"groups": list(map(pick, groups)), "schedulers": list(map(pick, schedulers))}
 
 
-def write_rates(parts: Parts, rates: dict[str, Any]) -> None:
-    groups = parts[0].param_groups
+def write_rates(parts: OptimizerParts, rates: Rates) -> None:
+    groups = parts.optimizer.param_groups
     groups += [{"params": []} for _ in rates["groups"][len(groups) :]]
     for group, values in zip(groups, rates["groups"], strict=False):
         group.update(values)
-    for config, values in zip(parts[1], rates["schedulers"], strict=False):
+    for config, values in zip(parts.schedulers, rates["schedulers"], strict=False):
         config["scheduler"].__dict__.update(values)
 
 
-def describe_model(network: torch.nn.Module) -> Any:
+class ModelSketch(NamedTuple):
+    hashes: list[int]  # of the tensors
+    trained: list[bool]  # their requires_grad
+    modes: list[bool]  # of the layers
+
+
+def describe_model(network: torch.nn.Module) -> ModelSketch:
     """Returns what changes with anything that a forward pass reads from the tensors and modes."""
     tensors = list(list_tensors(network)[0].values())
     hashes = hash_tensors(tensors, next(network.parameters()).device)
-    return hashes, [t.requires_grad for t in tensors], [m.training for m in network.modules()]
+    return ModelSketch(
+        hashes, [t.requires_grad for t in tensors], [m.training for m in network.modules()]
+    )
 
 
-def describe_training(adapter: Host) -> Any:
-    parts = adapter.parts[0].state_dict(), [s.state_dict() for s in adapter.list_schedulers()]
+def describe_training(adapter: Host) -> tuple[ModelSketch, object, Rates, bool]:
+    parts = (
+        adapter.parts.optimizer.state_dict(),
+        [s.state_dict() for s in adapter.list_schedulers()],
+    )
     rates = read_rates(adapter.parts)
     return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
 
@@ -68,13 +84,11 @@ def describe_layer(name: str, layer: Any) -> dict[str, Any]:
         public = {n: x for n, x in vars(layer).items() if n[0] != "_"}
         settings = {n: x for n, x in public.items() if type(x) in (int, float, str)}
         return {f"the settings of {name}": (type(layer), settings)}
-    hooks = [layer._forward_hooks, layer._forward_pre_hooks, layer._backward_hooks]
-    hooks += [p._backward_hooks for p in layer._parameters.values() if p is not None]
     return {
         f"the layers at {name}": (id(layer), type(layer)),
-        f"the forward or backward hooks of {name}": [len(x or ()) for x in hooks],
+        f"the forward or backward hooks of {name}": count_hooks(layer),
         **{
-            f"{name}.{n}, a buffer with persistent=False": describe_value(layer._buffers.get(n), ())
-            for n in sorted(layer._non_persistent_buffers_set)
+            f"{name}.{n}, a buffer with persistent=False": describe_value(buffer, ())
+            for n, buffer in list_unsaved_buffers(layer).items()
         },
     }

@@ -11,7 +11,7 @@ from typing import Any
 
 from ...core.patching import replace_attributes
 from ..attributes.owners import GENERATORS
-from ..attributes.tracker import Key, Memory
+from ..attributes.tracker import AttributeKey, Tracker
 from ..attributes.writes import is_number
 from .host import Host
 
@@ -37,25 +37,25 @@ def watch_uses(owners: dict[str, Any]) -> Iterator[set[str]]:
 
 
 class ForeignChanges:
-    def __init__(self, adapter: Host, memory: Memory) -> None:
-        self.adapter, self.memory = adapter, memory
-        self.dropped: set[Key] = set()
+    def __init__(self, adapter: Host, tracker: Tracker) -> None:
+        self.adapter, self.tracker = adapter, tracker
+        self.dropped: set[AttributeKey] = set()
         self.probed: dict[str, int] = {}  # the epoch in which a shard has last not used an owner
 
-    def drop_unused(self, step: int) -> list[Key]:
+    def drop_unused(self, step: int) -> list[AttributeKey]:
         """Takes changes from the pending ones. Returns those of numbers. step is the next one."""
-        adapter, memory = self.adapter, self.memory
-        if not (names := {key[0] for key in memory.pending} & memory.foreign):
+        adapter, tracker = self.adapter, self.tracker
+        if not (names := {key.owner for key in tracker.pending} & tracker.foreign):
             return []
-        names -= {key[0] for key in memory.kept}
-        owners = {n: x for n in names if type(x := memory.owners[n].value) not in GENERATORS}
+        names -= {key.owner for key in tracker.kept}
+        owners = {n: x for n in names if type(x := tracker.owners[n].value) not in GENERATORS}
         step = min(step, adapter.steps - 1)
         epoch, used = step // adapter.batches.steps_per_epoch, set[str]()
         if unknown := {n: x for n, x in owners.items() if self.probed.get(n) != epoch}:
             with watch_uses(unknown) as used:
                 adapter.probe_step(step)
             self.probed |= dict.fromkeys(unknown, epoch)
-        unused = {key for key in memory.pending if key[0] in owners.keys() - used}
+        unused = {key for key in tracker.pending if key.owner in owners.keys() - used}
         self.dropped |= unused
-        memory.pending = memory.pending - unused | {k for k in self.dropped if k[0] in used}
-        return sorted(key for key in unused if is_number(memory.read_value(key)))
+        tracker.pending = tracker.pending - unused | {k for k in self.dropped if k.owner in used}
+        return sorted(key for key in unused if is_number(tracker.read_value(key)))

@@ -8,26 +8,25 @@ import torch
 
 from ...core.functions import Functions
 from ...core.messages import Plan
-from ..attributes.tracker import Key
+from ..attributes.tracker import AttributeKey
 from .batches import Batches
-
-Parts = tuple[Any, list[dict[str, Any]]]  # the optimizer, and a dict for each scheduler
+from .records import OptimizerParts
 
 
 class Host(Protocol):
     functions: Functions
     plan: Plan
-    network: Any
+    network: torch.nn.Module
     loader: Any
     batches: Batches
-    parts: Parts
+    parts: OptimizerParts
     shard_hooks: list[str]
     steps: int
     may_differ: bool
 
     def find_device(self) -> torch.device: ...
     def list_schedulers(self) -> list[Any]: ...
-    def probe_step(self, step: int) -> tuple[set[Key], float]: ...
+    def probe_step(self, step: int) -> tuple[set[AttributeKey], float]: ...
     def read_batch(self) -> Any: ...
     def wishes_stop(self) -> bool: ...
     def wish_stop(self, wished: bool) -> None: ...

@@ -6,31 +6,27 @@ import contextlib
 import functools
 import math
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 import transformers
 from accelerate.utils import convert_to_fp32
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
-from ...core.errors import Refused
 from ...core.functions import Functions
-from ...core.libraries import refuse_argument
 from ...core.messages import Plan
 from ...core.patching import replace_attributes
-from ..adapter import Computed, refuse_iterable
+from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.owners import HOOKS
 from ..attributes.placeholders import Placeholder
 from ..hooks.batches import Batches
-from ..hooks.host import Parts
-from ..hooks.state import Report
+from ..hooks.records import OptimizerParts, SchedulerConfig, ShardReport
 from ..lazy_cuda import CPU
 from ..orders import EpochData, count_replicas
 from ..unsupported import list_overridden
+from . import private
 from .base import HuggingFaceBase
 from .checks import (
-    REPLACED,
-    STATELESS,
     WAIVABLE,
     check_arguments,
     describe_best,
@@ -39,16 +35,11 @@ from .checks import (
     name_metric,
     note_saves,
 )
-from .loop import HuggingFaceLoop, start_sums
+from .loop import HuggingFaceLoop
 from .loss import compute_loss
 
-# Attributes of the Trainer that read_library has, and others that the library manages.
-SUMS = ("_tr_loss", "_total_loss_scalar", "_globalstep_last_logged", "current_flos")
-OF_LIBRARY = (
-    *(*SUMS, "state", "control", "current_gradient_accumulation_steps", "gather_function"),
-    *("train_dataset", "eval_dataset", "optimizer", "lr_scheduler", "_created_lr_scheduler"),
-    "compute_loss",
-)
+if TYPE_CHECKING:
+    from transformers import TrainerCallback
 
 
 class Prepared(BaseException):
@@ -59,17 +50,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
     keeps_modes = False
 
     def __init__(self, functions: Functions, plan: Plan, trainer: Any) -> None:
-        super().__init__(functions, plan)
-        self.trainer, self.network, self.arguments = trainer, trainer.model, trainer.args
-        if trainer.train_dataset is None:
-            raise Refused("trainer has no train_dataset; want one", "trainer")
-        for name in (n for n in ("deepspeed", "fsdp") if getattr(self.arguments, n, None)):
-            raise refuse_argument(name)
-        self.changes = contextlib.ExitStack()  # of the Trainer; closing it undoes them
-        self.given = trainer.optimizer, trainer.lr_scheduler
-        self.overridden = self.objections.mute_waived(trainer, transformers.Trainer, STATELESS)
-        self.shard_hooks = [n for n in ("training_step", "compute_loss") if n in self.overridden]
-        self.shard_hooks += [] if self.shard_hooks else ["the model"]
+        super().__init__(functions, plan, trainer)
         self.loader = self.open_loader()
         refuse_iterable(self.loader)
         size = self.loader.batch_size or self.arguments.per_device_train_batch_size
@@ -77,9 +58,6 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.batches = Batches(plan, size, accumulated, plan["nproc"] or 1)
         self.loop = HuggingFaceLoop(self)
         self.has_begun = False
-
-    def change(self, owner: Any, **values: Any) -> None:
-        self.changes.enter_context(replace_attributes(owner, **values))
 
     def open_loader(self) -> Any:
         """Returns the DataLoader as the Trainer makes it, before Accelerate wraps it."""
@@ -128,16 +106,16 @@ class HuggingFaceAdapter(HuggingFaceBase):
             return int(math.ceil(steps * total) if steps < 1 else steps)
         return self.batches.steps_per_epoch if strategy == "epoch" else None
 
-    def list_stoppers(self) -> list[Any]:
+    def list_stoppers(self) -> list[TrainerCallback]:
         callbacks = [] if self.arguments.eval_delay else self.trainer.callback_handler.callbacks
         stoppers = (c for c in callbacks if describe_stop(self.arguments, c))
-        return [c for c in stoppers if not self.objections.is_waived(type(c).__name__)]
+        return [c for c in stoppers if not self.unsupported.is_waived(type(c).__name__)]
 
-    def describe_job(self) -> dict[str, Any]:
+    def describe_job(self) -> TrainerJob:
         arguments, stoppers = self.arguments, self.list_stoppers()
         saves_best = arguments.metric_for_best_model and arguments.save_strategy != "no"
         has_best = arguments.load_best_model_at_end or (saves_best and self.find_period())
-        has_best = has_best and not self.objections.is_waived("load_best_model_at_end")
+        has_best = has_best and not self.unsupported.is_waived("load_best_model_at_end")
         return {
             "steps": self.count_steps()[0],
             "period": self.find_period(),
@@ -147,23 +125,23 @@ class HuggingFaceAdapter(HuggingFaceBase):
         }
 
     def check_trainer(self) -> None:
-        objections, arguments = self.objections, self.arguments
+        unsupported, arguments = self.unsupported, self.arguments
         for name in self.overridden:
-            if name in REPLACED and not (name == "train" and self.functions.is_script):
-                objections.add(
+            if name in private.REPLACED and not (name == "train" and self.functions.is_script):
+                unsupported.add(
                     name, f"a method of {type(self.trainer).__name__} that the job replaces"
                 )
-        self.change(arguments, **check_arguments(objections, arguments), torch_compile=False)
-        objections.check_steps(*self.count_steps()[::-1])
+        self.change(arguments, **check_arguments(unsupported, arguments), torch_compile=False)
+        unsupported.check_steps(*self.count_steps()[::-1])
         is_usual = self.batches.size == arguments.per_device_train_batch_size
-        objections.check_batches(
+        unsupported.check_batches(
             "per_device_train_batch_size" if is_usual else "batch_size", self.batches
         )
         if self.batches.processes > 1 and not arguments.average_tokens_across_devices:
-            objections.add("average_tokens_across_devices", "want True", "each token counts alike")
+            unsupported.add("average_tokens_across_devices", "want True", "each token counts alike")
         has_replicas = count_replicas(getattr(self.loader, "sampler", None)) > 1
         if self.batches.processes > 1 and self.is_spread == has_replicas:
-            objections.notes.append(
+            unsupported.notes.append(
                 f"trainer has a loader that is split among its processes "
                 f"{'twice' if has_replicas else 'not at all'}; the job splits it once"
             )
@@ -171,40 +149,40 @@ class HuggingFaceAdapter(HuggingFaceBase):
             self.check_best(best)
         if self.functions.is_script:
             has_best = bool(self.describe_job()["best"])
-            objections.notes += note_saves(arguments, self.steps, self.batches, has_best)
+            unsupported.notes += note_saves(arguments, self.steps, self.batches, has_best)
         self.choose_callbacks()
-        if set(self.overridden) - set(STATELESS) or arguments.eval_delay:
-            self.hooks.become_full()
+        if set(self.overridden) - set(private.STATELESS) or arguments.eval_delay:
+            self.hooks.state.become_full()
 
     def check_best(self, best: dict[str, str]) -> None:
-        objections, name = self.objections, "load_best_model_at_end"
-        if best != self.plan["best"] or not objections.validates_every(self.find_period()):
+        unsupported, name = self.unsupported, "load_best_model_at_end"
+        if best != self.plan["best"] or not unsupported.validates_every(self.find_period()):
             want = f"what.validate.every: {self.find_period()} and how.checkpoint.best: {best}"
-            objections.add(name, f"want {want}", "the result is the last model")
+            unsupported.add(name, f"want {want}", "the result is the last model")
         elif not self.functions.is_script:
-            objections.notes.append(f"trainer has {name}; that model is RUN/step-best")
+            unsupported.notes.append(f"trainer has {name}; that model is RUN/step-best")
 
     def choose_callbacks(self) -> None:
-        handler, objections = self.trainer.callback_handler, self.objections
+        handler, unsupported = self.trainer.callback_handler, self.unsupported
         same = [
             c for c in self.list_stoppers() if describe_stop(self.arguments, c) == self.plan["stop"]
         ]
-        if self.hooks.is_full or not objections.validates_every(self.find_period()):
+        if not self.leaves_validations_to_job(self.find_period()):
             same = []
         called = [c for c in handler.callbacks if not is_tracker(c) and c not in same]
-        called = [c for c in called if not objections.is_waived(type(c).__name__)]
+        called = [c for c in called if not unsupported.is_waived(type(c).__name__)]
         for callback in called:
-            objections.mute_waived(callback, transformers.TrainerCallback, ())
+            unsupported.mute_waived(callback, transformers.TrainerCallback, ())
         own = [
             c
             for c in handler.callbacks
             if is_tracker(c) and not type(c).__module__.startswith("transformers.")
         ]
-        objections.notes += [
+        unsupported.notes += [
             f"trainer has a {type(c).__name__}, which the job does not call" for c in own
         ]
         base = transformers.TrainerCallback
-        objections.notes += [
+        unsupported.notes += [
             f"trainer has on_save of {type(c).__name__}, and a job calls that without the files of "
             "a checkpoint"
             + "; a run calls it again for those that it writes"
@@ -214,7 +192,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         ]
         self.change(handler, callbacks=called)
         if any(type(c) is not transformers.DefaultFlowCallback for c in called):
-            self.hooks.become_full()
+            self.hooks.state.become_full()
 
     def prepare_training(self) -> None:
         """Runs Trainer.train up to on_train_begin. The job moves and wraps the model itself."""
@@ -242,11 +220,11 @@ class HuggingFaceAdapter(HuggingFaceBase):
             transformers.Trainer.train(trainer)
         self.network, self.has_begun = trainer.model, True  # model_init makes a new one
         # Accelerate would prepare the model for an evaluation, and so move and wrap it.
-        self.change(accelerator, _models=[self.network])
+        self.change(accelerator, **{private.PREPARED_MODELS: [self.network]})
 
     def begin_training(self) -> None:
         trainer, arguments, loop = self.trainer, self.arguments, self.loop
-        self.change(arguments, _setup_devices=CPU, _n_gpu=min(arguments.n_gpu, 1))
+        self.change(arguments, **{private.DEVICE: CPU, private.GPUS: min(arguments.n_gpu, 1)})
         resting = [layer for layer in self.network.modules() if not layer.training]
         self.prepare_training()
         for layer in resting:  # the job's state has the modes, and training_step sets them
@@ -257,22 +235,21 @@ class HuggingFaceAdapter(HuggingFaceBase):
             and self.plan["shards"] > 1
             and not self.batches.is_even()
         )
-        wrapped: dict[str, Any] = {"log": loop.log, "_evaluate": loop.evaluate_in_step}
+        wrapped: dict[str, Any] = {"log": loop.log, private.EVALUATE: loop.evaluate_in_step}
         wrapped |= {"evaluation_loop": loop.run_batches, "prediction_step": loop.predict_batch}
         self.change(
             trainer, **{n: functools.partial(f, getattr(trainer, n)) for n, f in wrapped.items()}
         )
-        self.change(trainer, _save_checkpoint=loop.save_checkpoint)
+        self.change(trainer, **{private.SAVE_CHECKPOINT: loop.save_checkpoint})
         handler = trainer.callback_handler
         self.change(handler, call_event=functools.partial(loop.call_event, handler.call_event))
         if arguments.bf16:
             self.cast_forward()
-        start_sums(trainer)
+        private.start_sums(trainer)
         self.parts = self.describe_parts(is_first=True)
         loop.raise_event("on_train_begin")
         loop.begin_epoch()
-        self.has_first_parts = self.hooks.is_full
-        self.may_differ |= self.hooks.is_full or loop.evaluates_in_steps()
+        self.may_differ |= loop.evaluates_in_steps()
         self.may_differ |= any(getattr(arguments, name, None) for name in WAIVABLE)
         self.may_differ |= self.batches.accumulated > 1
 
@@ -288,18 +265,18 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.change(self.network, forward=forward)
 
     def add_owners(self) -> None:
-        memory, trainer = self.hooks.memory, self.trainer
-        memory.add_owner("args", self.arguments, HOOKS, ("_setup_devices", "_n_gpu"))
+        tracker, trainer = self.hooks.tracker, self.trainer
+        tracker.add_owner("args", self.arguments, HOOKS, (private.DEVICE, private.GPUS))
         for callback in trainer.callback_handler.callbacks:
-            self.hooks.add_callback(callback)
-        memory.add_owner("trainer", trainer, HOOKS, OF_LIBRARY)
+            self.hooks.state.add_callback(callback)
+        tracker.add_owner("trainer", trainer, HOOKS, private.OF_LIBRARY)
 
     def set_step(self, step: int) -> None:
         state, batches = self.trainer.state, self.batches
         epoch, done = step // batches.steps_per_epoch, batches.find_first(step)
         state.global_step, state.epoch = step, epoch + done / batches.count_epoch_rounds()
         if self.has_begun:
-            self.arguments._setup_devices = self.find_device()  # the cache behind args.device
+            setattr(self.arguments, private.DEVICE, self.find_device())
 
     @contextlib.contextmanager
     def hold_progress(self) -> Iterator[None]:
@@ -313,50 +290,53 @@ class HuggingFaceAdapter(HuggingFaceBase):
     def wish_stop(self, wished: bool) -> None:
         self.trainer.control.should_training_stop = wished
 
-    def compute_loss(self, batch: Any, report: Report) -> Computed:
+    def compute_loss(self, batch: dict[str, torch.Tensor], report: ShardReport) -> Computed:
         self.logged = report["logs"] = {}
         return compute_loss(self, batch, report)
 
-    def make_parts(self) -> Parts:
+    def make_parts(self) -> OptimizerParts:
         trainer = self.trainer
         trainer.optimizer, trainer.lr_scheduler = self.given
         trainer.create_optimizer()
         trainer.create_scheduler(num_training_steps=self.steps)
         return self.describe_parts(is_first=False)
 
-    def describe_parts(self, is_first: bool) -> Parts:
-        trainer, objections = self.trainer, self.objections
+    def describe_parts(self, is_first: bool) -> OptimizerParts:
+        trainer, unsupported = self.trainer, self.unsupported
         optimizer, scheduler = trainer.optimizer, trainer.lr_scheduler
         vars(trainer.callback_handler).update(optimizer=optimizer, lr_scheduler=scheduler)
         if callable(getattr(optimizer, "train", None)):
-            objections.add(type(optimizer).__name__, "the job does not call its train() and eval()")
-        config = {"scheduler": scheduler, "interval": "step", "frequency": 1}
+            unsupported.add(
+                type(optimizer).__name__, "the job does not call its train() and eval()"
+            )
+        config: SchedulerConfig = {"scheduler": scheduler, "interval": "step", "frequency": 1}
         greedy = getattr(transformers.optimization, "GreedyLR", ReduceLROnPlateau)
         if not isinstance(scheduler, (ReduceLROnPlateau, greedy)):
-            return optimizer, [config]
-        if objections.is_waived(type(scheduler).__name__):
+            return OptimizerParts(optimizer, [config])
+        if unsupported.is_waived(type(scheduler).__name__):
             self.loop.defers_plateau = True
-            return optimizer, []
-        if is_first and (self.hooks.is_full or not objections.validates_every(self.find_period())):
-            self.hooks.become_full()
+            return OptimizerParts(optimizer, [])
+        if is_first and not self.leaves_validations_to_job(self.find_period()):
+            self.hooks.state.become_full()
         elif is_first:
             self.loop.defers_plateau = True
-        monitor = {"monitor": name_metric(self.arguments)} if self.loop.defers_plateau else {}
-        return optimizer, [{**config, **monitor, "reduce_on_plateau": True}]
+        if self.loop.defers_plateau:
+            config["monitor"] = name_metric(self.arguments)
+        return OptimizerParts(optimizer, [{**config, "reduce_on_plateau": True}])
 
-    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+    def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         self.loop.run_step(step, rounds)
 
     def step_optimizer(self) -> None:
         if (self.arguments.max_grad_norm or 0) > 0:
             torch.nn.utils.clip_grad_norm_(self.network.parameters(), self.arguments.max_grad_norm)
-        self.parts[0].step()
+        self.parts.optimizer.step()
 
     def read_library(self, for_shards: bool) -> dict[str, Any]:
         trainer = self.trainer
         left_out = ("stateful_callbacks", "log_history") if for_shards else ("stateful_callbacks",)
         state = {name: value for name, value in vars(trainer.state).items() if name not in left_out}
-        sums = {} if for_shards else {name: getattr(trainer, name) for name in SUMS}
+        sums = {} if for_shards else {name: getattr(trainer, name) for name in private.SUMS}
         return {"state": state, "control": dict(vars(trainer.control)), "sums": sums}
 
     def write_library(self, state: dict[str, Any]) -> None:
@@ -365,7 +345,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
             "state.log_history, which only the update has; want that in a callback"
         )
         progress = {n: getattr(trainer.state, n) for n in ("global_step", "epoch", "max_steps")}
-        own = {} if self.hooks.is_full else progress
+        own = {} if self.hooks.state.is_full else progress
         vars(trainer.state).update({"log_history": history, **state["state"], **own})
         trainer.state.max_steps = min(trainer.state.max_steps, self.steps)
         vars(trainer.control).update(state["control"])
@@ -376,9 +356,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.trainer.state.max_steps = self.steps
         self.trainer.state.num_train_epochs = math.ceil(self.steps / self.batches.steps_per_epoch)
 
-    def validate(self, step: int) -> dict[str, Any]:
+    def validate(self, step: int) -> dict[str, float]:
         self.set_step(step)
         return self.loop.pick_numbers(self.trainer.evaluate())
 
     def save_model(self, directory: str) -> None:
-        self.trainer.save_model(directory, _internal_call=True)  # True: it pushes nothing
+        private.save_without_push(self.trainer, directory)

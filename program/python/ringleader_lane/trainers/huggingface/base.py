@@ -2,19 +2,41 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 import transformers
 
+from ...core.errors import Refused
+from ...core.functions import Functions
+from ...core.libraries import refuse_argument
+from ...core.messages import Plan
 from ...core.patching import replace_attributes
 from ..adapter import Adapter
+from . import private
 
 
 class HuggingFaceBase(Adapter):
-    trainer: Any  # the user's
-    arguments: Any  # its TrainingArguments
-    overridden: list[str]  # its own methods, apart from waived ones
-    logged: dict[str, Any]  # in the present shard
+    logged: dict[str, float]  # in the present shard
+
+    def __init__(self, functions: Functions, plan: Plan, trainer: Any) -> None:
+        super().__init__(functions, plan)
+        self.trainer, self.network, self.arguments = trainer, trainer.model, trainer.args
+        if trainer.train_dataset is None:
+            raise Refused("trainer has no train_dataset; want one", "trainer")
+        for name in (n for n in ("deepspeed", "fsdp") if getattr(self.arguments, n, None)):
+            raise refuse_argument(name)
+        self.changes = contextlib.ExitStack()  # of the Trainer; closing it undoes them
+        self.given = trainer.optimizer, trainer.lr_scheduler
+        # Its own methods, apart from waived ones.
+        self.overridden = self.unsupported.mute_waived(
+            trainer, transformers.Trainer, private.STATELESS
+        )
+        self.shard_hooks = [n for n in ("training_step", "compute_loss") if n in self.overridden]
+        self.shard_hooks += [] if self.shard_hooks else ["the model"]
+
+    def change(self, owner: Any, **values: Any) -> None:
+        self.changes.enter_context(replace_attributes(owner, **values))
 
     def list_early_hooks(self, step: int, rounds: int) -> list[str]:
         callbacks = self.trainer.callback_handler.callbacks
@@ -26,19 +48,3 @@ class HuggingFaceBase(Adapter):
         return [
             n for n in hooks if any(getattr(type(c), n) is not getattr(base, n) for c in callbacks)
         ]
-
-    def count_tokens(self, batch: Any) -> int:
-        """Returns what a batch adds to num_input_tokens_seen."""
-        trainer = self.trainer
-        if hasattr(trainer, "_track_num_input_tokens"):
-            with replace_attributes(trainer.state, num_input_tokens_seen=0):
-                trainer._track_num_input_tokens(batch)
-                return int(trainer.state.num_input_tokens_seen)
-        kind, name = (
-            self.arguments.include_num_input_tokens_seen,
-            getattr(self.network, "main_input_name", "input_ids"),
-        )
-        if kind in ("no", False) or name not in batch:
-            return 0
-        has_mask = kind == "non_padding" and "attention_mask" in batch
-        return int(batch["attention_mask"].sum() if has_mask else batch[name].numel())

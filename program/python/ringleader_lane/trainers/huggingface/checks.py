@@ -10,25 +10,8 @@ import transformers
 from transformers.trainer_pt_utils import AcceleratorConfig
 
 from ..hooks.batches import Batches
-from ..unsupported import Objections
-
-# Overrides of these methods need no state of their own, and no job can waive them.
-EVALUATING = ("evaluate", "evaluation_loop", "prediction_step")
-STATELESS = (
-    *("compute_loss", "compute_loss_context_manager", "autocast_smart_context_manager"),
-    *("_prepare_input", "_prepare_inputs", "_get_num_items_in_batch"),
-    *("create_optimizer", "create_scheduler", "get_optimizer_cls_and_kwargs"),
-    *("get_decay_parameter_names", "get_train_dataloader", "_get_dataloader", "_get_train_sampler"),
-    *("_set_signature_columns_if_needed", "_remove_unused_columns"),
-    *(*EVALUATING, "get_eval_dataloader", "_get_eval_sampler", "save_model", "_save"),
-    *("predict", "get_test_dataloader", "create_model_card", "push_to_hub"),
-)
-
-# The job takes the place of these methods.
-REPLACED = (
-    *("train", "_inner_training_loop", "_run_epoch", "_finalize_training", "get_batch_samples"),
-    *("set_initial_training_values", "_wrap_model"),
-)
+from ..unsupported import Unsupported
+from . import private
 
 # The Trainer's own methods read these arguments, or the adapter compares them with the job.
 FOLLOWED = (
@@ -57,7 +40,7 @@ WAIVABLE = ("neftune_noise_alpha", "use_liger_kernel", "liger_kernel_config", "t
 HARMLESS = (
     *("output_dir", "use_cpu", "no_cuda", "local_rank", "do_train", "do_eval", "do_predict"),
     *("disable_tqdm", "run_name", "project", "skip_memory_metrics", "full_determinism"),
-    *("torch_empty_cache_steps", "overwrite_output_dir", "ignore_data_skip", "_n_gpu"),
+    *("torch_empty_cache_steps", "overwrite_output_dir", "ignore_data_skip", private.GPUS),
     *("half_precision_backend", "use_legacy_prediction_loop"),
     *("restore_callback_states_from_checkpoint", "enable_jit_checkpoint", "fsdp_config"),
     *("resume_from_checkpoint",),  # only scripts read it, and pass it to train()
@@ -85,7 +68,7 @@ SHOWING = (
 )
 
 
-def check_arguments(objections: Objections, arguments: Any) -> dict[str, Any]:
+def check_arguments(unsupported: Unsupported, arguments: Any) -> dict[str, Any]:
     """Returns the defaults of the arguments that the Trainer must not see.
 
     A field of a subclass of TrainingArguments is read only by methods, which the job calls.
@@ -99,24 +82,24 @@ def check_arguments(objections: Objections, arguments: Any) -> dict[str, Any]:
         if is_default(getattr(arguments, name), field):
             continue
         if name not in WAIVABLE:
-            objections.add(name, *REASONS.get(name, ("an argument that the job does not follow",)))
-        if objections.is_waived(name) and field.default is not dataclasses.MISSING:
+            unsupported.add(name, *REASONS.get(name, ("an argument that the job does not follow",)))
+        if unsupported.is_waived(name) and field.default is not dataclasses.MISSING:
             defaults[name] = field.default
     if arguments.optim not in OPTIMIZERS:
         want = f"the job only calls step(); want one of {', '.join(OPTIMIZERS)}"
-        objections.add("optim", want, "the job does so")
+        unsupported.add("optim", want, "the job does so")
     if arguments.torch_compile:
-        objections.notes.append("trainer has torch_compile, and the job runs the model uncompiled")
-    if not objections.plan["nproc"]:
-        check_seeds(objections, arguments)
+        unsupported.notes.append("trainer has torch_compile, and the job runs the model uncompiled")
+    if not unsupported.plan["nproc"]:
+        check_seeds(unsupported, arguments)
     return {name: x for name, x in defaults.items() if name != "accelerator_config"}
 
 
-def check_seeds(objections: Objections, arguments: Any) -> None:
+def check_seeds(unsupported: Unsupported, arguments: Any) -> None:
     for name, default in ("seed", transformers.TrainingArguments.seed), ("data_seed", None):
-        if (seed := getattr(arguments, name)) not in (default, objections.plan["seed"]):
+        if (seed := getattr(arguments, name)) not in (default, unsupported.plan["seed"]):
             reason = f"the job draws the order and the dropout; want what.seed: {seed}"
-            objections.add(name, reason, "it has its own seed")
+            unsupported.add(name, reason, "it has its own seed")
 
 
 def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:

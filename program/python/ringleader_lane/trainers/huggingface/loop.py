@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
-
-import torch
 
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
@@ -13,9 +10,10 @@ from ...usercode.clocks import Reading
 from ..attributes.folder import make_checkpoint
 from ..attributes.placeholders import name_hook
 from ..early import EarlyChanges
-from ..hooks.state import Report
+from ..hooks.records import ShardReport
+from . import private
 from .base import HuggingFaceBase
-from .checks import EVALUATING, name_metric
+from .checks import name_metric
 
 # All workers must get the same numbers from an evaluation.
 TIMES = ("_runtime", "_per_second", "_model_preparation_time", "_mem_cpu_alloc_delta")
@@ -61,10 +59,10 @@ class HuggingFaceLoop:
         trainer = self.trainer
         getattr(trainer.callback_handler, event)(self.arguments, trainer.state, trainer.control)
 
-    def log(self, plain: Any, logs: dict[str, Any], *rest: Any, **keywords: Any) -> None:
+    def log(self, plain: Any, logs: dict[str, float], *rest: Any, **keywords: Any) -> None:
         """Takes the place of Trainer.log."""
         adapter = self.adapter
-        if adapter.hooks.report is not None:
+        if adapter.hooks.state.report is not None:
             adapter.logged.update(logs)
             return
         mark_times(logs)
@@ -73,7 +71,7 @@ class HuggingFaceLoop:
             mark_times(entry)
         numbers = {n: x for n, x in logs.items() if isinstance(x, (int, float))}
         known = "loss", "epoch", "learning_rate", "grad_norm"
-        adapter.hooks.figures |= {
+        adapter.hooks.state.figures |= {
             name: x for name, x in numbers.items() if name not in known and "eval_" not in name
         }
 
@@ -89,16 +87,16 @@ class HuggingFaceLoop:
         def compute_metrics(*given: Any, **options: Any) -> Any:
             """Is a hook, and what it changes is no cache."""
             with replace_attributes(self.trainer, compute_metrics=compute):
-                hooks.end_batches()
+                hooks.validations.end_batches()
                 metrics = compute(*given, **options)
-                hooks.begin_batches()
+                hooks.validations.begin_batches()
             return metrics
 
-        hooks.begin_batches()
-        wrapped = {"compute_metrics": compute_metrics} if compute and hooks.is_full else {}
+        hooks.validations.begin_batches()
+        wrapped = {"compute_metrics": compute_metrics} if compute and hooks.state.is_full else {}
         with replace_attributes(self.trainer, **wrapped):
             output = plain(*arguments, **keywords)
-        hooks.end_batches()
+        hooks.validations.end_batches()
         return output
 
     def predict_batch(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:
@@ -109,42 +107,49 @@ class HuggingFaceLoop:
         self, plain: Any, trial: Any, keys: Any, skip_scheduler: bool = False
     ) -> Any:
         """Takes the place of Trainer._evaluate."""
-        metrics: dict[str, Any] = {}
+        metrics: dict[str, float] = {}
 
-        def evaluate() -> dict[str, Any]:
+        def evaluate() -> dict[str, float]:
             modes = [(layer, layer.training) for layer in self.adapter.network.modules()]
             metrics.update(plain(trial, keys, skip_scheduler or self.defers_plateau))
             for layer, mode in modes:
                 layer.training = mode
             return self.pick_numbers(metrics)
 
-        self.adapter.hooks.run_validation(self.trainer.state.global_step, evaluate)
+        self.adapter.hooks.validations.run_validation(self.trainer.state.global_step, evaluate)
         return metrics
 
-    def pick_numbers(self, metrics: dict[str, Any]) -> dict[str, Any]:
+    def pick_numbers(self, metrics: dict[str, float]) -> dict[str, float]:
         names = sorted(metrics, key=lambda name: name != name_metric(self.arguments))
-        hidden = () if self.adapter.hooks.is_full else ("num_input_tokens_seen",)
+        hidden = () if self.adapter.hooks.state.is_full else ("num_input_tokens_seen",)
         return {n: metrics[n] for n in names if not n.endswith(TIMES) and n not in hidden}
 
     def evaluates_in_steps(self) -> bool:
         """A job without a state evaluates there only to see what the user's own methods do."""
         adapter = self.adapter
-        is_own = any(name in adapter.overridden for name in EVALUATING)
-        return (adapter.hooks.is_full or is_own) and not adapter.objections.is_waived("validation")
+        is_own = any(name in adapter.overridden for name in private.EVALUATING)
+        return (adapter.hooks.state.is_full or is_own) and not adapter.unsupported.is_waived(
+            "validation"
+        )
 
     def begin_epoch(self) -> None:
         self.raise_event("on_epoch_begin")
         self.raise_event("on_step_begin")
 
-    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+    def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         adapter, trainer, control = self.adapter, self.trainer, self.trainer.control
         modes = [(layer, layer.training) for layer in adapter.network.modules()]
         adapter.network.train()
         early = EarlyChanges(adapter, adapter.list_early_hooks(step, len(rounds)))
-        if step == 0 and self.arguments.eval_on_start and adapter.hooks.is_full:
-            trainer._evaluate(None, None, skip_scheduler=True)
-        shown: tuple[Any, Any] = None, None  # the norm of the gradient and the learning rate
-        reports: list[Report] = [report for some in rounds for report in some if "loss" in report]
+        if step == 0 and self.arguments.eval_on_start and adapter.hooks.state.is_full:
+            private.evaluate_first(trainer)
+        shown: tuple[float | None, float | None] = (
+            None,
+            None,
+        )  # the norm of the gradient and the learning rate
+        reports: list[ShardReport] = [
+            report for some in rounds for report in some if "loss" in report
+        ]
         total = sum(int(report.get("count", 0)) for report in reports)
         for number, some in enumerate(rounds):
             self.merge_round(some, total, len(rounds))
@@ -162,41 +167,33 @@ class HuggingFaceLoop:
         for layer, mode in modes:  # training_step sets them anyway
             layer.training = mode
 
-    def merge_round(self, reports: list[Report], total: int, rounds: int) -> None:
+    def merge_round(self, reports: list[ShardReport], total: int, rounds: int) -> None:
         trainer = self.trainer
-        self.adapter.hooks.merge_round(reports)
+        self.adapter.hooks.merger.merge_round(reports)
         examples = sum(report["examples"] for report in reports)
         for report in (report for report in reports if "loss" in report):
             share = report["examples"] / examples / rounds
-            trainer._tr_loss += report["loss"] * (
-                report["count"] / max(total, 1) if "count" in report else share
-            )
+            if "count" in report:
+                share = report["count"] / max(total, 1)
+            private.add_loss(trainer, report["loss"] * share)
             trainer.current_flos += report["flos"]
             trainer.state.num_input_tokens_seen += report["tokens"]
         if logs := reports and reports[0].get("logs"):
-            figures = dict(self.adapter.hooks.figures)  # the curves have these from the shards
+            figures = dict(
+                self.adapter.hooks.state.figures
+            )  # the curves have these from the shards
             trainer.log(logs)
-            self.adapter.hooks.figures = figures
+            self.adapter.hooks.state.figures = figures
 
-    def clip_gradient(self) -> Any:
-        trainer, limit, network = self.trainer, self.arguments.max_grad_norm, self.adapter.network
-        norm = None
-        if (limit or 0) > 0 and hasattr(trainer, "_clip_grad_norm"):
-            norm = trainer._clip_grad_norm(network)
-        elif (limit or 0) > 0:
-            norm = trainer.accelerator.clip_grad_norm_(network.parameters(), limit)
-        if self.adapter.hooks.is_full and hasattr(trainer, "_get_grad_norm"):
-            norm = trainer._get_grad_norm(network, grad_norm=norm)
-        return norm
-
-    def apply_gradient(self, step: int) -> tuple[Any, Any]:
+    def apply_gradient(self, step: int) -> tuple[float | None, float | None]:
         adapter, trainer, batches = self.adapter, self.trainer, self.adapter.batches
-        norm = self.clip_gradient()
+        is_logged = adapter.hooks.state.is_full
+        norm = private.clip_gradient(trainer, adapter.network, is_logged)
         self.raise_event("on_pre_optimizer_step")
         trainer.optimizer.step()
         self.raise_event("on_optimizer_step")
-        rate = trainer._get_learning_rate() if adapter.hooks.is_full else None
-        for config in adapter.parts[1]:
+        rate = private.read_rate(trainer) if is_logged else None
+        for config in adapter.parts.schedulers:
             if not config.get("reduce_on_plateau"):
                 config["scheduler"].step()
         adapter.network.zero_grad()
@@ -205,32 +202,26 @@ class HuggingFaceLoop:
         trainer.state.epoch = step // batches.steps_per_epoch + done / batches.count_epoch_rounds()
         return norm, rate
 
-    def log_save_evaluate(self, step: int, norm: Any, rate: Any) -> None:
+    def log_save_evaluate(self, step: int, norm: float | None, rate: float | None) -> None:
         adapter, trainer, control = self.adapter, self.trainer, self.trainer.control
         control.should_evaluate &= self.evaluates_in_steps() and adapter.has_validation()
-        if not adapter.hooks.is_full:
+        if not adapter.hooks.state.is_full:
             control.should_log = control.should_save = False
-        epoch, loss = step // adapter.batches.steps_per_epoch, trainer._tr_loss
-        trainer._maybe_log_save_evaluate(
-            loss,
-            norm,
-            adapter.network,
-            None,
-            epoch,
-            vars(trainer).get("ignore_keys_for_eval"),
-            time.time(),
-            learning_rate=rate,
-        )
+        epoch = step // adapter.batches.steps_per_epoch
+        private.follow_control(trainer, adapter.network, epoch, norm, rate)
 
     def log_end(self) -> None:
         trainer = self.trainer
         trainer.store_flos()
-        total = trainer._total_loss_scalar + float(trainer._tr_loss)
-        loss, figures = total / max(trainer.state.global_step, 1), dict(self.adapter.hooks.figures)
+        total = private.sum_losses(trainer)
+        loss, figures = (
+            total / max(trainer.state.global_step, 1),
+            dict(self.adapter.hooks.state.figures),
+        )
         trainer.log({"total_flos": trainer.state.total_flos, "train_loss": loss})
-        self.adapter.hooks.figures = figures
+        self.adapter.hooks.state.figures = figures
 
-    def end_step(self, step: int, shown: tuple[Any, Any]) -> None:
+    def end_step(self, step: int, shown: tuple[float | None, float | None]) -> None:
         adapter, control = self.adapter, self.trainer.control
         ends_epoch = (step + 1) % adapter.batches.steps_per_epoch == 0
         if control.should_epoch_stop and not ends_epoch and not control.should_training_stop:
@@ -240,25 +231,23 @@ class HuggingFaceLoop:
                 "trainer",
             )
         if ends_epoch or control.should_training_stop:
-            with adapter.hooks.watch_scored(step + 1, "on_epoch_end"):
+            with adapter.hooks.checks.watch_scored(step + 1, "on_epoch_end"):
                 self.raise_event("on_epoch_end")
             self.log_save_evaluate(step, *shown)
         if control.should_training_stop:
             if step + 1 < adapter.steps:
-                adapter.hooks.stopped = "the trainer's should_training_stop is set"
-            if adapter.hooks.is_full:
+                adapter.hooks.state.stopped = "the trainer's should_training_stop is set"
+            if adapter.hooks.state.is_full:
                 self.log_end()
-            with adapter.hooks.watch_end(step + 1):
+            with adapter.hooks.checks.watch_end(step + 1):
                 self.raise_event("on_train_end")
             return
-        with adapter.hooks.watch_scored(step + 1, "on_epoch_begin or on_step_begin"):
-            self.begin_epoch() if ends_epoch else self.raise_event("on_step_begin")
+        with adapter.hooks.checks.watch_scored(step + 1, "on_epoch_begin or on_step_begin"):
+            if ends_epoch:
+                self.begin_epoch()
+            else:
+                self.raise_event("on_step_begin")
 
 
-def mark_times(logs: dict[str, Any]) -> None:
+def mark_times(logs: dict[str, float]) -> None:
     logs.update({name: Reading(x) for name, x in logs.items() if name.endswith(TIMES)})
-
-
-def start_sums(trainer: Any) -> None:
-    trainer._tr_loss, trainer._total_loss_scalar = torch.zeros(()), 0.0
-    trainer._globalstep_last_logged = trainer._initial_num_input_tokens_seen = 0

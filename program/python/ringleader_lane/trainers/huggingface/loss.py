@@ -6,13 +6,14 @@ import contextlib
 from typing import Any, NoReturn
 
 import torch
-from torch.utils._pytree import tree_map_only
 
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ..adapter import Computed
-from ..hooks.state import Report
+from ..attributes.private import drop_subclass, tree_map_only
+from ..hooks.records import ShardReport
 from ..hooks.world import tell_library
+from . import private
 from .base import HuggingFaceBase
 
 
@@ -25,8 +26,7 @@ class Count(torch.Tensor):
     def __torch_function__(cls, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
         def use(count: Count) -> torch.Tensor:
             count.is_used = True
-            with torch._C.DisableTorchFunctionSubclass():
-                return count.as_subclass(torch.Tensor)
+            return drop_subclass(count)
 
         args, kwargs = tree_map_only(Count, use, (args, kwargs or {}))
         return func(*args, **kwargs)
@@ -41,7 +41,9 @@ def refuse_gradient(*_: Any) -> NoReturn:
     )
 
 
-def call_training_step(adapter: HuggingFaceBase, batch: Any, count: Any) -> tuple[Any, Any, Any]:
+def call_training_step(
+    adapter: HuggingFaceBase, batch: dict[str, torch.Tensor], count: torch.Tensor | None
+) -> tuple[torch.Tensor, torch.Tensor, torch.Tensor]:
     """Returns the loss for the backward pass, that of compute_loss, and the one for the logs."""
     trainer, compute = adapter.trainer, adapter.trainer.compute_loss
     roots: list[torch.Tensor] = []
@@ -72,11 +74,13 @@ def call_training_step(adapter: HuggingFaceBase, batch: Any, count: Any) -> tupl
     return sum(roots[1:], roots[0]), computed[-1], shown
 
 
-def compute_loss(adapter: HuggingFaceBase, batch: Any, report: Report) -> Computed:
+def compute_loss(
+    adapter: HuggingFaceBase, batch: dict[str, torch.Tensor], report: ShardReport
+) -> Computed:
     """The Trainer adds up the losses of a step's rounds. A shard stands for one of them."""
     trainer, batches, functions = adapter.trainer, adapter.batches, adapter.functions
     rounds = trainer.current_gradient_accumulation_steps = batches.count_rounds(functions.step)
-    items = trainer._get_num_items_in_batch([batch], adapter.find_device())
+    items = private.count_items(trainer, batch, adapter.find_device())
     # The count is that of a step whose batches all have the items of this one.
     alike = rounds * (batches.processes if adapter.arguments.average_tokens_across_devices else 1)
     count: Any = None if items is None else torch.as_tensor(items).clamp(min=1) * alike
@@ -87,9 +91,9 @@ def compute_loss(adapter: HuggingFaceBase, batch: Any, report: Report) -> Comput
     # If the Trainer has divided the loss by the rounds, undoing that would round twice.
     is_divided = "training_step" not in adapter.overridden and root is not computed
     mean = computed if is_divided else root * rounds
-    if adapter.hooks.is_full:
+    if adapter.hooks.state.is_full:
         report["loss"], report["flos"] = shown * rounds, float(trainer.floating_point_ops(batch))
-        report["tokens"] = adapter.count_tokens(batch)
+        report["tokens"] = private.count_tokens(trainer, batch)
     if items is not None and (not is_watched or count.is_used):
         report["count"] = int(items)
         return Computed(mean, int(items), 1.0, adapter.logged)

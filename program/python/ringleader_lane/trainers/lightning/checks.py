@@ -8,7 +8,8 @@ from typing import Any
 import torch
 
 from ...core.messages import Plan
-from ..unsupported import Objections, list_overridden
+from ..unsupported import Unsupported, list_overridden
+from . import private
 
 # These hooks run before the training, in a shard, or in a validation. They need no state of their
 # own unless they are seen to have an effect, and no job can waive them.
@@ -53,13 +54,13 @@ SHOWING = (
 UNFIT = ("Timer", "BatchSizeFinder", "LearningRateFinder", "SpikeDetection")
 
 
-def list_hooks(objections: Objections, owner: Any, base: type) -> list[str]:
+def list_hooks(unsupported: Unsupported, owner: Any, base: type) -> list[str]:
     """Mutes the waived hooks of a module or a data module, and returns those of the training."""
     for_others = [name for name in dir(base) if name.startswith(("on_test_", "on_predict_"))]
     of_torch = dir(torch.nn.Module) if isinstance(owner, torch.nn.Module) else []
     stateless = {*STATELESS, *for_others, *of_torch}
     return [
-        name for name in objections.mute_waived(owner, base, stateless) if name not in stateless
+        name for name in unsupported.mute_waived(owner, base, stateless) if name not in stateless
     ]
 
 
@@ -67,25 +68,27 @@ def has_hook(owner: Any, base: type, name: str) -> bool:
     return owner is not None and name in list_overridden(owner, base)
 
 
-def choose_arguments(objections: Objections, library: Any, given: dict[str, Any]) -> dict[str, Any]:
+def choose_arguments(
+    unsupported: Unsupported, library: Any, given: dict[str, Any]
+) -> dict[str, Any]:
     """Returns the arguments for the job's Trainer, and objects to those that it must lack."""
     parameters, chosen = inspect.signature(library.Trainer).parameters, {}
     for name, value in given.items():
         if name not in parameters:
-            objections.add(name, "no argument of Lightning's Trainer")
+            unsupported.add(name, "no argument of Lightning's Trainer")
         elif name in HARMLESS or is_default(name, value, parameters[name].default):
             continue
         elif name == "val_check_interval" and not isinstance(value, (int, float)):
-            objections.add(
+            unsupported.add(
                 name, "a time, and no clock decides a job's result", "each epoch has one"
             )
-        elif name in FOLLOWED or (name in LIMITS and objections.plan["nproc"]):
-            if name in ("max_epochs", "max_steps") or not objections.is_waived(name):
+        elif name in FOLLOWED or (name in LIMITS and unsupported.plan["nproc"]):
+            if name in ("max_epochs", "max_steps") or not unsupported.is_waived(name):
                 chosen[name] = value
         elif name in LIMITS:
-            objections.add(name, "want what.program.nproc", "each epoch has all examples")
-        elif name != "sync_batchnorm" or is_spread(objections.plan, given):
-            check_argument(objections, library, name, value)
+            unsupported.add(name, "want what.program.nproc", "each epoch has all examples")
+        elif name != "sync_batchnorm" or is_spread(unsupported.plan, given):
+            check_argument(unsupported, library, name, value)
     return chosen
 
 
@@ -101,45 +104,45 @@ def is_default(name: str, value: Any, default: Any) -> bool:
     return bool(value == default) or (name == "plugins" and not value)
 
 
-def check_argument(objections: Objections, library: Any, name: str, value: Any) -> None:
+def check_argument(unsupported: Unsupported, library: Any, name: str, value: Any) -> None:
     if name == "precision":
         if value not in PRECISIONS:
             want = f"{value}; want one of {', '.join(map(repr, PRECISIONS))}"
-            objections.add(name, want, "the job computes in float32")
+            unsupported.add(name, want, "the job computes in float32")
     elif name == "strategy":
         kinds = library.strategies.DDPStrategy, library.strategies.SingleDeviceStrategy
-        is_plain = type(value) in kinds and getattr(value, "_ddp_comm_hook", None) is None
+        is_plain = type(value) in kinds and not private.has_comm_hook(value)
         if not is_plain and not (isinstance(value, str) and value.startswith("ddp")):
             shown = value if isinstance(value, str) else type(value).__name__
-            objections.add(name, f"{shown}; want ddp", "each worker holds the whole model")
+            unsupported.add(name, f"{shown}; want ddp", "each worker holds the whole model")
     elif name == "plugins":
         environment = library.plugins.ClusterEnvironment
         if not all(isinstance(plugin, environment) for plugin in list_values(value)):
-            objections.add(name, "the job has its own precision and checkpoints")
+            unsupported.add(name, "the job has its own precision and checkpoints")
     elif name == "sync_batchnorm":
-        objections.add(name, "a shard sees no other", "each shard has its own statistics")
+        unsupported.add(name, "a shard sees no other", "each shard has its own statistics")
     else:
-        objections.add(name, "an argument that the job does not follow")
+        unsupported.add(name, "an argument that the job does not follow")
 
 
-def choose_callbacks(objections: Objections, callbacks: list[Any], base: type) -> list[Any]:
+def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type) -> list[Any]:
     """Returns the callbacks that the job calls."""
     chosen = []
     for callback in callbacks:
         kind = type(callback)
         names = {c.__name__ for c in kind.__mro__ if "lightning" in c.__module__.partition(".")[0]}
-        if objections.is_waived(kind.__name__):
+        if unsupported.is_waived(kind.__name__):
             continue
-        if "Timer" in names and callback._duration is None:
-            objections.notes.append(f"trainer has a {kind.__name__}, which the job does not call")
+        if "Timer" in names and not private.has_duration(callback):
+            unsupported.notes.append(f"trainer has a {kind.__name__}, which the job does not call")
         elif names.intersection(UNFIT):
             reason = "a callback that decides by the clock or by other steps than the job's"
-            objections.add(kind.__name__, reason, "it is not called")
+            unsupported.add(kind.__name__, reason, "it is not called")
         elif not names.intersection(SHOWING):
-            objections.mute_waived(callback, base, ())
+            unsupported.mute_waived(callback, base, ())
             chosen.append(callback)
         elif kind.__name__ not in names:
-            objections.notes.append(
+            unsupported.notes.append(
                 f"trainer has a {kind.__name__}, which the job does not call: it has its own "
                 "checkpoints and shows its own progress"
             )
@@ -151,12 +154,11 @@ def note_savers(savers: list[Any], best: dict[str, str] | None) -> list[str]:
     notes = []
     for saver in savers:
         is_ranked = {saver.mode: saver.monitor} == best
-        is_timed = saver._every_n_train_steps or saver._train_time_interval
         if saver.monitor and not is_ranked:
             notes.append(f"a second monitor, {saver.monitor}; its best model is the last one")
         elif saver.save_top_k == -1:
             notes.append("save_top_k=-1; a run writes only the best ones and the last")
-        elif is_ranked and (is_timed or saver._every_n_epochs != 1):
+        elif is_ranked and private.has_interval(saver):
             notes.append("an interval; a run chooses the best model among all validations")
     return [f"trainer has a ModelCheckpoint with {text}" for text in dict.fromkeys(notes)]
 
@@ -166,7 +168,7 @@ def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:
     if type(callback) is not library.callbacks.EarlyStopping:
         return None
     limits = callback.stopping_threshold, callback.divergence_threshold
-    if callback.min_delta or limits != (None, None) or callback._check_on_train_epoch_end:
+    if callback.min_delta or limits != (None, None) or private.checks_after_training(callback):
         return None
     return {callback.mode: callback.monitor, "patience": max(callback.patience, 1)}
 

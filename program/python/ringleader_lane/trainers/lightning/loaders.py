@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import importlib
 from typing import Any
 
 from torch.utils import data
+
+from . import private
 
 
 def spread_loader(library: Any, trainer: Any, loader: Any, nproc: int, given: Any) -> Any:
@@ -19,12 +20,9 @@ def spread_loader(library: Any, trainer: Any, loader: Any, nproc: int, given: An
     own: Any = batches.sampler
     is_spread = isinstance(own, data.DistributedSampler)
     if trainer.training and not is_spread and given.get("use_distributed_sampler", True):
-        module = importlib.import_module(f"{library.__name__}.trainer.connectors.data_connector")
-        overfits = trainer.overfit_batches
-        own = module._get_distributed_sampler(loader, True, overfits, num_replicas=nproc, rank=0)
+        own = private.spread_sampler(library, loader, trainer.overfit_batches, nproc)
     elif not trainer.training and type(own) is data.DistributedSampler:
         own = data.DistributedSampler(own.dataset, 1, 0, own.shuffle, own.seed)
     else:
         return loader
-    replace = importlib.import_module(f"{library.__name__}.utilities.data")._update_dataloader
-    return replace(loader, own)
+    return private.replace_sampler(library, loader, own)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import torch
 
 from ...core.errors import Refused
 from ...core.functions import fetch_numbers
+from ..attributes.metrics import is_metric, read_batch_value, write_batch_value
+from ..hooks.records import LogCall, ShardReport
 
 REDUCTIONS: dict[str, Callable[[list[Any]], Any]] = {"sum": sum, "max": max, "min": min}
 
@@ -17,9 +19,7 @@ REDUCTIONS: dict[str, Callable[[list[Any]], Any]] = {"sum": sum, "max": max, "mi
 class Logged:
     """The values of self.log in one shard or one validation."""
 
-    def __init__(self, metric: type) -> None:
-        """metric is the class torchmetrics.Metric."""
-        self.metric = metric
+    def __init__(self) -> None:
         self.entries: dict[str, list[tuple[Any, int | None]]] = collections.defaultdict(list)
         self.reductions: dict[str, str] = {}
         self.count_batch: Callable[[], int] = lambda: 1  # returns the size of the present batch
@@ -40,7 +40,7 @@ class Logged:
                 "trainer",
             )
         self.reductions[name], size = reduction, None
-        if not isinstance(value, self.metric):
+        if not is_metric(value):
             if isinstance(value, torch.Tensor) and value.is_cuda:  # reduce waits once for all
                 value = value.reshape(())
             else:
@@ -68,26 +68,29 @@ class Logged:
 REPEATED = ("prog_bar", "logger", "on_step", "on_epoch", "batch_size", "add_dataloader_idx")
 
 
-def list_calls(logged: Logged, network: torch.nn.Module) -> list[dict[str, Any]]:
+def list_calls(logged: Logged, network: torch.nn.Module) -> list[LogCall]:
     """Returns the calls of a shard, for repeat_calls. A metric has its name as a layer."""
     layers = {id(layer): name for name, layer in network.named_modules()}
     calls = []
     for name, value, options in logged.calls:
-        call = {"name": name, "options": {key: options[key] for key in REPEATED if key in options}}
-        if isinstance(value, logged.metric):
-            call |= {"metric": layers[id(value)], "value": vars(value)["_forward_cache"]}
+        call: LogCall = {
+            "name": name,
+            "options": {key: options[key] for key in REPEATED if key in options},
+        }
+        if is_metric(value):
+            call |= {"metric": layers[id(value)], "value": read_batch_value(value)}
         else:
             call |= {"reduce": logged.reductions[name], "value": torch.as_tensor(value).detach()}
         calls.append(call)
     return calls
 
 
-def repeat_calls(module: Any, log: Callable[..., None], reports: list[dict[str, Any]]) -> None:
+def repeat_calls(module: Any, log: Callable[..., None], reports: list[ShardReport]) -> None:
     """Logs the values of a round's shards as those of one batch. log is Lightning's own."""
     found = collections.defaultdict(list)
     for report in reports:
         counts: collections.Counter[str] = collections.Counter()
-        for call in report["logs"]:
+        for call in cast("list[LogCall]", report["logs"]):
             counts[call["name"]] += 1
             size = call["options"].get("batch_size") or report["examples"]
             found[call["name"], counts[call["name"]]].append((call, size))
@@ -99,7 +102,7 @@ def repeat_calls(module: Any, log: Callable[..., None], reports: list[dict[str, 
             value = average(values, sizes) if reduce == "mean" else REDUCTIONS[reduce](values)
         if "metric" in first:
             metric = module.get_submodule(first["metric"])
-            metric._forward_cache = value
+            write_batch_value(metric, value)
             log(module, name, metric, **first["options"])
         else:
             options = {**first["options"], "batch_size": sum(sizes), "reduce_fx": reduce}
@@ -110,30 +113,3 @@ def average(values: list[Any], sizes: list[int]) -> Any:
     if len(values) == 1:
         return values[0]
     return sum(value * size for value, size in zip(values, sizes, strict=True)) / sum(sizes)
-
-
-OF_RESULT = ("prog_bar", "logger", "on_step", "on_epoch", "add_dataloader_idx", "metric_attribute")
-
-
-def read_results(results: Any) -> list[dict[str, Any]]:
-    """Returns the values that Lightning gathers for the means of an epoch."""
-    entries = []
-    for result in results.values():
-        meta, names = result.meta, [*result._defaults, "_forward_cache", "has_reset"]
-        options = {name: getattr(meta, name) for name in OF_RESULT}
-        options |= {"fx": meta.fx, "name": meta.name, "reduce_fx": meta.reduce_fx.__name__}
-        options |= {"rank_zero_only": meta.sync.rank_zero_only, "enable_graph": meta.enable_graph}
-        entries.append({"options": options, "sums": {n: getattr(result, n) for n in names}})
-    return entries
-
-
-def write_results(results: Any, entries: list[dict[str, Any]], module: Any) -> None:
-    results.clear()
-    for entry in entries:
-        options, sums = entry["options"], entry["sums"]
-        name = options["metric_attribute"]
-        value = module.get_submodule(name) if name else sums["value"]
-        results.log(
-            value=value, batch_size=1, sync_dist_fn=module.trainer.strategy.reduce, **options
-        )
-        vars(results[f"{options['fx']}.{options['name']}"]).update(sums)

@@ -13,10 +13,11 @@ import torch
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
-from ..attributes.owners import is_metric
+from ..attributes.metrics import is_computed_empty, is_metric
 from ..attributes.placeholders import MissingBatch, Placeholder
 from ..early import EarlyChanges
-from ..hooks.state import Report
+from ..hooks.records import ShardReport
+from . import private
 from .base import LightningBase
 from .logs import Logged, average, repeat_calls
 
@@ -37,16 +38,16 @@ class LightningLoop:
     def __init__(self, adapter: LightningBase) -> None:
         self.adapter, self.trainer, self.module = adapter, adapter.trainer, adapter.network
         self.fit = self.trainer.fit_loop
-        self.epoch, self.connector = self.fit.epoch_loop, self.trainer._logger_connector
+        self.epoch, self.connector = self.fit.epoch_loop, private.find_connector(self.trainer)
         self.optimization, self.validation = self.epoch.automatic_optimization, self.epoch.val_loop
         self.numbers: dict[str, float] = {}  # of the last validation
         self.step = 0  # of the present update
-        self.epoch._num_ready_batches_reached = lambda: self.epoch.batch_progress.is_last_batch
+        setattr(self.epoch, private.IS_LAST_BATCH, lambda: self.epoch.batch_progress.is_last_batch)
         self.wrap(self.epoch, "update_lr_schedulers", self.update_schedulers)
         self.wrap(self.validation, "on_run_start", self.begin_batches)
-        self.wrap(self.validation, "_evaluation_step", self.validate_batch)
+        self.wrap(self.validation, private.VALIDATE_BATCH, self.validate_batch)
         self.wrap(self.validation, "on_run_end", self.end_batches)
-        self.wrap(self.validation, "_on_evaluation_end", self.take_numbers)
+        self.wrap(self.validation, private.END_VALIDATION, self.take_numbers)
         self.run_validation, self.validation.run = self.validation.run, self.validate_in_step
 
     @staticmethod
@@ -54,9 +55,7 @@ class LightningLoop:
         setattr(owner, name, functools.partial(around, getattr(owner, name)))
 
     def call_hooks(self, name: str, *arguments: Any) -> Any:
-        self.adapter.find("trainer.call", "_call_callback_hooks")(self.trainer, name, *arguments)
-        call = self.adapter.find("trainer.call", "_call_lightning_module_hook")
-        return call(self.trainer, name, *arguments)
+        return private.call_hooks(self.adapter.library, self.trainer, name, *arguments)
 
     def set_progress(self, step: int, has_ended: bool = False) -> None:
         """Sets the counters as they are in a step's first batch, or after the step before."""
@@ -67,7 +66,8 @@ class LightningLoop:
             counts.ready = counts.started = epoch + 1
             counts.processed = counts.completed = epoch
         counts = self.optimization.optim_progress.optimizer.step.total
-        counts.ready = counts.completed = self.epoch._batches_that_stepped = step
+        counts.ready = counts.completed = step
+        private.write_logged_step(self.trainer, step)
         self.set_round(batches.find_first(place))
 
     def list_counters(self) -> list[Any]:
@@ -86,12 +86,12 @@ class LightningLoop:
     def begin_fit(self) -> None:
         trainer, adapter = self.trainer, self.adapter
         self.call_hooks("on_fit_start")
-        if adapter.validates and not adapter.objections.is_waived("validation"):
+        if adapter.validates and not adapter.unsupported.is_waived("validation"):
             metrics = [layer for layer in self.module.modules() if is_metric(layer)]
             with keep_generators():
-                trainer._run_sanity_check()
-            if any(m._computed is not None and not m._update_count for m in metrics):
-                adapter.hooks.become_full()  # the validation reads a metric of the training
+                private.run_sanity_check(trainer)
+            if any(map(is_computed_empty, metrics)):
+                adapter.hooks.state.become_full()  # the validation reads a metric of the training
         self.call_hooks("on_train_start")
         if not self.stops():
             self.begin_epoch(0)
@@ -99,7 +99,7 @@ class LightningLoop:
             self.end_fit(0)
 
     def stops(self) -> bool:
-        return bool(self.trainer.should_stop and self.fit._can_stop_early)
+        return bool(self.trainer.should_stop and private.can_stop(self.trainer))
 
     def begin_epoch(self, step: int) -> None:
         self.set_progress(step)
@@ -125,15 +125,15 @@ class LightningLoop:
     def end_fit(self, step: int) -> None:
         adapter = self.adapter
         if step < adapter.steps:
-            adapter.hooks.stopped = "the trainer's should_stop is set"
-        with adapter.hooks.watch_end(step):
+            adapter.hooks.state.stopped = "the trainer's should_stop is set"
+        with adapter.hooks.checks.watch_end(step):
             self.call_end_hooks()
 
     def call_end_hooks(self) -> None:
         self.call_hooks("on_train_end")
         self.call_hooks("on_fit_end")
 
-    def run_step(self, step: int, rounds: list[list[Report]]) -> None:
+    def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         adapter, self.step = self.adapter, step
         first, own = adapter.batches.find_first(step), dict.fromkeys(adapter.own_hooks)
         early = EarlyChanges(adapter, [n for n in own if n in EARLY + BETWEEN * (len(rounds) > 1)])
@@ -151,16 +151,26 @@ class LightningLoop:
         is_over = step + 1 == adapter.steps
         if ends_epoch or is_over or self.stops():
             self.fit.on_advance_end()
-            if adapter.hooks.is_full:
+            if adapter.hooks.state.is_full:
                 self.renew_numbers(step + 1)
         if is_over or self.stops():
             self.end_fit(step + 1)
             return
-        with adapter.hooks.watch_scored(step + 1, "on_train_epoch_start or on_train_batch_start"):
-            self.begin_epoch(step + 1) if ends_epoch else self.begin_batch(first + len(rounds))
+        with adapter.hooks.checks.watch_scored(
+            step + 1, "on_train_epoch_start or on_train_batch_start"
+        ):
+            if ends_epoch:
+                self.begin_epoch(step + 1)
+            else:
+                self.begin_batch(first + len(rounds))
 
     def run_round(
-        self, index: int, reports: list[Report], gradients: Any, early: EarlyChanges, is_last: bool
+        self,
+        index: int,
+        reports: list[ShardReport],
+        gradients: dict[torch.Tensor, torch.Tensor],
+        early: EarlyChanges,
+        is_last: bool,
     ) -> None:
         """Is _TrainingEpochLoop.advance after on_train_batch_start, and on_advance_end."""
         with contextlib.ExitStack() as block:
@@ -168,7 +178,10 @@ class LightningLoop:
 
             def finish_backward(scale: torch.Tensor) -> None:
                 self.install_gradients(gradients, float(scale))
-                early.check() if is_last else block.enter_context(early.watch_gradient())
+                if is_last:
+                    early.check()
+                else:
+                    block.enter_context(early.watch_gradient())
 
             def repeat_step(*_: Any) -> Any:
                 if called:
@@ -193,15 +206,16 @@ class LightningLoop:
         self.epoch.on_advance_end(SimpleNamespace())
 
     def repeat_step(
-        self, reports: list[Report], on_backward: Callable[..., None]
+        self, reports: list[ShardReport], on_backward: Callable[..., None]
     ) -> dict[str, Any]:
         """Is training_step. It returns what the shards have, and a loss that is a leaf."""
-        self.adapter.hooks.merge_round(reports)
+        self.adapter.hooks.merger.merge_round(reports)
         reports = [report for report in reports if "outputs" in report]
         with replace_attributes(self.adapter, is_repeating=True):
             repeat_calls(self.module, self.adapter.library.LightningModule.log, reports)
         outputs: dict[str, Any] = {"loss": 0.0}
-        for name in reports[0]["outputs"] if reports else ():
+        names = reports[0]["outputs"] if reports else {}
+        for name in names:
             values = [report["outputs"].get(name) for report in reports]
             if any(value is None for value in values):
                 outputs[name] = Placeholder(f"{name} of a training step's outputs; want one number")
@@ -211,7 +225,7 @@ class LightningLoop:
         loss.register_hook(on_backward)
         return {**outputs, "loss": loss}
 
-    def install_gradients(self, gradients: dict[Any, torch.Tensor], scale: float) -> None:
+    def install_gradients(self, gradients: dict[torch.Tensor, torch.Tensor], scale: float) -> None:
         """Gives the parameters the gradient of the whole step, in its first backward pass."""
         usual = float(torch.ones(()) / self.trainer.accumulate_grad_batches)
         for p, gradient in gradients.items():
@@ -232,37 +246,37 @@ class LightningLoop:
         """Takes the place of the validation loop's run."""
         if self.trainer.sanity_checking:
             self.run_validation()
-        elif self.adapter.validates and not self.adapter.objections.is_waived("validation"):
-            self.adapter.hooks.run_validation(self.step + 1, self.validate)
+        elif self.adapter.validates and not self.adapter.unsupported.is_waived("validation"):
+            self.adapter.hooks.validations.run_validation(self.step + 1, self.validate)
 
     def validate(self) -> dict[str, float]:
-        adapter, limits = self.adapter, self.validation._max_batches
-        adapter.logged = Logged(adapter.find("core.module", "Metric"))
-        self.validation._results.clear()  # as in a new process
-        if adapter.hooks.hidden:
-            limits[:] = [min(limit, PROBED_BATCHES) for limit in limits]
+        adapter = self.adapter
+        adapter.logged = Logged()
+        private.find_validation_results(self.trainer).clear()  # as in a new process
+        if adapter.hooks.state.hidden:
+            private.limit_validation(self.trainer, PROBED_BATCHES)
         try:
             self.run_validation()
         finally:
             adapter.logged = None
-        return self.read_numbers(self.numbers) if adapter.hooks.is_full else self.numbers
+        return self.read_numbers(self.numbers) if adapter.hooks.state.is_full else self.numbers
 
     def begin_batches(self, plain: Any) -> None:
         plain()
-        self.adapter.hooks.begin_batches()
+        self.adapter.hooks.validations.begin_batches()
 
     def validate_batch(self, plain: Any, batch: Any, index: int, loader: int, *rest: Any) -> None:
         if logged := self.adapter.logged:
             logged.suffix = f"/dataloader_idx_{loader}" * (self.validation.num_dataloaders > 1)
             count = self.adapter.find("utilities.data", "extract_batch_size")
-            logged.count_batch = lambda: count(self.validation._results.batch)
+            logged.count_batch = lambda: count(private.find_validation_results(self.trainer).batch)
         plain(batch, index, loader, *rest)
         self.adapter.functions.report_progress()
 
     def end_batches(self, plain: Any) -> Any:
         if logged := self.adapter.logged:
             logged.suffix, logged.count_batch = "", lambda: 1
-        self.adapter.hooks.end_batches()
+        self.adapter.hooks.validations.end_batches()
         return plain()
 
     def take_numbers(self, plain: Any) -> None:
@@ -272,12 +286,12 @@ class LightningLoop:
 
     def read_numbers(self, own: dict[str, float]) -> dict[str, float]:
         """Returns what callbacks see. own has the numbers of the validation, which come first."""
-        seen = sorted(self.connector._callback_metrics.items())
+        seen = sorted(private.read_gathered(self.trainer)["callback_metrics"].items())
         numbers = {**own, **{name: float(x) for name, x in seen if x.numel() == 1}}
         return numbers or {"epoch": float(self.trainer.current_epoch)}
 
     def renew_numbers(self, step: int) -> None:
         """Adds what the end of an epoch has logged."""
         hooks = self.adapter.hooks
-        if (own := hooks.find_numbers(step)) is not None or not self.adapter.validates:
-            hooks.validated = step, self.read_numbers(own or {})
+        if (own := hooks.state.find_numbers(step)) is not None or not self.adapter.validates:
+            hooks.state.validated = step, self.read_numbers(own or {})

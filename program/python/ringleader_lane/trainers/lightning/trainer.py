@@ -14,10 +14,10 @@ import torch
 
 from ...core.errors import Refused
 from ...usercode.clocks import READINGS
+from . import private
 from .base import LightningBase
+from .checks import BFLOAT16
 from .loaders import spread_loader
-
-GATHERED = ("callback_metrics", "logged_metrics", "progress_bar_metrics")
 
 
 @contextlib.contextmanager
@@ -74,19 +74,19 @@ def make_class(library: Any) -> Any:
             return nodes
 
         def save_checkpoint(self, filepath: Any, *_: Any, **__: Any) -> None:
-            self.ringleader.hooks.add_note(
+            self.ringleader.hooks.state.add_note(
                 "trainer calls save_checkpoint, which writes no file in a job; "
                 "checkpoint export --dir writes one for any of the job's checkpoints"
             )
 
     def watch_reads(name: str) -> property:
         def read(trainer: Trainer) -> Any:
-            trainer.ringleader.hooks.become_full(name)
+            trainer.ringleader.hooks.state.become_full(name)
             return getattr(library.Trainer, name).fget(trainer)
 
         return property(read)
 
-    for name in GATHERED:
+    for name in private.GATHERED:
         setattr(Trainer, name, watch_reads(name))
     return Trainer
 
@@ -100,11 +100,11 @@ def intercept_logs(library: Any) -> None:
     @functools.wraps(plain)
     def log(module: Any, name: str, value: Any, *arguments: Any, **options: Any) -> None:
         options |= dict(zip(names, arguments, strict=False))
-        adapter = getattr(module._trainer, "ringleader", None)
+        adapter = getattr(private.find_trainer(module), "ringleader", None)
         if adapter is None:
             plain(module, name, value, **options)
         elif type(value) in READINGS:  # no state may have it
-            adapter.hooks.figures[name] = float(value)
+            adapter.hooks.state.figures[name] = float(value)
         elif adapter.take_log(name, value, options):
             plain(adapter.network, name, value, **options)
 
@@ -120,7 +120,7 @@ def make_strategy(adapter: LightningBase) -> Any:
             return next(adapter.network.parameters(), torch.empty(0)).device
 
         def all_gather(self, tensor: Any, *_: Any, **__: Any) -> Any:
-            if adapter.processes > 1 and adapter.hooks.report is not None:
+            if adapter.processes > 1 and adapter.hooks.state.report is not None:
                 raise Refused(
                     "trainer calls all_gather in a training step, and a shard sees no other; "
                     "want one process, or a program with encode and joint_loss",
@@ -129,7 +129,11 @@ def make_strategy(adapter: LightningBase) -> Any:
             return tensor[None] if adapter.processes > 1 else tensor
 
         def reduce(self, tensor: Any, *_: Any, **__: Any) -> Any:
-            if adapter.processes > 1 and adapter.hooks.report is not None and not self.has_told:
+            if (
+                adapter.processes > 1
+                and adapter.hooks.state.report is not None
+                and not self.has_told
+            ):
                 self.has_told = True
                 adapter.functions.tell_note(
                     "trainer calls strategy.reduce in a training step, and gets the value of its "
@@ -143,18 +147,20 @@ def make_strategy(adapter: LightningBase) -> Any:
                 vars(loader).update(persistent_workers=False, pin_memory=False)
                 if adapter.trainer.training:
                     vars(loader).update(num_workers=0)
-            nproc = 0 if adapter.objections.is_waived("sampler") else adapter.plan["nproc"]
+            nproc = 0 if adapter.unsupported.is_waived("sampler") else adapter.plan["nproc"]
             return spread_loader(adapter.library, adapter.trainer, loader, nproc, adapter.arguments)
 
     return Strategy()
 
 
 def make_precision(adapter: LightningBase) -> Any:
+    has_bfloat16 = adapter.arguments.get("precision") in BFLOAT16
+
     class Precision(adapter.library.plugins.Precision):  # type: ignore[misc,name-defined]
-        precision = "bf16-mixed" if adapter.has_bfloat16 else "32-true"
+        precision = "bf16-mixed" if has_bfloat16 else "32-true"
 
         def forward_context(self) -> Any:
-            if not adapter.has_bfloat16:
+            if not has_bfloat16:
                 return contextlib.nullcontext()
             return torch.autocast(adapter.find_device().type, torch.bfloat16, cache_enabled=False)
 

@@ -1,0 +1,37 @@
+"""The private names of PyTorch that the trainers use."""
+
+from __future__ import annotations
+
+from collections.abc import Sized
+
+import torch
+from torch.utils import _pytree
+
+tree_leaves, tree_map_only = _pytree.tree_leaves, _pytree.tree_map_only
+OF_SCHEDULER = ("_last_lr", "last_epoch")  # the attributes that tell its progress
+
+
+def count_hooks(layer: torch.nn.Module) -> list[int]:
+    """Counts the forward and backward hooks of a layer, and of its own parameters."""
+    hooks: list[Sized | None] = [
+        layer._forward_hooks,
+        layer._forward_pre_hooks,
+        layer._backward_hooks,
+    ]
+    hooks += [p._backward_hooks for p in layer._parameters.values() if p is not None]
+    return [len(x or ()) for x in hooks]
+
+
+def list_unsaved_buffers(layer: torch.nn.Module) -> dict[str, torch.Tensor | None]:
+    """Returns those with persistent=False."""
+    return {name: layer._buffers.get(name) for name in sorted(layer._non_persistent_buffers_set)}
+
+
+def drop_subclass(t: torch.Tensor) -> torch.Tensor:
+    with torch._C.DisableTorchFunctionSubclass():
+        return t.as_subclass(torch.Tensor)
+
+
+def unwrap_compiled(network: torch.nn.Module) -> torch.nn.Module:
+    """Undoes torch.compile."""
+    return getattr(network, "_orig_mod", network)
