@@ -12,13 +12,17 @@ import queue
 import signal
 import sys
 import threading
-from typing import Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING, refuse_sharding
 from ..trainers.attributes.folder import Folder
 from ..trainers.lazy_cuda import answer_for_gpu, stay_on_host
 from .intercepting import NO_CALL, Call, Interception, prepare_script
+
+if TYPE_CHECKING:
+    from transformers import TrainingArguments
 
 # Variables that switch trackers off.
 OFFLINE = {"WANDB_MODE": "disabled", "COMET_MODE": "disabled", "NEPTUNE_MODE": "debug"}
@@ -29,21 +33,21 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
     """Keeps a worker's copy of the script from its trackers and from its folder of outputs."""
     os.environ.update(OFFLINE, MLFLOW_TRACKING_URI=f"file:{scratch}/mlflow")
 
-    def patch_arguments(module: Any) -> None:
+    def patch_arguments(module: ModuleType) -> None:
         interception.patch_arguments(module)
         plain = module.TrainingArguments.__post_init__
 
         @functools.wraps(plain)
-        def post_init(arguments: Any) -> None:
+        def post_init(arguments: TrainingArguments) -> None:
             vars(arguments).update(output_dir=scratch, report_to="none", push_to_hub=False)
             plain(arguments)
 
         interception.change(module.TrainingArguments, __post_init__=post_init)
 
-    def patch_hydra(module: Any) -> None:
+    def patch_hydra(module: ModuleType) -> None:
         plain = module.Hydra.run
 
-        def run(hydra: Any, *arguments: Any, overrides: list[str], **keywords: Any) -> Any:
+        def run(hydra: object, *arguments: object, overrides: list[str], **keywords: object) -> Any:
             own = [word for word in overrides if not word.startswith("hydra.run.dir=")]
             return plain(
                 hydra, *arguments, overrides=[*own, f"hydra.run.dir='{scratch}'"], **keywords
@@ -51,7 +55,7 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
 
         interception.change(module.Hydra, run=run)
 
-    def patch_lightning(module: Any) -> None:
+    def patch_lightning(module: ModuleType) -> None:
         interception.patch_lightning(module)
         sys.modules["lightning_utilities.core.rank_zero"].rank_zero_only.rank = 1
 
@@ -61,8 +65,8 @@ def keep_quiet(interception: Interception, scratch: str) -> None:
 
 
 def capture_call(
-    file: str, source: str, config: dict[str, Any], scratch: str, nproc: int
-) -> list[Any]:
+    file: str, source: str, config: dict[str, object], scratch: str, nproc: int
+) -> list[object]:
     """Returns what a function trainer would. The script's globals are then those of __main__."""
     outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from ..core.errors import Refused
 from ..core.functions import Functions
 from ..core.messages import Plan
@@ -13,7 +11,9 @@ from ..trainers.orders import name_order
 from .opening import choose_adapter
 
 
-def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list[str]) -> Adapter:
+def open_derived(
+    functions: Functions, parts: list[object], nproc: int, waive: list[str]
+) -> Adapter:
     """Returns an adapter whose plan is that of the trainer. With nproc 0 the trainer decides."""
     processes = nproc or (count_devices(parts[-1]) if isinstance(parts[-1], dict) else 1)
     plan = Plan(
@@ -50,18 +50,18 @@ def open_derived(functions: Functions, parts: list[Any], nproc: int, waive: list
     return adapter
 
 
-def describe_fields(adapter: Adapter, wants_gpu: bool) -> dict[str, Any]:
+def describe_fields(adapter: Adapter, wants_gpu: bool) -> dict[str, object]:
     """Returns a job file without the place and the config of its program."""
     plan, per_epoch, steps = adapter.plan, adapter.batches.steps_per_epoch, adapter.functions.steps
     program = {"nproc": plan["nproc"], "shuffle": plan["shuffle"], "drop_last": plan["drop_last"]}
-    what: dict[str, Any] = {
+    what: dict[str, object] = {
         "program": program,
         "optimizer": {"name": "program"},
         "seed": plan["seed"],
     }
     what |= {"steps": steps} if steps % per_epoch else {"epochs": steps // per_epoch}
     what |= {"shards": plan["shards"], "examples_per_shard": adapter.batches.size}
-    how: dict[str, Any] = {"device": "cuda"} if wants_gpu else {}
+    how: dict[str, object] = {"device": "cuda"} if wants_gpu else {}
     if plan["validate"]:
         what["validate"] = {"every": "epoch" if plan["validate"] == per_epoch else plan["validate"]}
     if plan["stop"]["patience"]:

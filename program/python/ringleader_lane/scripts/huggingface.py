@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import Any
+from typing import TYPE_CHECKING
 
 from transformers.trainer_utils import TrainOutput, speed_metrics
 
@@ -15,6 +15,9 @@ from ..trainers.huggingface.adapter import HuggingFaceAdapter
 from ..trainers.huggingface.checks import is_tracker
 from ..usercode.clocks import READINGS
 from .loading import Result, load_state, print_note
+
+if TYPE_CHECKING:
+    from transformers import Trainer
 
 
 def choose_best(adapter: HuggingFaceAdapter, result: Result) -> int | None:
@@ -92,7 +95,7 @@ def load_history(
     ]
 
 
-def feed_trackers(trainer: Any) -> None:
+def feed_trackers(trainer: Trainer) -> None:
     """Gives the trackers all that the training has logged, each entry at its step."""
     handler, state = trainer.callback_handler, trainer.state
     handler.call_event("on_train_begin", trainer.args, state, trainer.control)

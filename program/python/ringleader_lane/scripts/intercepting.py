@@ -12,7 +12,7 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from types import ModuleType
-from typing import Any, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 import torch
 
@@ -26,6 +26,10 @@ from ..trainers.lazy_cuda import has_gpu
 from ..trainers.lightning.checks import count_devices, list_values
 from ..trainers.lightning.private import find_last_checkpoint
 from ..usercode.ownership import find_caller
+
+if TYPE_CHECKING:
+    import lightning.pytorch as pl
+    from transformers import Trainer, TrainingArguments
 
 # A script may change these attributes of Lightning's Trainer after it has made it.
 ASSIGNABLE = (
@@ -79,7 +83,7 @@ class AfterImport(importlib.abc.MetaPathFinder):
 
 
 class Interception:
-    def __init__(self, on_call: Callable[[Call], Any], nproc: int, may_use_gpu: bool) -> None:
+    def __init__(self, on_call: Callable[[Call], object], nproc: int, may_use_gpu: bool) -> None:
         """What on_call returns is the result of the script's call. nproc may be 0: see --nproc."""
         self.on_call, self.nproc, self.may_use_gpu = on_call, nproc, may_use_gpu
         self.changes = contextlib.ExitStack()  # of the libraries
@@ -89,7 +93,7 @@ class Interception:
         self.patches["transformers.training_args"] = self.patch_arguments
         self.is_suspended = False  # the adapter uses the libraries as they are
 
-    def change(self, owner: Any, **values: Any) -> None:
+    def change(self, owner: object, **values: object) -> None:
         self.changes.enter_context(replace_attributes(owner, **values))
 
     def install(self) -> None:
@@ -106,22 +110,22 @@ class Interception:
         with replace_attributes(self, is_suspended=True):
             yield
 
-    def patch_arguments(self, module: Any) -> None:
+    def patch_arguments(self, module: ModuleType) -> None:
         plain = module.TrainingArguments.__post_init__
 
         @functools.wraps(plain)
-        def post_init(arguments: Any) -> None:
+        def post_init(arguments: TrainingArguments) -> None:
             arguments.ddp_backend = None  # Accelerate would form a group
             plain(arguments)
 
         self.change(module.TrainingArguments, __post_init__=post_init)
         patch_libraries()
 
-    def patch_transformers(self, module: Any) -> None:
+    def patch_transformers(self, module: ModuleType) -> None:
         plain = module.Trainer.train
 
         @functools.wraps(plain)
-        def train(trainer: Any, *arguments: Any, **keywords: Any) -> Any:
+        def train(trainer: Trainer, *arguments: object, **keywords: object) -> object:
             if self.is_suspended:
                 return plain(trainer, *arguments, **keywords)
             given = inspect.signature(plain).bind(trainer, *arguments, **keywords).arguments
@@ -141,7 +145,7 @@ class Interception:
         plain_init, plain_fit = kind.__init__, kind.fit
 
         @functools.wraps(plain_init)
-        def init(trainer: Any, **given: Any) -> None:
+        def init(trainer: Any, **given: object) -> None:
             if self.is_suspended:
                 plain_init(trainer, **given)
                 return
@@ -149,7 +153,7 @@ class Interception:
             trainer.ringleader_given = given, {n: getattr(trainer, n) for n in ASSIGNABLE}
 
         @functools.wraps(plain_fit)
-        def fit(trainer: Any, *arguments: Any, **keywords: Any) -> Any:
+        def fit(trainer: pl.Trainer, *arguments: object, **keywords: object) -> Any:
             if self.is_suspended:
                 return plain_fit(trainer, *arguments, **keywords)
             bound = inspect.signature(plain_fit).bind(trainer, *arguments, **keywords).arguments
@@ -159,7 +163,7 @@ class Interception:
             """After fit, the script's Trainer validates and tests in one process."""
             plain = vars(kind)[name].fget
 
-            def read(trainer: Any) -> Any:
+            def read(trainer: pl.Trainer) -> object:
                 given = vars(trainer).get("ringleader_given")
                 if not given or trainer.state.fn:
                     return plain(trainer)
@@ -172,7 +176,7 @@ class Interception:
 
         self.change(kind, __init__=init, fit=fit, **{n: count_processes(n) for n in SIZES})
 
-    def place_alone(self, module: Any, given: dict[str, Any]) -> dict[str, Any]:
+    def place_alone(self, module: ModuleType, given: dict[str, object]) -> dict[str, object]:
         """Returns arguments for one process. The script's Trainer only validates and tests."""
         package = module.__name__.removesuffix(".trainer.trainer")
         environments = importlib.import_module(f"{package}.plugins.environments")
@@ -187,14 +191,14 @@ class Interception:
         }
 
 
-def refuse_group(*_: Any, **__: Any) -> NoReturn:
+def refuse_group(*_: object, **__: object) -> NoReturn:
     raise Refused(
         "calls torch.distributed.init_process_group, and a job has a ring of its own; want that "
         "call only if the variable RANK is set, as it is under torchrun"
     )
 
 
-def wants_gpu(arguments: dict[str, Any]) -> bool:
+def wants_gpu(arguments: dict[str, object]) -> bool:
     accelerator = arguments.get("accelerator", "auto")
     if accelerator in ("auto", None):
         return has_gpu()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
@@ -10,6 +10,10 @@ from ..core.patching import replace_attributes
 from ..trainers.lightning import private
 from ..trainers.lightning.adapter import LightningAdapter
 from .loading import Result, load_state
+
+if TYPE_CHECKING:
+    import lightning.pytorch as pl
+    from lightning.pytorch.callbacks import ModelCheckpoint
 
 
 def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
@@ -40,7 +44,9 @@ def finish_fit(adapter: LightningAdapter, trainer: Any, result: Result) -> None:
     trainer.state.stage = None
 
 
-def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, result: Result) -> None:
+def save_checkpoints(
+    adapter: LightningAdapter, trainer: Any, saver: ModelCheckpoint, result: Result
+) -> None:
     """Lets a ModelCheckpoint decide about the step that is loaded."""
     values, step = private.read_candidates(saver, trainer), trainer.global_step
     is_due = is_last = step == result.last
@@ -48,7 +54,7 @@ def save_checkpoints(adapter: LightningAdapter, trainer: Any, saver: Any, result
         # The job also scores its last step, and the ends of epochs if validations have no period.
         is_due = adapter.hooks.state.find_numbers(step) is not None
         if not adapter.find_period() and step in result.best:
-            values[saver.monitor] = torch.tensor(result.scores[result.best.index(step)])
+            values[cast(str, saver.monitor)] = torch.tensor(result.scores[result.best.index(step)])
             is_due = True
         is_due = is_due or private.saves_after_training(saver, trainer)
     if is_due and saver.monitor in (None, *values):
@@ -76,7 +82,9 @@ def attach_module(adapter: LightningAdapter, trainer: Any) -> None:
     private.share_loaders(own, trainer)
 
 
-def load_progress(adapter: LightningAdapter, trainer: Any, result: Result, step: int) -> None:
+def load_progress(
+    adapter: LightningAdapter, trainer: pl.Trainer, result: Result, step: int
+) -> None:
     load_state(adapter, result, step)
     adapter.loop.set_progress(step, has_ended=True)
     private.write_logged_step(trainer, step)
@@ -85,7 +93,7 @@ def load_progress(adapter: LightningAdapter, trainer: Any, result: Result, step:
     private.write_gathered(trainer, {name: dict(values) for name, values in gathered.items()})
 
 
-def feed_loggers(adapter: LightningAdapter, trainer: Any) -> None:
+def feed_loggers(adapter: LightningAdapter, trainer: pl.Trainer) -> None:
     private.log_hyperparameters(adapter.library, trainer)
     for logger in trainer.loggers:
         for step, metrics in adapter.history:
@@ -93,7 +101,9 @@ def feed_loggers(adapter: LightningAdapter, trainer: Any) -> None:
         logger.save()
 
 
-def call_end_hooks(adapter: LightningAdapter, trainer: Any, callbacks: list[Any]) -> None:
+def call_end_hooks(
+    adapter: LightningAdapter, trainer: pl.Trainer, callbacks: list[pl.Callback]
+) -> None:
     with replace_attributes(trainer, callbacks=callbacks):
         for hook in "on_train_end", "on_fit_end":
             private.call_hooks(adapter.library, trainer, hook)

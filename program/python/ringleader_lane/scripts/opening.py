@@ -33,7 +33,7 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
         return choose_adapter(functions, request["plan"], parts)
 
 
-def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
+def reach_trainer(functions: Functions, request: OpenRequest) -> list[object]:
     """Returns the values of the function trainer, or the same from a script's call."""
     nproc = request["plan"]["nproc"]
     begin_ownership(request.get("owned_by_path", False))
@@ -48,7 +48,7 @@ def reach_trainer(functions: Functions, request: OpenRequest) -> list[Any]:
     return parts
 
 
-def call_trainer(functions: Functions, config: Any, nproc: int) -> list[Any]:
+def call_trainer(functions: Functions, config: object, nproc: int) -> list[object]:
     from ..trainers.hooks.world import World, patch_libraries, watch_variables
     from ..trainers.lazy_cuda import defer_gpu
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import abc
 import contextlib
 from collections.abc import Mapping
-from typing import Any, NamedTuple, TypedDict
+from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict
 
 import torch
 
@@ -35,6 +35,9 @@ from .lazy_cuda import defer_gpu
 from .orders import EpochData, name_order
 from .unsupported import Unsupported
 
+if TYPE_CHECKING:
+    from torch.utils.data import DataLoader
+
 
 class Computed(NamedTuple):
     """What the trainer makes of a shard."""
@@ -42,7 +45,7 @@ class Computed(NamedTuple):
     mean: torch.Tensor
     divisor: int | None  # the count; None: the examples
     weight: float  # see Batches.weigh_shard
-    logged: Mapping[str, Any]
+    logged: Mapping[str, float]
 
 
 class TrainerJob(TypedDict):
@@ -68,6 +71,7 @@ class Adapter(abc.ABC):
     batches: Batches
     keeps_modes: bool  # the trainer does not call train() on the network
     count_factor = 1  # of the tokens by which the loss divides; see probe_counting
+    hooks: Hooks
     views: Views
     shard_hooks: list[str]  # the user's methods that run in a shard
     parts: OptimizerParts
@@ -75,9 +79,9 @@ class Adapter(abc.ABC):
     def __init__(self, functions: Functions, plan: Plan) -> None:
         self.functions, self.plan, self.unsupported = functions, plan, Unsupported(plan)
         self.hooks = Hooks(self, is_full=bool(plan["nproc"]))
-        self.steps = 0  # of the schedules; 0 until the model is open
+        self.steps: int = 0  # of the schedules; 0 until the model is open
         self.is_corrected = False  # version 0.6 computes other gradients
-        self.may_differ = False  # its workers may train the job otherwise
+        self.may_differ: bool = False  # its workers may train the job otherwise
         self.has_first_parts = False  # the parts are those that the hooks of the start have seen
         self.limit: int | None = None  # the examples of an epoch, if the trainer has fewer
         self.companions = Companions(functions)
@@ -121,11 +125,11 @@ class Adapter(abc.ABC):
         """Clips the gradient, applies it, and counts the step, without hooks."""
 
     @abc.abstractmethod
-    def read_library(self, for_shards: bool) -> dict[str, Any]:
+    def read_library(self, for_shards: bool) -> dict[str, object]:
         """Returns what the library's own objects have gathered, such as logged values."""
 
     @abc.abstractmethod
-    def write_library(self, state: dict[str, Any]) -> None:
+    def write_library(self, state: dict[str, object]) -> None:
         """Undoes read_library."""
 
     @abc.abstractmethod
@@ -166,7 +170,7 @@ class Adapter(abc.ABC):
         self.hooks.state.stopped = ""
         self.wish_stop(False)
 
-    def read_batch(self, step: int = 0) -> Any:
+    def read_batch(self, step: int = 0) -> tuple[int, object]:
         """Returns the first examples of a step's epoch, with the same random numbers each time."""
         size = min(self.plan["batch"] // self.plan["shards"], len(self.data))
         with keep_generators(), self.hold_progress(), replace_attributes(self.functions, step=step):
@@ -218,7 +222,7 @@ class Adapter(abc.ABC):
         data.follow_sampler(self.loader.batch_sampler, self.find_wrapped_sampler(), self.limit)
         return data
 
-    def dataset(self, config: Any) -> Any:
+    def dataset(self, config: object) -> Any:
         if self.has_validation() or self.companions.has("evaluate"):
             self.evaluate = self.report_numbers
         self.data = data = self.wrap_dataset() or self.loader.dataset
@@ -226,10 +230,10 @@ class Adapter(abc.ABC):
         self.batches.drops_last = getattr(self.loader.batch_sampler, "drop_last", False)
         return data
 
-    def collate(self, examples: list[Any]) -> tuple[int, Any]:
+    def collate(self, examples: list[object]) -> tuple[int, object]:
         return len(examples), self.loader.collate_fn(examples)
 
-    def model(self, config: Any) -> torch.nn.Module:
+    def model(self, config: object) -> torch.nn.Module:
         with blame_versions():
             self.check_job()
             self.begin_job()
@@ -293,7 +297,7 @@ class Adapter(abc.ABC):
     def list_schedulers(self) -> list[Any]:
         return [config["scheduler"] for config in self.parts.schedulers]
 
-    def loss(self, model: torch.nn.Module, batch: tuple[int, Any], step: int) -> dict[str, Any]:
+    def loss(self, model: torch.nn.Module, batch: tuple[int, object], step: int) -> dict[str, Any]:
         self.set_step(step)
         self.views.follow_model()
         with self.hooks.recorder.watch_shard(batch[0]) as report:
@@ -306,15 +310,14 @@ class Adapter(abc.ABC):
             total = total.detach() + (total - total.detach()) * weight
         return {**sums, "loss": total, "count": count}
 
-    def optimizer(self, model: torch.nn.Module, config: Any, steps: int) -> OptimizerParts:
+    def optimizer(self, model: torch.nn.Module, config: object, steps: int) -> OptimizerParts:
         """Makes the parts again, for the job's device and first weights, unless hooks know them."""
         is_same, self.steps = steps == self.steps, steps
         self.set_step(0)
         if self.has_first_parts and is_same:
-            if self.parts.optimizer.state and self.find_device().type != "cpu":
-                self.parts.optimizer.load_state_dict(
-                    self.parts.optimizer.state_dict()
-                )  # moves the state
+            optimizer = self.parts.optimizer
+            if optimizer.state and self.find_device().type != "cpu":
+                optimizer.load_state_dict(optimizer.state_dict())  # moves the state
         else:
             scalars = self.hooks.tracker.read_scalars(HOOKS)  # loading has made the same call
             self.parts = self.make_parts()
@@ -345,7 +348,7 @@ class Adapter(abc.ABC):
             if not config.get("reduce_on_plateau") and interval.is_due(step, steps_per_epoch):
                 self.step_scheduler(config["scheduler"], None)
 
-    def report_numbers(self, model: torch.nn.Module, config: Any, step: int) -> dict[str, float]:
+    def report_numbers(self, model: torch.nn.Module, config: object, step: int) -> dict[str, float]:
         """Is evaluate. It validates only if the step's update has not."""
         numbers = self.hooks.state.find_numbers(step)
         self.views.follow_model()
@@ -360,7 +363,7 @@ class Adapter(abc.ABC):
         self.companions.export(model, directory)
 
 
-def refuse_iterable(loader: Any) -> None:
+def refuse_iterable(loader: DataLoader[object]) -> None:
     if isinstance(loader.dataset, torch.utils.data.IterableDataset):
         raise Refused(
             "trainer has an IterableDataset, whose place a job cannot store; want a data set "

@@ -32,7 +32,7 @@ class Companions:
         )
         return len(names) > 1 and names[1].startswith(CALLED[name])
 
-    def list_notes(self, collate: Any) -> list[str]:
+    def list_notes(self, collate: object) -> list[str]:
         uncalled = [n for n in UNCALLED if self.defines(n) and self.variables[n] is not collate]
         notes = [f"the job does not call {name}, since trainer has its own" for name in uncalled]
         return notes + [
@@ -46,7 +46,7 @@ class Companions:
         functions.owner, functions.wanted = functions.module, {}
         return functions.call(name, *arguments)
 
-    def evaluate(self, model: torch.nn.Module, config: Any) -> dict[str, float]:
+    def evaluate(self, model: torch.nn.Module, config: object) -> dict[str, float]:
         return read_metrics(self.call("evaluate", model, config)) if self.has("evaluate") else {}
 
     def export(self, model: torch.nn.Module, directory: str) -> None:

@@ -35,7 +35,7 @@ STATE_PARTS = {
 
 
 class TrainerRecipe(TorchRecipe):
-    def __init__(self, functions: Functions, config: Any, device: str) -> None:
+    def __init__(self, functions: Functions, config: object, device: str) -> None:
         super().__init__(functions, config, device)
         self.adapter: Adapter = functions.owner
         batches = self.adapter.batches
@@ -45,13 +45,13 @@ class TrainerRecipe(TorchRecipe):
         self.notes += [("trainer", text) for text in self.adapter.unsupported.notes]
 
     def add_gradient(
-        self, loss: Loss, graph: Any, early: bool, again: Callable[[], Any]
+        self, loss: Loss, graph: Any, early: bool, again: Callable[[], object]
     ) -> ShardExtra:
         report = self.adapter.hooks.recorder.last_report
         extra = super().add_gradient(loss, graph, early, again)
         return extra if report is None else {**extra, "trainer": report}
 
-    def refuse_change(self, text: str, name: str, again: Callable[[], Any]) -> Refused:
+    def refuse_change(self, text: str, name: str, again: Callable[[], object]) -> Refused:
         hooks = " or ".join(self.adapter.shard_hooks)
         text = text.replace("loss", hooks).replace("only update", "only a hook between batches")
         return super().refuse_change(

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any
 
@@ -22,7 +22,7 @@ CPU = torch.device("cpu")
 PROPERTIES = ("name", "major", "minor", "total_memory", "multi_processor_count")
 
 
-def is_gpu(value: Any) -> bool:
+def is_gpu(value: object) -> bool:
     if isinstance(value, str):
         return value.partition(":")[0] == "cuda"
     return isinstance(value, torch.device) and value.type == "cuda"
@@ -31,7 +31,13 @@ def is_gpu(value: Any) -> bool:
 class StayOnHost(torch.overrides.TorchFunctionMode):
     """Puts the CPU in the place of the GPU in the calls of one thread."""
 
-    def __torch_function__(self, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
+    def __torch_function__(
+        self,
+        func: Callable[..., object],
+        _: object,
+        args: Any = (),
+        kwargs: dict[str, object] | None = None,
+    ) -> object:
         keywords = dict(kwargs or {})
         if func in (torch.Tensor.cuda, torch.Tensor.pin_memory):
             return args[0]
@@ -44,7 +50,7 @@ class StayOnHost(torch.overrides.TorchFunctionMode):
 
 
 @functools.cache
-def describe_gpu(query: Any) -> SimpleNamespace:
+def describe_gpu(query: Callable[..., object]) -> SimpleNamespace:
     """Asks a copy of this process, which may start CUDA."""
     source, sink = os.pipe()
     if not (child := os.fork()):
@@ -74,10 +80,10 @@ def answer_for_gpu() -> Iterator[None]:
         return
     query, load = torch.cuda.get_device_properties, torch.load
 
-    def describe(*_: Any, **__: Any) -> SimpleNamespace:
+    def describe(*_: object, **__: object) -> SimpleNamespace:
         return describe_gpu(query)
 
-    def load_on_host(file: Any, map_location: Any = None, *rest: Any, **options: Any) -> Any:
+    def load_on_host(file: Any, map_location: Any = None, *rest: Any, **options: Any) -> object:
         is_moved = map_location is None or is_gpu(map_location)
         return load(file, CPU if is_moved else map_location, *rest, **options)
 
@@ -94,7 +100,7 @@ def answer_for_gpu() -> Iterator[None]:
         yield
 
 
-def stay_on_host() -> contextlib.AbstractContextManager[Any]:
+def stay_on_host() -> contextlib.AbstractContextManager[object]:
     is_deferred = has_gpu() and not torch.cuda.is_initialized()
     return StayOnHost() if is_deferred else contextlib.nullcontext()
 

@@ -32,7 +32,7 @@ class EpochData:
         self.length = len(dataset)
         self.order: tuple[int, list[int]] = -1, []  # an epoch, and its indices
         # A sampler that counts its passes: the hash of the first, a copy, and the copy's passes.
-        self.advanced: tuple[int, Any, int] | None = None
+        self.advanced: tuple[int, object, int] | None = None
 
     def follow_sampler(self, batches: Any, wrapped: object, limit: int | None) -> None:
         """batches is a BatchSampler, and limit shortens an epoch. See find_wrapped_sampler."""
@@ -46,10 +46,10 @@ class EpochData:
     def __len__(self) -> int:
         return self.length
 
-    def __getitem__(self, index: int) -> Any:
+    def __getitem__(self, index: int) -> object:
         return self.__getitems__([index])[0]
 
-    def __getitems__(self, indices: list[int]) -> list[Any]:
+    def __getitems__(self, indices: list[int]) -> list[object]:
         epoch = self.functions.step // max(self.functions.steps_per_epoch, 1)
         self.set_epoch(epoch)
         if self.sampler is not None:
@@ -118,12 +118,12 @@ class EpochData:
             order = list(sampler if self.spread else itertools.islice(sampler, self.length))
         return order, self.hash_sampler(sampler) != before
 
-    def is_samplers_own(self, value: Any) -> bool:
+    def is_samplers_own(self, value: object) -> bool:
         """Tells whether a pass may change an attribute of a sampler, unlike its data or a model."""
         is_plain = type(value) in (*SCALARS, *SEQUENCES, *ARRAYS, *GENERATORS)
         return value is not self.dataset and (is_plain or isinstance(value, (data.Sampler, dict)))
 
-    def copy_sampler(self, value: Any, depth: int = 0) -> Any:
+    def copy_sampler(self, value: object, depth: int = 0) -> Any:
         """Copies a sampler and its containers, down to lists of indices."""
         if (
             type(value) in SCALARS
@@ -142,7 +142,7 @@ class EpochData:
             holder[key] = self.copy_sampler(holder[key], depth + 1)
         return made
 
-    def hash_sampler(self, sampler: Any) -> int:
+    def hash_sampler(self, sampler: object) -> int:
         attributes = getattr(sampler, "__dict__", {}).items()
         own = {n: x for n, x in attributes if self.is_samplers_own(x)}
         if isinstance(own.get("generator"), torch.Generator):  # each pass seeds it
@@ -150,7 +150,7 @@ class EpochData:
         return hash_value(own, [id(self.dataset)])
 
 
-def count_replicas(sampler: Any) -> int:
+def count_replicas(sampler: object) -> int:
     return sampler.num_replicas if isinstance(sampler, data.DistributedSampler) else 1
 
 

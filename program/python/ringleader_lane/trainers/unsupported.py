@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Collection, Iterator
 from types import MethodType
-from typing import Any
+from typing import TYPE_CHECKING
 
 from torch.utils import data
 
@@ -13,6 +13,9 @@ from ..core.errors import Refused
 from ..core.messages import Plan
 from .hooks.batches import Batches
 from .orders import count_replicas, name_order
+
+if TYPE_CHECKING:
+    from torch.utils.data import DataLoader
 
 EACH_EPOCH = -1  # as what.validate.every
 DERIVE = "job init --from-trainer writes the trainer's own fields"
@@ -53,7 +56,7 @@ class Unsupported:
                 "trainer",
             )
 
-    def mute_waived(self, value: Any, base: type, called: Collection[str]) -> list[str]:
+    def mute_waived(self, value: object, base: type, called: Collection[str]) -> list[str]:
         """Takes the waived methods from an object, unless they are among those that are always
         called. Returns the other methods that it overrides.
         """
@@ -92,7 +95,9 @@ class Unsupported:
                 "the job cuts an epoch in another way",
             )
 
-    def check_loader(self, loader: Any, follows_sampler: bool, wrapped: object) -> None:
+    def check_loader(
+        self, loader: DataLoader[object], follows_sampler: bool, wrapped: object
+    ) -> None:
         """The job takes dataset and collate_fn from a DataLoader, and does not iterate it."""
         for name in list_overridden(loader, data.DataLoader):
             self.add(name, f"a method of {type(loader).__name__} that the job does not call")
@@ -139,7 +144,7 @@ class Unsupported:
         return period == (self.steps_per_epoch if every == EACH_EPOCH else every)
 
 
-def list_overridden(value: Any, base: type) -> Iterator[str]:
+def list_overridden(value: object, base: type) -> Iterator[str]:
     """Yields the methods of a base class that a subclass or the object itself has replaced."""
     for name in dir(base):
         original = inspect.getattr_static(base, name)

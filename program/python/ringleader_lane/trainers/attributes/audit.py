@@ -65,12 +65,12 @@ class Hasher(pickle.Pickler):
         return int, ()
 
 
-def list_settings(layer: torch.nn.Module) -> list[Any]:
+def list_settings(layer: torch.nn.Module) -> list[object]:
     """Leaves out what the first forward pass may set up."""
     return [(n, x) for n, x in vars(layer).items() if type(x) in SCALARS and not n.startswith("_")]
 
 
-def hash_value(value: Any, known: Collection[int]) -> int:
+def hash_value(value: object, known: Collection[int]) -> int:
     """known has the ids of objects whose content does not count."""
     hasher = Hasher(known)
     # An error ends the hash at the same place each time.

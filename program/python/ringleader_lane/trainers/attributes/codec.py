@@ -74,7 +74,7 @@ def simplify_value(value: Any, known: Collection[int], for_shards: bool = False)
     return simplify_object(value, known, for_shards)
 
 
-def simplify_array(array: Any, for_shards: bool) -> Any:
+def simplify_array(array: Any, for_shards: bool) -> object:
     if not for_shards and (name := name_memory(array)):
         return name
     if for_shards and numpy.prod(array.shape) > MAX_SENT:
@@ -82,7 +82,7 @@ def simplify_array(array: Any, for_shards: bool) -> Any:
     return array.detach() if isinstance(array, torch.Tensor) and array.requires_grad else array
 
 
-def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> Any:  # noqa: PLR0911
+def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> object:  # noqa: PLR0911
     kind = type(value)
     if kind in READINGS:
         return CLOCK
@@ -106,7 +106,7 @@ def simplify_object(value: Any, known: Collection[int], for_shards: bool) -> Any
     return {CLASS: name, **simplify_value(vars(value), {*known, id(value)})}  # no cycle passes
 
 
-def simplify_time(value: Any) -> Any:
+def simplify_time(value: Any) -> object:
     """A time in the life of this process is one of the clock."""
     if type(value) is datetime.timedelta:
         return DURATION
@@ -115,7 +115,7 @@ def simplify_time(value: Any) -> Any:
     return AWARE_NOW if value.tzinfo else NOW
 
 
-def rebuild(like: Any, parts: list[Any]) -> Any:
+def rebuild(like: Any, parts: list[object]) -> Any:
     is_deque = isinstance(like, collections.deque)
     return collections.deque(parts, like.maxlen) if is_deque else type(like)(parts)
 
@@ -126,21 +126,21 @@ class Codec:
     def __init__(self, device: torch.device, table: ArrayTable | None = None) -> None:
         self.device, self.table = device, table
 
-    def encode(self, value: Any, path: str) -> Any:
+    def encode(self, value: object, path: str) -> object:
         try:
             return encode_tree(value, path, self.put_array)
         except Refused as error:
             raise Unstorable from error
 
-    def decode(self, tree: Any) -> Any:
+    def decode(self, tree: object) -> Any:
         return decode_tree(tree, self.get_array)
 
-    def put_array(self, path: str, array: Any) -> Any:
+    def put_array(self, path: str, array: Any) -> object:
         if self.table and numpy.prod(array.shape) > MAX_INLINE:
             return self.table.put(path, array)
         return {"inline": put_inline(path, array), "gpu": getattr(array, "is_cuda", False)}
 
-    def get_array(self, entry: Any) -> Any:
+    def get_array(self, entry: Any) -> object:
         if "inline" not in entry:
             assert self.table is not None
             return self.table.get(entry)
@@ -148,7 +148,7 @@ class Codec:
         return array.to(self.device) if entry["gpu"] else array
 
 
-def revive_value(value: Any, old: Any, name: str) -> Any:
+def revive_value(value: Any, old: object, name: str) -> Any:
     """Undoes simplify_value. A dict or a list that is there stays, with its class and aliases."""
     old = None if is_placeholder(old) else old
     if type(value) is str:
@@ -165,7 +165,7 @@ def revive_value(value: Any, old: Any, name: str) -> Any:
     return revived
 
 
-def revive_text(text: str, old: Any, name: str) -> Any:
+def revive_text(text: str, old: object, name: str) -> object:
     if text == OWN:
         return old if is_resource(old) else LostResource(explain_lost(name))
     if text.startswith(MARKS):
@@ -173,7 +173,7 @@ def revive_text(text: str, old: Any, name: str) -> Any:
     return MARKED[text](name) if text in MARKED else show_folder(text)
 
 
-def revive_dict(value: dict[Any, Any], old: Any, name: str) -> Any:
+def revive_dict(value: dict[object, object], old: object, name: str) -> Any:
     into = old if isinstance(old, dict) else {}
     makes_defaults = isinstance(into, collections.defaultdict) and into.default_factory
     pairs = ((revive_value(key, None, name), part) for key, part in value.items())
@@ -186,7 +186,7 @@ def revive_dict(value: dict[Any, Any], old: Any, name: str) -> Any:
     return into
 
 
-def revive_object(value: dict[str, Any], old: Any, name: str) -> Any:  # noqa: PLR0911
+def revive_object(value: dict[str, Any], old: object, name: str) -> object:  # noqa: PLR0911
     """Imports nothing, and calls no constructor of the user's."""
     if STATE in value:
         return load_state(old, value[STATE])
@@ -213,7 +213,7 @@ def read_state(value: Any) -> Any:
     return value if isinstance(value, ARRAYS) else value.state_dict()
 
 
-def load_state(into: Any, state: Any) -> Any:
+def load_state(into: Any, state: Any) -> object:
     """Writes in place, so that other names and views of the value follow."""
     if isinstance(into, ARRAYS):
         (into.detach() if isinstance(into, torch.Tensor) else into)[...] = state
@@ -229,7 +229,7 @@ def explain_lost(name: str) -> str:
     )
 
 
-MARKED: dict[str, Callable[[str], Any]] = {
+MARKED: dict[str, Callable[[str], object]] = {
     CLOCK: lambda _: Reading(1),  # so a duration is wrong once after each new process
     NOW: lambda _: datetime.datetime.now(),
     AWARE_NOW: lambda _: datetime.datetime.now(datetime.timezone.utc),

@@ -52,7 +52,7 @@ def separate_metrics(network: torch.nn.Module) -> None:
             vars(layer).update(_enable_compute_groups=False, _groups_checked=False, _groups={})
 
 
-def read_metric(metric: Metric) -> dict[str, Any]:
+def read_metric(metric: Metric) -> dict[str, object]:
     """Returns the attributes of a metric of torchmetrics. Its updates leave them as they are."""
     states = {name: getattr(metric, name) for name in metric._defaults}
     copies = {

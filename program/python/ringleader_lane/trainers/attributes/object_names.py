@@ -26,7 +26,7 @@ class ObjectNames:
     places: ClassVar[dict[int, str]] = {}  # of tensors, by data_ptr; they may be outdated
 
 
-def add_name(name: str, value: Any) -> None:
+def add_name(name: str, value: object) -> None:
     ObjectNames.names.pop(id(ObjectNames.objects.get(name)), None)
     ObjectNames.objects[name], ObjectNames.names[id(value)] = value, name
 
@@ -84,7 +84,7 @@ def find_code(path: str) -> Any:
     return found if owner == module else None
 
 
-def find_object(text: str) -> Any:
+def find_object(text: str) -> object:
     """Undoes name_object and name_memory. Returns None for what this process lacks."""
     name = text.partition(" ")[2]
     if text.startswith(METHOD):
@@ -113,7 +113,7 @@ def list_tensors_in(value: Any, levels: int = 3) -> Iterator[torch.Tensor]:
 class Views:
     """Tensors that share the memory of the model's, as p.data does. A job moves that memory."""
 
-    def __init__(self, network: torch.nn.Module, values: list[Any]) -> None:
+    def __init__(self, network: torch.nn.Module, values: list[object]) -> None:
         own = [t for t in (*network.parameters(), *network.buffers()) if is_plain_tensor(t)]
         ids, bases = set(map(id, own)), {t.untyped_storage().data_ptr(): t for t in own}
         self.views: list[tuple[torch.Tensor, torch.Tensor, int]] = []  # with base and offset

@@ -46,16 +46,16 @@ Place = tuple[Callable[[], Any], Callable[[Any], None]]  # reads a value, and wr
 class Places(MutableMapping[str, Any]):
     """Is vars for an object that has values outside of its __dict__, which is others."""
 
-    def __init__(self, places: dict[str, Place], others: dict[str, Any]) -> None:
+    def __init__(self, places: dict[str, Place], others: dict[str, object]) -> None:
         self.places, self.others = places, others
 
-    def __getitem__(self, name: str) -> Any:
+    def __getitem__(self, name: str) -> object:
         try:
             return self.places[name][0]() if name in self.places else self.others[name]
         except (AttributeError, ValueError):  # of an empty slot, and of an empty cell
             raise KeyError(name) from None
 
-    def __setitem__(self, name: str, value: Any) -> None:
+    def __setitem__(self, name: str, value: object) -> None:
         if name in self.places:
             self.places[name][1](value)
         else:
@@ -80,10 +80,10 @@ class ClassAttributes(MutableMapping[str, Any]):
     def __init__(self, kind: type) -> None:
         self.kind = kind
 
-    def __getitem__(self, name: str) -> Any:
+    def __getitem__(self, name: str) -> object:
         return vars(self.kind)[name]
 
-    def __setitem__(self, name: str, value: Any) -> None:
+    def __setitem__(self, name: str, value: object) -> None:
         setattr(self.kind, name, value)
 
     def __delitem__(self, name: str) -> None:
@@ -96,7 +96,7 @@ class ClassAttributes(MutableMapping[str, Any]):
         return len(vars(self.kind))
 
 
-def place_attribute(holder: Any, name: str) -> Place:
+def place_attribute(holder: object, name: str) -> Place:
     write = functools.partial(object.__setattr__, holder, name)  # also if it is frozen
     return functools.partial(getattr, holder, name), write
 
@@ -136,7 +136,7 @@ def place_state(generator: Any) -> Place:
     return read, write
 
 
-def open_attributes(value: Any) -> MutableMapping[str, Any]:
+def open_attributes(value: Any) -> MutableMapping[str, object]:
     kind = type(value)
     if issubclass(kind, type):
         return ClassAttributes(value)
@@ -159,19 +159,19 @@ class Owner:
         self.skipped = {*skipped, *(OF_MODULE if isinstance(value, torch.nn.Module) else ())}
         self.attributes = open_attributes(value)
 
-    def list_attributes(self) -> dict[str, Any]:
+    def list_attributes(self) -> dict[str, object]:
         if self.is_metric:
             return {n: self.attributes[n] for n in list_states(self.value)}
         skipped = self.skipped
         return {n: x for n, x in self.attributes.items() if n not in skipped and n[:2] != "__"}
 
-    def list_held(self) -> Iterator[tuple[str, Any]]:
+    def list_held(self) -> Iterator[tuple[str, object]]:
         """Yields what the attributes refer to, each with the rest of its name."""
         for name, value in self.list_attributes().items():
             yield from unpack_value(f".{name}", value, levels=2)
 
 
-def unpack_value(name: str, value: Any, levels: int) -> Iterator[tuple[str, Any]]:
+def unpack_value(name: str, value: Any, levels: int) -> Iterator[tuple[str, object]]:
     kind, parts = type(value), []
     if kind is MethodType:
         parts = [("", value.__self__)]
@@ -187,7 +187,7 @@ def unpack_value(name: str, value: Any, levels: int) -> Iterator[tuple[str, Any]
             yield from unpack_value(name + suffix, part, levels - 1)
 
 
-def is_users_object(value: Any) -> bool:
+def is_users_object(value: object) -> bool:
     """Tells whether the attributes of an object are the user's. A layer is added by its name."""
     kind = type(value)
     if issubclass(kind, (torch.nn.Module, torch.Tensor)):
@@ -199,7 +199,7 @@ def is_users_object(value: Any) -> bool:
     return not is_code and (issubclass(kind, plain) or is_own)
 
 
-def is_resource(value: Any) -> bool:
+def is_resource(value: object) -> bool:
     """Tells whether a library's object is a way to the outside, such as a writer or a bar."""
     kind = type(value)
     if issubclass(kind, RESOURCES):
@@ -210,7 +210,7 @@ def is_resource(value: Any) -> bool:
     return hasattr(kind, "close") or any(issubclass(type(x), RESOURCES) for x in held)
 
 
-def is_left_alone(value: Any) -> bool:
+def is_left_alone(value: object) -> bool:
     """Tells whether a library's object is a resource, or a part of the trainer's loop."""
     if is_placeholder(value) or is_resource(value):
         return True
@@ -218,7 +218,7 @@ def is_left_alone(value: Any) -> bool:
     return is_managed and not is_users_class(type(value))
 
 
-def is_plain_foreign(value: Any) -> bool:
+def is_plain_foreign(value: object) -> bool:
     """Tells whether a library's object is just its attributes, as a config or a transform is."""
     kind = type(value)
     if kind in GENERATORS:

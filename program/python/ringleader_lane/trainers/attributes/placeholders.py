@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from typing import Any, ClassVar, NoReturn
+from typing import ClassVar, NoReturn
 
 from ...core.errors import Refused
 from .private import tree_leaves
@@ -57,11 +57,17 @@ class Placeholder:
     def __hash__(self) -> int:
         return id(self)
 
-    def refuse(self, *_: Any, **__: Any) -> NoReturn:
+    def refuse(self, *_: object, **__: object) -> NoReturn:
         refuse_use(self._what)
 
     @classmethod
-    def __torch_function__(cls, _: Any, __: Any, args: Any = (), kwargs: Any = None) -> NoReturn:
+    def __torch_function__(
+        cls,
+        _: object,
+        __: object,
+        args: tuple[object, ...] = (),
+        kwargs: dict[str, object] | None = None,
+    ) -> NoReturn:
         found = (x for x in tree_leaves((args, kwargs)) if issubclass(type(x), Placeholder))
         Placeholder.refuse(next(found))
 
@@ -87,9 +93,9 @@ class LongList(Placeholder):
 
     def __init__(self, name: str) -> None:
         super().__init__(f"{name}, a list that is too long for each shard to get; want only append")
-        self.appended: list[Any] = []
+        self.appended: list[object] = []
         self.append, self.extend = self.appended.append, self.appended.extend
 
 
-def is_placeholder(value: Any) -> bool:
+def is_placeholder(value: object) -> bool:
     return issubclass(type(value), Placeholder)

@@ -13,6 +13,8 @@ from collections.abc import Collection, Iterable, Iterator
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import torch
+
 from ...core.tensorfile import OPTIMIZER
 from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
 from .metrics import forget_result, is_metric
@@ -43,18 +45,16 @@ class Tracker:
     def __init__(self) -> None:
         self.owners: dict[str, Owner] = {}
         self.known: set[int] = set()  # ids of the owners, and of what the state has in other ways
-        self.seen: dict[AttributeKey, Any] = {}  # describe_value at the last scan
-        self.first: dict[
-            AttributeKey, Any
-        ] = {}  # the values of the beginning that is_lasting accepts
-        self.functions: dict[AttributeKey, Any] = {}  # that each process has
+        self.seen: dict[AttributeKey, object] = {}  # describe_value at the last scan
+        self.first: dict[AttributeKey, object] = {}  # of the beginning; see is_lasting
+        self.functions: dict[AttributeKey, object] = {}  # that each process has
         self.foreign: set[str] = set()  # the owners that are objects of libraries
         self.given: set[AttributeKey] = set()  # their attributes that had a value at the beginning
         self.noticed: set[AttributeKey] = set()  # a scan has seen them change
         self.pending: set[AttributeKey] = set()  # changed, and not kept yet
         self.kept: set[AttributeKey] = set()
 
-    def add_owner(self, name: str, value: Any, kind: str, skipped: Collection[str] = ()) -> str:
+    def add_owner(self, name: str, value: object, kind: str, skipped: Collection[str] = ()) -> str:
         """Returns the name that the object gets, or "" if it needs none."""
         if id(value) in self.known or type(value) in (*SCALARS, list, tuple, dict, MethodType):
             return ""
@@ -65,7 +65,7 @@ class Tracker:
         add_name(name, value)
         return name
 
-    def add_tensors(self, network: Any) -> None:
+    def add_tensors(self, network: torch.nn.Module) -> None:
         """The state has their values anyway. A hook may give a parameter an attribute."""
         for name, p in network.named_parameters(prefix="model"):
             self.add_owner(name, p, LAYER)
@@ -73,7 +73,7 @@ class Tracker:
             self.known.add(id(buffer))
             add_name(name, buffer)
 
-    def adopt_metrics(self, layers: Iterable[tuple[str, Any]]) -> None:
+    def adopt_metrics(self, layers: Iterable[tuple[str, torch.nn.Module]]) -> None:
         """Follows hooks that put a new metric in the place of an old one."""
         for name, layer in layers:
             if is_metric(layer) and name in self.owners and self.owners[name].value is not layer:
@@ -88,10 +88,10 @@ class Tracker:
     def list_metrics(self) -> dict[str, Metric]:
         return {name: owner.value for name, owner in self.owners.items() if owner.is_metric}
 
-    def read_value(self, key: AttributeKey) -> Any:
+    def read_value(self, key: AttributeKey) -> object:
         return self.owners[key.owner].attributes.get(key.name, MISSING)
 
-    def read_scalars(self, kind: str) -> dict[AttributeKey, Any]:
+    def read_scalars(self, kind: str) -> dict[AttributeKey, object]:
         """Returns the attributes that are plain numbers."""
         return {
             AttributeKey(name, attribute): value
@@ -101,7 +101,7 @@ class Tracker:
             if type(value) in (bool, int, float)
         }
 
-    def write_value(self, key: AttributeKey, value: Any) -> None:
+    def write_value(self, key: AttributeKey, value: object) -> None:
         owner = self.owners[key.owner]
         if value is MISSING:
             owner.attributes.pop(key.name, None)
@@ -180,13 +180,13 @@ class Tracker:
             if begin <= t.data_ptr() < end:
                 t.data = t.detach().clone()
 
-    def read_kept(self, codec: Codec, for_shards: bool = False) -> list[Any]:
+    def read_kept(self, codec: Codec, for_shards: bool = False) -> list[object]:
         """Returns JSON with the values of the kept attributes."""
         if self.kept and not for_shards:
             locate_tensors()
         return [[*key, self.encode_value(key, codec, for_shards)] for key in sorted(self.kept)]
 
-    def simplify_attribute(self, key: AttributeKey, for_shards: bool) -> Any:
+    def simplify_attribute(self, key: AttributeKey, for_shards: bool) -> object:
         value = self.read_value(key)
         if key in self.first and value is self.first[key]:
             value = {STATE: read_state(value)}
@@ -195,7 +195,7 @@ class Tracker:
         except Unstorable:
             return LOST
 
-    def encode_value(self, key: AttributeKey, codec: Codec, for_shards: bool) -> Any:
+    def encode_value(self, key: AttributeKey, codec: Codec, for_shards: bool) -> object:
         try:
             return codec.encode(self.simplify_attribute(key, for_shards), name_array(key))
         except Unstorable:
@@ -225,7 +225,7 @@ class Tracker:
         before = {id(o.value): (name, o.list_attributes()) for name, o in owners.items()}
         reads: set[AttributeKey] = set()
 
-        def get_attribute(owner: Any, attribute: str) -> Any:
+        def get_attribute(owner: object, attribute: str) -> Any:
             name, values = before.get(id(owner), ("", {}))
             now = object.__getattribute__(owner, "__dict__").get(attribute, MISSING)
             if (

@@ -33,15 +33,15 @@ MAX_ITEMS = 64  # of a list that a shard gets
 CLOCK, MISSING = "\0clock", "\0no"  # stand for a time, and for an attribute that is not there
 
 
-def is_frame(value: Any) -> bool:
+def is_frame(value: object) -> bool:
     return type(value) is getattr(sys.modules.get("pandas"), "DataFrame", None)
 
 
-def has_state(value: Any) -> bool:
+def has_state(value: object) -> bool:
     return hasattr(type(value), "state_dict") and hasattr(type(value), "load_state_dict")
 
 
-def describe_value(value: Any, known: Collection[int], depth: int = 0) -> Any:  # noqa: PLR0911
+def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object:  # noqa: PLR0911
     """Returns something that changes with a value. Of a large one, only a sample counts.
 
     known has the ids of objects whose content does not count.
@@ -68,7 +68,7 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> Any:  
     return (id(value), value.shape) if is_frame(value) else id(value)
 
 
-def describe_parts(value: Any, known: Collection[int], depth: int) -> Any:
+def describe_parts(value: Any, known: Collection[int], depth: int) -> object:
     parts = value.values() if isinstance(value, dict) else value
     last = () if isinstance(value, (set, frozenset)) or len(value) <= SAMPLED else reversed(parts)
     ends = [*itertools.islice(parts, SAMPLED), *itertools.islice(last, SAMPLED)]

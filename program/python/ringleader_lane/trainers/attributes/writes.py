@@ -45,7 +45,7 @@ class Shot(NamedTuple):
     content: Any  # the length of a list, shots of a dict's parts, or a copy of a tensor
 
 
-def take_shot(value: Any, depth: int = 0) -> Shot:
+def take_shot(value: object, depth: int = 0) -> Shot:
     if type(value) is LongList:
         value.appended.clear()
     if is_placeholder(value):
@@ -59,7 +59,7 @@ def take_shot(value: Any, depth: int = 0) -> Shot:
     return Shot(value, copy_small(value))
 
 
-def copy_small(value: Any) -> Any:
+def copy_small(value: Any) -> object:
     """Returns a copy of an array of numbers that a shard can send, or None."""
     if type(value) is torch.Tensor and value.numel() <= MAX_SENT and not value.requires_grad:
         return value.clone()
@@ -67,7 +67,7 @@ def copy_small(value: Any) -> Any:
     return value.copy() if is_plain and value.size <= MAX_SENT else None
 
 
-def count_stayed(before: list[Any], now: Any) -> int:
+def count_stayed(before: list[object], now: Any) -> int:
     """Returns how many of a deque's first parts were its last ones before, or -1 after a removal."""
     parts, is_full = list(now), len(now) == now.maxlen
     for dropped in range(len(before) + 1 if is_full else 1):
@@ -77,11 +77,11 @@ def count_stayed(before: list[Any], now: Any) -> int:
     return -1
 
 
-def is_same(a: Any, b: Any) -> bool:
+def is_same(a: Any, b: object) -> bool:
     return a is b or (type(a) is type(b) and type(a) in (int, float, str) and a == b)
 
 
-def is_number(value: Any) -> bool:
+def is_number(value: object) -> bool:
     return type(value) is not bool and issubclass(type(value), (Number, *ARRAYS))
 
 

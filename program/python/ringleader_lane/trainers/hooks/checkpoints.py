@@ -16,7 +16,7 @@ class CheckpointCodec:
     def __init__(self, state: HookState) -> None:
         self.state, self.adapter, self.tracker = state, state.adapter, state.tracker
 
-    def read_view(self) -> dict[str, Any]:
+    def read_view(self) -> dict[str, object]:
         """Returns JSON with what shards need beside the model."""
         codec = self.state.make_codec()
         view = {"rates": self.state.encode(read_rates(self.adapter.parts), codec)}
@@ -49,7 +49,7 @@ class CheckpointCodec:
             tree["waive"] = sorted(self.adapter.plan["waive"])
         return tree
 
-    def check_waivers(self, tree: dict[str, Any]) -> None:
+    def check_waivers(self, tree: dict[str, object]) -> None:
         """Refuses a checkpoint for which other hooks were called. The job's digest may not tell."""
         own = sorted(self.adapter.plan["waive"])
         if tree.get("waive", None if self.state.is_full else own) != own:

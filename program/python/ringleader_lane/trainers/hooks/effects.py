@@ -67,7 +67,7 @@ def describe_training(adapter: Host) -> tuple[ModelSketch, object, Rates, bool]:
     return describe_model(adapter.network), describe_value(parts, ()), rates, adapter.wishes_stop()
 
 
-def describe_structure(adapter: Host) -> dict[str, Any]:
+def describe_structure(adapter: Host) -> dict[str, object]:
     """Returns what the state of a job cannot have, by the words for it."""
     loader, layers = adapter.loader, adapter.network.named_modules(prefix="model")
     sized = loader.dataset, getattr(loader.batch_sampler, "sampler", None)
@@ -79,7 +79,7 @@ def describe_structure(adapter: Host) -> dict[str, Any]:
     return found
 
 
-def describe_layer(name: str, layer: Any) -> dict[str, Any]:
+def describe_layer(name: str, layer: torch.nn.Module) -> dict[str, object]:
     if is_metric(layer):  # a new one may take the place of one with the same settings
         public = {n: x for n, x in vars(layer).items() if n[0] != "_"}
         settings = {n: x for n, x in public.items() if type(x) in (int, float, str)}

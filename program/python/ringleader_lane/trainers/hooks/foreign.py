@@ -6,7 +6,7 @@ Others, such as a metric with a temporary file, may have values that differ in e
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from ...core.patching import replace_attributes
@@ -17,12 +17,12 @@ from .host import Host
 
 
 @contextlib.contextmanager
-def watch_uses(owners: dict[str, Any]) -> Iterator[set[str]]:
+def watch_uses(owners: dict[str, object]) -> Iterator[set[str]]:
     """Collects the names of the objects of which any attribute is read."""
     names, used = {id(value): name for name, value in owners.items()}, set[str]()
 
-    def wrap(plain: Any) -> Any:
-        def get_attribute(owner: Any, attribute: str) -> Any:
+    def wrap(plain: Callable[..., object]) -> object:
+        def get_attribute(owner: object, attribute: str) -> Any:
             if id(owner) in names and attribute != "__class__":
                 used.add(names[id(owner)])
             return plain(owner, attribute)

@@ -62,7 +62,7 @@ class HookState:
     def make_codec(self, table: ArrayTable | None = None) -> Codec:
         return Codec(self.adapter.find_device(), table)
 
-    def encode(self, value: Any, codec: Codec) -> Any:
+    def encode(self, value: object, codec: Codec) -> object:
         try:
             return codec.encode(simplify_value(value, ()), PREFIX)
         except Unstorable as error:

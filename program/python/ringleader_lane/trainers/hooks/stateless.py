@@ -35,7 +35,7 @@ class Stateless:
             if report.keys() & {"full", "stop"}:
                 self.state.become_full(report.get("full", ""))
 
-    def note_counters(self, before: dict[AttributeKey, Any]) -> None:
+    def note_counters(self, before: dict[AttributeKey, object]) -> None:
         """Names the numbers that a shard without a state has changed, and that stay in its process."""
         for key, value in self.tracker.read_scalars(HOOKS).items():
             if before.get(key) != value and key not in self.counters:
@@ -124,7 +124,7 @@ class Stateless:
         return reads
 
 
-def write_values(tracker: Tracker, values: dict[AttributeKey, Any]) -> None:
+def write_values(tracker: Tracker, values: dict[AttributeKey, object]) -> None:
     for key, value in values.items():
         tracker.write_value(key, value)
     tracker.scan()

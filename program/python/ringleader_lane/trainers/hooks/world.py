@@ -10,10 +10,13 @@ import functools
 import os
 import sys
 from collections.abc import Iterator
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...core.patching import replace_attributes
 from ...usercode.ownership import find_caller
+
+if TYPE_CHECKING:
+    from accelerate import Accelerator
 
 # Modules, their classes, and the property that has the number.
 PROPERTIES = {
@@ -32,7 +35,7 @@ class World:
 def patch_property(kind: type, name: str) -> None:
     plain = vars(kind)[name].fget
 
-    def read(owner: Any) -> Any:
+    def read(owner: object) -> object:
         return World.size if World.size > 1 and find_caller().sees_processes() else plain(owner)
 
     setattr(kind, name, property(read))
@@ -50,7 +53,7 @@ def watch_length(kind: Any) -> None:
     kind.__len__ = count
 
 
-def patch_libraries(_: Any = None) -> None:
+def patch_libraries(_: object = None) -> None:
     """Patches those that are imported."""
     for module, (kind, name) in PROPERTIES.items():
         if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
@@ -64,7 +67,7 @@ def hide_world() -> contextlib.AbstractContextManager[None]:
     return replace_attributes(World, size=0)
 
 
-def tell_library(accelerator: Any, size: int) -> contextlib.AbstractContextManager[None]:
+def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
     """Surrounds a training step. transformers multiplies some losses by the number of processes."""
     told = {"num_processes": property(lambda _: size)} if size > 1 else {}
     return replace_attributes(type(accelerator), **told)
@@ -76,7 +79,7 @@ def watch_variables() -> Iterator[None]:
     kind = type(os.environ)
     plain = kind.__getitem__
 
-    def read(environment: Any, name: str) -> Any:
+    def read(environment: Any, name: str) -> object:
         if name in VARIABLES and not find_caller().is_library():
             World.asked.add(f"the variable {name}")
         return plain(environment, name)

@@ -39,7 +39,8 @@ from .loop import HuggingFaceLoop
 from .loss import compute_loss
 
 if TYPE_CHECKING:
-    from transformers import TrainerCallback
+    from torch.utils.data import DataLoader
+    from transformers import Trainer, TrainerCallback
 
 
 class Prepared(BaseException):
@@ -49,7 +50,7 @@ class Prepared(BaseException):
 class HuggingFaceAdapter(HuggingFaceBase):
     keeps_modes = False
 
-    def __init__(self, functions: Functions, plan: Plan, trainer: Any) -> None:
+    def __init__(self, functions: Functions, plan: Plan, trainer: Trainer) -> None:
         super().__init__(functions, plan, trainer)
         self.loader = self.open_loader()
         refuse_iterable(self.loader)
@@ -67,7 +68,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
 
         self.is_spread = False  # Accelerate would deal the batches to the processes
 
-        def keep(loader: Any, **_: Any) -> Any:
+        def keep(loader: DataLoader[object], **_: object) -> Any:
             self.is_spread = True
             return loader
 
@@ -199,16 +200,16 @@ class HuggingFaceAdapter(HuggingFaceBase):
         trainer, accelerator = self.trainer, self.trainer.accelerator
         prepare, count = accelerator.prepare, trainer.set_initial_training_values
 
-        def prepare_loader(*parts: Any, **options: Any) -> Any:
+        def prepare_loader(*parts: object, **options: object) -> object:
             if isinstance(parts[0], torch.utils.data.DataLoader):
                 return prepare(*parts, **options)
             return parts if len(parts) > 1 else parts[0]
 
-        def count_steps(*arguments: Any) -> tuple[Any, ...]:
+        def count_steps(*arguments: object) -> tuple[object, ...]:
             epochs = math.ceil(self.steps / self.batches.steps_per_epoch)
             return epochs, *count(*arguments)[1:-1], self.steps
 
-        def leave(*_: Any) -> None:
+        def leave(*_: object) -> None:
             raise Prepared
 
         with (
@@ -258,7 +259,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         plain = self.network.forward
 
         @functools.wraps(plain)
-        def forward(*arguments: Any, **keywords: Any) -> Any:
+        def forward(*arguments: object, **keywords: object) -> object:
             with torch.autocast(self.find_device().type, torch.bfloat16):
                 return convert_to_fp32(plain(*arguments, **keywords))
 
@@ -332,7 +333,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
             torch.nn.utils.clip_grad_norm_(self.network.parameters(), self.arguments.max_grad_norm)
         self.parts.optimizer.step()
 
-    def read_library(self, for_shards: bool) -> dict[str, Any]:
+    def read_library(self, for_shards: bool) -> dict[str, object]:
         trainer = self.trainer
         left_out = ("stateful_callbacks", "log_history") if for_shards else ("stateful_callbacks",)
         state = {name: value for name, value in vars(trainer.state).items() if name not in left_out}

@@ -35,7 +35,7 @@ class HuggingFaceBase(Adapter):
         self.shard_hooks = [n for n in ("training_step", "compute_loss") if n in self.overridden]
         self.shard_hooks += [] if self.shard_hooks else ["the model"]
 
-    def change(self, owner: Any, **values: Any) -> None:
+    def change(self, owner: object, **values: object) -> None:
         self.changes.enter_context(replace_attributes(owner, **values))
 
     def list_early_hooks(self, step: int, rounds: int) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import transformers
 from transformers.trainer_pt_utils import AcceleratorConfig
@@ -12,6 +12,9 @@ from transformers.trainer_pt_utils import AcceleratorConfig
 from ..hooks.batches import Batches
 from ..unsupported import Unsupported
 from . import private
+
+if TYPE_CHECKING:
+    from transformers import TrainerCallback, TrainingArguments
 
 # The Trainer's own methods read these arguments, or the adapter compares them with the job.
 FOLLOWED = (
@@ -68,7 +71,7 @@ SHOWING = (
 )
 
 
-def check_arguments(unsupported: Unsupported, arguments: Any) -> dict[str, Any]:
+def check_arguments(unsupported: Unsupported, arguments: TrainingArguments) -> dict[str, object]:
     """Returns the defaults of the arguments that the Trainer must not see.
 
     A field of a subclass of TrainingArguments is read only by methods, which the job calls.
@@ -95,14 +98,14 @@ def check_arguments(unsupported: Unsupported, arguments: Any) -> dict[str, Any]:
     return {name: x for name, x in defaults.items() if name != "accelerator_config"}
 
 
-def check_seeds(unsupported: Unsupported, arguments: Any) -> None:
+def check_seeds(unsupported: Unsupported, arguments: TrainingArguments) -> None:
     for name, default in ("seed", transformers.TrainingArguments.seed), ("data_seed", None):
         if (seed := getattr(arguments, name)) not in (default, unsupported.plan["seed"]):
             reason = f"the job draws the order and the dropout; want what.seed: {seed}"
             unsupported.add(name, reason, "it has its own seed")
 
 
-def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:
+def is_default(value: object, field: dataclasses.Field[object]) -> bool:
     """TrainingArguments replaces some defaults by empty values of another type."""
     if field.name == "accelerator_config":
         return bool(value == AcceleratorConfig())
@@ -111,7 +114,7 @@ def is_default(value: Any, field: dataclasses.Field[Any]) -> bool:
     return bool(value == field.default)
 
 
-def is_tracker(callback: Any) -> bool:
+def is_tracker(callback: TrainerCallback) -> bool:
     """Tells whether a callback only reports, to a terminal or to a service."""
     modules = [kind.__module__ for kind in type(callback).__mro__]
     is_integration = any(name.startswith("transformers.integrations") for name in modules)
@@ -131,7 +134,9 @@ def note_saves(arguments: Any, steps: int, batches: Batches, has_best: bool) -> 
     return [text] if left > len(kept) else []
 
 
-def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:
+def describe_stop(
+    arguments: TrainingArguments, callback: TrainerCallback
+) -> dict[str, object] | None:
     """Returns what.stop for a callback, if that does the same."""
     if (
         type(callback) is not transformers.EarlyStoppingCallback
@@ -141,10 +146,10 @@ def describe_stop(arguments: Any, callback: Any) -> dict[str, Any] | None:
     return {**describe_best(arguments), "patience": callback.early_stopping_patience}
 
 
-def describe_best(arguments: Any) -> dict[str, str]:
+def describe_best(arguments: TrainingArguments) -> dict[str, str]:
     return {"max" if arguments.greater_is_better else "min": name_metric(arguments)}
 
 
-def name_metric(arguments: Any) -> str:
+def name_metric(arguments: TrainingArguments) -> str:
     """Returns the name of metric_for_best_model among the numbers of an evaluation."""
     return "eval_" + (arguments.metric_for_best_model or "loss").removeprefix("eval_")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from ...core.errors import Refused
@@ -31,7 +32,9 @@ class HuggingFaceLoop:
         self.fixed = {name: getattr(self.arguments, name) for name in FIXED}
         self.defers_plateau = False  # it follows the job's validations, in the next update
 
-    def call_event(self, plain: Any, event: str, *arguments: Any, **keywords: Any) -> Any:
+    def call_event(
+        self, plain: Callable[..., object], event: str, *arguments: object, **keywords: object
+    ) -> object:
         """Takes the place of CallbackHandler.call_event, and names each callback."""
         handler, control = self.trainer.callback_handler, self.trainer.control
         callbacks = handler.callbacks
@@ -59,7 +62,7 @@ class HuggingFaceLoop:
         trainer = self.trainer
         getattr(trainer.callback_handler, event)(self.arguments, trainer.state, trainer.control)
 
-    def log(self, plain: Any, logs: dict[str, float], *rest: Any, **keywords: Any) -> None:
+    def log(self, plain: Any, logs: dict[str, float], *rest: object, **keywords: object) -> None:
         """Takes the place of Trainer.log."""
         adapter = self.adapter
         if adapter.hooks.state.report is not None:
@@ -75,16 +78,16 @@ class HuggingFaceLoop:
             name: x for name, x in numbers.items() if name not in known and "eval_" not in name
         }
 
-    def save_checkpoint(self, *_: Any, **__: Any) -> None:
+    def save_checkpoint(self, *_: object, **__: object) -> None:
         """Takes the place of Trainer._save_checkpoint."""
         self.trainer.store_flos()
         make_checkpoint(self.trainer.state.global_step)
 
-    def run_batches(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:
+    def run_batches(self, plain: Any, *arguments: object, **keywords: object) -> object:
         """Takes the place of Trainer.evaluation_loop."""
         hooks, compute = self.adapter.hooks, self.trainer.compute_metrics
 
-        def compute_metrics(*given: Any, **options: Any) -> Any:
+        def compute_metrics(*given: object, **options: object) -> object:
             """Is a hook, and what it changes is no cache."""
             with replace_attributes(self.trainer, compute_metrics=compute):
                 hooks.validations.end_batches()
@@ -99,13 +102,15 @@ class HuggingFaceLoop:
         hooks.validations.end_batches()
         return output
 
-    def predict_batch(self, plain: Any, *arguments: Any, **keywords: Any) -> Any:
+    def predict_batch(
+        self, plain: Callable[..., object], *arguments: object, **keywords: object
+    ) -> object:
         self.adapter.functions.report_progress()
         return plain(*arguments, **keywords)
 
     def evaluate_in_step(
-        self, plain: Any, trial: Any, keys: Any, skip_scheduler: bool = False
-    ) -> Any:
+        self, plain: Any, trial: object, keys: object, skip_scheduler: bool = False
+    ) -> object:
         """Takes the place of Trainer._evaluate."""
         metrics: dict[str, float] = {}
 
@@ -143,10 +148,8 @@ class HuggingFaceLoop:
         early = EarlyChanges(adapter, adapter.list_early_hooks(step, len(rounds)))
         if step == 0 and self.arguments.eval_on_start and adapter.hooks.state.is_full:
             private.evaluate_first(trainer)
-        shown: tuple[float | None, float | None] = (
-            None,
-            None,
-        )  # the norm of the gradient and the learning rate
+        # The norm of the gradient, and the learning rate.
+        shown: tuple[float | None, float | None] = None, None
         reports: list[ShardReport] = [
             report for some in rounds for report in some if "loss" in report
         ]
@@ -179,9 +182,8 @@ class HuggingFaceLoop:
             trainer.current_flos += report["flos"]
             trainer.state.num_input_tokens_seen += report["tokens"]
         if logs := reports and reports[0].get("logs"):
-            figures = dict(
-                self.adapter.hooks.state.figures
-            )  # the curves have these from the shards
+            # The curves have these from the shards.
+            figures = dict(self.adapter.hooks.state.figures)
             trainer.log(logs)
             self.adapter.hooks.state.figures = figures
 

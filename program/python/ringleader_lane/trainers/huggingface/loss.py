@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from typing import Any, NoReturn
 
 import torch
@@ -23,7 +24,13 @@ class Count(torch.Tensor):
     is_used = False
 
     @classmethod
-    def __torch_function__(cls, func: Any, _: Any, args: Any = (), kwargs: Any = None) -> Any:
+    def __torch_function__(
+        cls,
+        func: Callable[..., object],
+        _: object,
+        args: tuple[object, ...] = (),
+        kwargs: dict[str, object] | None = None,
+    ) -> object:
         def use(count: Count) -> torch.Tensor:
             count.is_used = True
             return drop_subclass(count)
@@ -32,7 +39,7 @@ class Count(torch.Tensor):
         return func(*args, **kwargs)
 
 
-def refuse_gradient(*_: Any) -> NoReturn:
+def refuse_gradient(*_: object) -> NoReturn:
     raise Refused(
         "trainer has a training_step that uses a gradient, and the job computes that afterwards; "
         "want that code in on_pre_optimizer_step, or training_step in what.program.waive, which "
@@ -49,13 +56,13 @@ def call_training_step(
     roots: list[torch.Tensor] = []
     computed: list[Any] = [None]
 
-    def compute_loss(*arguments: Any, **keywords: Any) -> Any:
+    def compute_loss(*arguments: object, **keywords: object) -> object:
         computed.append(compute(*arguments, **keywords))
         return computed[-1]
 
     with contextlib.ExitStack() as block:
 
-        def backward(loss: torch.Tensor, *_: Any, **__: Any) -> None:
+        def backward(loss: torch.Tensor, *_: object, **__: object) -> None:
             if not roots and "training_step" in adapter.overridden:
                 refusal = property(refuse_gradient, refuse_gradient)
                 block.enter_context(replace_attributes(torch.nn.Parameter, grad=refusal))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import torch
 
@@ -43,7 +43,7 @@ REPLACED = (
 )
 
 
-def start_sums(trainer: Any) -> None:
+def start_sums(trainer: Trainer) -> None:
     trainer._tr_loss, trainer._total_loss_scalar = torch.zeros(()), 0.0
     trainer._globalstep_last_logged = trainer._initial_num_input_tokens_seen = 0
 
@@ -75,7 +75,7 @@ def count_tokens(trainer: Trainer, batch: dict[str, torch.Tensor]) -> int:
     return int(batch["attention_mask"].sum() if has_mask else batch[name].numel())
 
 
-def clip_gradient(trainer: Trainer, network: torch.nn.Module, is_logged: bool) -> Any:
+def clip_gradient(trainer: Trainer, network: torch.nn.Module, is_logged: bool) -> float | None:
     """Returns the norm, if the clipping or the logs need it."""
     limit, norm = trainer.args.max_grad_norm or 0, None
     if limit > 0 and hasattr(trainer, "_clip_grad_norm"):

@@ -6,6 +6,7 @@ import contextlib
 import math
 import os
 from collections.abc import Iterator, Mapping
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -52,7 +53,9 @@ SETTINGS = (
 class LightningAdapter(LightningBase):
     keeps_modes = True
 
-    def __init__(self, functions: Functions, plan: Plan, library: Any, parts: list[Any]) -> None:
+    def __init__(
+        self, functions: Functions, plan: Plan, library: ModuleType, parts: list[object]
+    ) -> None:
         super().__init__(functions, plan, library, parts)
         chosen = choose_arguments(self.unsupported, library, self.arguments)
         with keep_generators(), hide_advice():
@@ -234,7 +237,7 @@ class LightningAdapter(LightningBase):
         self.may_differ = self.has_first_parts or self.validates
         self.may_differ |= batches.accumulated > 1 or bool(self.watched)
 
-    def begin_with_parts(self) -> dict[torch.Tensor, bool]:
+    def begin_with_parts(self) -> dict[torch.nn.Parameter, bool]:
         """Calls configure_optimizers and the hooks of the start.
 
         Returns the earlier requires_grad of the parameters for which the former has changed it.
@@ -362,5 +365,5 @@ class LightningAdapter(LightningBase):
         self.library.Trainer.save_checkpoint(self.trainer, file, weights_only=True)
 
 
-def is_number(value: Any) -> bool:
+def is_number(value: object) -> bool:
     return value.numel() == 1 if isinstance(value, torch.Tensor) else type(value) in (int, float)

@@ -86,7 +86,7 @@ class LightningBase(Adapter):
         """Returns a class or a function from a module of the library."""
         return getattr(private.import_part(self.library, module), name)
 
-    def read_fixed(self) -> dict[str, Any]:
+    def read_fixed(self) -> dict[str, object]:
         """Returns what follows from the job."""
         trainer = self.trainer
         return {
@@ -114,7 +114,7 @@ class LightningBase(Adapter):
                     "trainer",
                 )
 
-    def take_log(self, name: str, value: Any, options: dict[str, Any]) -> bool:
+    def take_log(self, name: str, value: Any, options: dict[str, object]) -> bool:
         """Gets each call of self.log. Returns whether Lightning gets it too."""
         if self.logged is not None:
             self.logged.add(name, value, options)

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import inspect
-from typing import Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
 import torch
 
 from ...core.messages import Plan
 from ..unsupported import Unsupported, list_overridden
 from . import private
+
+if TYPE_CHECKING:
+    from lightning.pytorch.callbacks import ModelCheckpoint
 
 # These hooks run before the training, in a shard, or in a validation. They need no state of their
 # own unless they are seen to have an effect, and no job can waive them.
@@ -54,7 +58,7 @@ SHOWING = (
 UNFIT = ("Timer", "BatchSizeFinder", "LearningRateFinder", "SpikeDetection")
 
 
-def list_hooks(unsupported: Unsupported, owner: Any, base: type) -> list[str]:
+def list_hooks(unsupported: Unsupported, owner: object, base: type) -> list[str]:
     """Mutes the waived hooks of a module or a data module, and returns those of the training."""
     for_others = [name for name in dir(base) if name.startswith(("on_test_", "on_predict_"))]
     of_torch = dir(torch.nn.Module) if isinstance(owner, torch.nn.Module) else []
@@ -64,13 +68,13 @@ def list_hooks(unsupported: Unsupported, owner: Any, base: type) -> list[str]:
     ]
 
 
-def has_hook(owner: Any, base: type, name: str) -> bool:
+def has_hook(owner: object, base: type, name: str) -> bool:
     return owner is not None and name in list_overridden(owner, base)
 
 
 def choose_arguments(
-    unsupported: Unsupported, library: Any, given: dict[str, Any]
-) -> dict[str, Any]:
+    unsupported: Unsupported, library: ModuleType, given: dict[str, object]
+) -> dict[str, object]:
     """Returns the arguments for the job's Trainer, and objects to those that it must lack."""
     parameters, chosen = inspect.signature(library.Trainer).parameters, {}
     for name, value in given.items():
@@ -98,13 +102,13 @@ def is_spread(plan: Plan, given: dict[str, Any]) -> bool:
     return processes > 1 or bool(plan["shards"] > given.get("accumulate_grad_batches", 1))
 
 
-def is_default(name: str, value: Any, default: Any) -> bool:
+def is_default(name: str, value: object, default: object) -> bool:
     if name == "limit_train_batches":
         return is_all(value)
     return bool(value == default) or (name == "plugins" and not value)
 
 
-def check_argument(unsupported: Unsupported, library: Any, name: str, value: Any) -> None:
+def check_argument(unsupported: Unsupported, library: ModuleType, name: str, value: object) -> None:
     if name == "precision":
         if value not in PRECISIONS:
             want = f"{value}; want one of {', '.join(map(repr, PRECISIONS))}"
@@ -149,7 +153,7 @@ def choose_callbacks(unsupported: Unsupported, callbacks: list[Any], base: type)
     return chosen
 
 
-def note_savers(savers: list[Any], best: dict[str, str] | None) -> list[str]:
+def note_savers(savers: list[ModelCheckpoint], best: dict[str, str] | None) -> list[str]:
     """Names what a script's ModelCheckpoints would write, and a run does not."""
     notes = []
     for saver in savers:
@@ -163,7 +167,7 @@ def note_savers(savers: list[Any], best: dict[str, str] | None) -> list[str]:
     return [f"trainer has a ModelCheckpoint with {text}" for text in dict.fromkeys(notes)]
 
 
-def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:
+def describe_stop(library: ModuleType, callback: Any) -> dict[str, object] | None:
     """Returns what.stop for a callback, if that does the same."""
     if type(callback) is not library.callbacks.EarlyStopping:
         return None
@@ -173,19 +177,19 @@ def describe_stop(library: Any, callback: Any) -> dict[str, Any] | None:
     return {callback.mode: callback.monitor, "patience": max(callback.patience, 1)}
 
 
-def is_all(limit: Any) -> bool:
+def is_all(limit: object) -> bool:
     """Tells whether a limit of batches is the fraction 1.0, and not one batch."""
     return limit is None or (isinstance(limit, float) and limit == 1)
 
 
-def list_values(value: Any) -> list[Any]:
+def list_values(value: object) -> list[Any]:
     """Reads an argument that may be None, one object or several."""
     if hasattr(value, "__iter__") and hasattr(value, "__len__") and not isinstance(value, str):
         return list(value)
     return [] if value is None else [value]
 
 
-def split_parts(library: Any, parts: list[Any]) -> tuple[dict[str, Any], list[Any], Any]:
+def split_parts(library: ModuleType, parts: list[object]) -> tuple[dict[str, Any], list[Any], Any]:
     """Returns the arguments, the loaders and the data module of what trainer returns."""
     arguments, data = (
         (dict(parts[-1]), parts[1:-1]) if isinstance(parts[-1], dict) else ({}, parts[1:])

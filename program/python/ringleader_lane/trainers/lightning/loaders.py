@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import ModuleType
 from typing import Any
 
 from torch.utils import data
@@ -9,7 +10,9 @@ from torch.utils import data
 from . import private
 
 
-def spread_loader(library: Any, trainer: Any, loader: Any, nproc: int, given: Any) -> Any:
+def spread_loader(
+    library: ModuleType, trainer: Any, loader: object, nproc: int, given: Any
+) -> object:
     """Returns the training's loader of the first process, or a validation's with all examples.
 
     given has the arguments of the user's Trainer.

@@ -24,7 +24,7 @@ class Logged:
         self.reductions: dict[str, str] = {}
         self.count_batch: Callable[[], int] = lambda: 1  # returns the size of the present batch
         self.suffix = ""  # names the present loader, if a validation has several
-        self.calls: list[tuple[str, Any, dict[str, Any]]] = []  # the arguments of add
+        self.calls: list[tuple[str, object, dict[str, object]]] = []  # the arguments of add
 
     def add(self, name: str, value: Any, options: dict[str, Any]) -> None:
         """options are the further arguments of LightningModule.log."""

@@ -51,10 +51,10 @@ class LightningLoop:
         self.run_validation, self.validation.run = self.validation.run, self.validate_in_step
 
     @staticmethod
-    def wrap(owner: Any, name: str, around: Callable[..., Any]) -> None:
+    def wrap(owner: object, name: str, around: Callable[..., object]) -> None:
         setattr(owner, name, functools.partial(around, getattr(owner, name)))
 
-    def call_hooks(self, name: str, *arguments: Any) -> Any:
+    def call_hooks(self, name: str, *arguments: object) -> Any:
         return private.call_hooks(self.adapter.library, self.trainer, name, *arguments)
 
     def set_progress(self, step: int, has_ended: bool = False) -> None:
@@ -70,7 +70,7 @@ class LightningLoop:
         private.write_logged_step(self.trainer, step)
         self.set_round(batches.find_first(place))
 
-    def list_counters(self) -> list[Any]:
+    def list_counters(self) -> list[object]:
         steps = self.optimization.optim_progress.optimizer.step
         progresses = self.fit.epoch_progress, self.epoch.batch_progress, steps
         return [part for p in progresses for part in (p, p.total, p.current)]
@@ -168,7 +168,7 @@ class LightningLoop:
         self,
         index: int,
         reports: list[ShardReport],
-        gradients: dict[torch.Tensor, torch.Tensor],
+        gradients: dict[torch.nn.Parameter, torch.Tensor],
         early: EarlyChanges,
         is_last: bool,
     ) -> None:
@@ -183,7 +183,7 @@ class LightningLoop:
                 else:
                     block.enter_context(early.watch_gradient())
 
-            def repeat_step(*_: Any) -> Any:
+            def repeat_step(*_: object) -> Any:
                 if called:
                     raise Refused(
                         "trainer has an optimizer or an optimizer_step that calls its closure "
@@ -225,7 +225,9 @@ class LightningLoop:
         loss.register_hook(on_backward)
         return {**outputs, "loss": loss}
 
-    def install_gradients(self, gradients: dict[torch.Tensor, torch.Tensor], scale: float) -> None:
+    def install_gradients(
+        self, gradients: dict[torch.nn.Parameter, torch.Tensor], scale: float
+    ) -> None:
         """Gives the parameters the gradient of the whole step, in its first backward pass."""
         usual = float(torch.ones(()) / self.trainer.accumulate_grad_batches)
         for p, gradient in gradients.items():
@@ -238,7 +240,9 @@ class LightningLoop:
             p.grad = gradient if scale == usual else gradient.mul_(scale / usual)
         gradients.clear()
 
-    def update_schedulers(self, plain: Any, interval: str, update_plateau_schedulers: bool) -> None:
+    def update_schedulers(
+        self, plain: Callable[..., object], interval: str, update_plateau_schedulers: bool
+    ) -> None:
         if not (update_plateau_schedulers and self.adapter.defers_plateaus):
             plain(interval, update_plateau_schedulers)
 
@@ -261,11 +265,13 @@ class LightningLoop:
             adapter.logged = None
         return self.read_numbers(self.numbers) if adapter.hooks.state.is_full else self.numbers
 
-    def begin_batches(self, plain: Any) -> None:
+    def begin_batches(self, plain: Callable[[], object]) -> None:
         plain()
         self.adapter.hooks.validations.begin_batches()
 
-    def validate_batch(self, plain: Any, batch: Any, index: int, loader: int, *rest: Any) -> None:
+    def validate_batch(
+        self, plain: Callable[..., object], batch: object, index: int, loader: int, *rest: object
+    ) -> None:
         if logged := self.adapter.logged:
             logged.suffix = f"/dataloader_idx_{loader}" * (self.validation.num_dataloaders > 1)
             count = self.adapter.find("utilities.data", "extract_batch_size")
@@ -273,13 +279,13 @@ class LightningLoop:
         plain(batch, index, loader, *rest)
         self.adapter.functions.report_progress()
 
-    def end_batches(self, plain: Any) -> Any:
+    def end_batches(self, plain: Callable[[], object]) -> object:
         if logged := self.adapter.logged:
             logged.suffix, logged.count_batch = "", lambda: 1
         self.adapter.hooks.validations.end_batches()
         return plain()
 
-    def take_numbers(self, plain: Any) -> None:
+    def take_numbers(self, plain: Callable[..., object]) -> None:
         """Comes before on_validation_end, after which Lightning resets the metrics."""
         self.numbers = self.adapter.logged.reduce() if self.adapter.logged else {}
         plain()

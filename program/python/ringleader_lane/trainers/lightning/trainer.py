@@ -8,6 +8,7 @@ import inspect
 import logging
 import warnings
 from collections.abc import Iterator
+from types import ModuleType
 from typing import Any
 
 import torch
@@ -33,7 +34,7 @@ def hide_advice() -> Iterator[None]:
         logging.disable(before)
 
 
-def make_trainer(adapter: LightningBase, arguments: dict[str, Any], has_logger: bool) -> Any:
+def make_trainer(adapter: LightningBase, arguments: dict[str, object], has_logger: bool) -> Any:
     library = adapter.library
     library.utilities.rank_zero_only.rank = 0  # whatever a launcher has set
     intercept_logs(library)
@@ -73,14 +74,14 @@ def make_class(library: Any) -> Any:
             nodes: int = self.ringleader.arguments.get("num_nodes", 1)
             return nodes
 
-        def save_checkpoint(self, filepath: Any, *_: Any, **__: Any) -> None:
+        def save_checkpoint(self, filepath: object, *_: object, **__: object) -> None:
             self.ringleader.hooks.state.add_note(
                 "trainer calls save_checkpoint, which writes no file in a job; "
                 "checkpoint export --dir writes one for any of the job's checkpoints"
             )
 
     def watch_reads(name: str) -> property:
-        def read(trainer: Trainer) -> Any:
+        def read(trainer: Trainer) -> object:
             trainer.ringleader.hooks.state.become_full(name)
             return getattr(library.Trainer, name).fget(trainer)
 
@@ -92,13 +93,13 @@ def make_class(library: Any) -> Any:
 
 
 @functools.cache
-def intercept_logs(library: Any) -> None:
+def intercept_logs(library: ModuleType) -> None:
     """Gives the calls of self.log to the adapter, if the module has a trainer of a job."""
     plain = library.LightningModule.log
     names = list(inspect.signature(plain).parameters)[3:]
 
     @functools.wraps(plain)
-    def log(module: Any, name: str, value: Any, *arguments: Any, **options: Any) -> None:
+    def log(module: Any, name: str, value: Any, *arguments: object, **options: object) -> None:
         options |= dict(zip(names, arguments, strict=False))
         adapter = getattr(private.find_trainer(module), "ringleader", None)
         if adapter is None:
@@ -119,7 +120,7 @@ def make_strategy(adapter: LightningBase) -> Any:
         def root_device(self) -> torch.device:
             return next(adapter.network.parameters(), torch.empty(0)).device
 
-        def all_gather(self, tensor: Any, *_: Any, **__: Any) -> Any:
+        def all_gather(self, tensor: torch.Tensor, *_: object, **__: object) -> torch.Tensor:
             if adapter.processes > 1 and adapter.hooks.state.report is not None:
                 raise Refused(
                     "trainer calls all_gather in a training step, and a shard sees no other; "
@@ -128,7 +129,7 @@ def make_strategy(adapter: LightningBase) -> Any:
                 )
             return tensor[None] if adapter.processes > 1 else tensor
 
-        def reduce(self, tensor: Any, *_: Any, **__: Any) -> Any:
+        def reduce(self, tensor: object, *_: object, **__: object) -> object:
             if (
                 adapter.processes > 1
                 and adapter.hooks.state.report is not None
@@ -141,7 +142,7 @@ def make_strategy(adapter: LightningBase) -> Any:
                 )
             return tensor
 
-        def process_dataloader(self, loader: Any) -> Any:
+        def process_dataloader(self, loader: object) -> object:
             """The job reads the training data itself, and each of its processes may validate."""
             if isinstance(loader, torch.utils.data.DataLoader):
                 vars(loader).update(persistent_workers=False, pin_memory=False)
@@ -159,7 +160,7 @@ def make_precision(adapter: LightningBase) -> Any:
     class Precision(adapter.library.plugins.Precision):  # type: ignore[misc,name-defined]
         precision = "bf16-mixed" if has_bfloat16 else "32-true"
 
-        def forward_context(self) -> Any:
+        def forward_context(self) -> object:
             if not has_bfloat16:
                 return contextlib.nullcontext()
             return torch.autocast(adapter.find_device().type, torch.bfloat16, cache_enabled=False)
@@ -175,7 +176,7 @@ def make_logger(adapter: LightningBase) -> Any:
 
         log_dir = save_dir
 
-        def log_metrics(self, metrics: dict[str, Any], step: int | None = None) -> None:
+        def log_metrics(self, metrics: dict[str, object], step: int | None = None) -> None:
             adapter.record_metrics(metrics, step)
 
     return Logger()
