@@ -61,9 +61,16 @@ func mustRun(t *testing.T, args ...string) string {
 // runProgram runs ringleader and returns its output and its error.
 func runProgram(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
+	return runProgramWith(t, nil, args...)
+}
+
+// runProgramWith is runProgram with further variables. Unlike t.Setenv, it suits parallel tests.
+func runProgramWith(t *testing.T, environment []string, args ...string) (stdout, stderr string, err error) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), environment...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err = cmd.Run()
@@ -122,8 +129,17 @@ type report struct {
 // runLocal runs ringleader local in a new directory, and returns the directory and the report.
 func runLocal(t *testing.T, job string, args ...string) (dir string, r report) {
 	t.Helper()
+	return runLocalWith(t, nil, job, args...)
+}
+
+// runLocalWith is runLocal with further variables.
+func runLocalWith(t *testing.T, environment []string, job string, args ...string) (dir string, r report) {
+	t.Helper()
 	dir = filepath.Join(t.TempDir(), "run")
-	out := mustRun(t, append([]string{"local", "--job", job, "--dir", dir, "--json", "-"}, args...)...)
+	out, stderr, err := runProgramWith(t, environment, append([]string{"local", "--job", job, "--dir", dir, "--json", "-"}, args...)...)
+	if err != nil {
+		t.Fatalf("ringleader local %s %s: %v\n%s", job, strings.Join(args, " "), err, stderr)
+	}
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		t.Fatalf("report of ringleader local: %v\n%s", err, out)
 	}

@@ -90,10 +90,11 @@ func TestRunRefusesOtherScripts(t *testing.T) {
 
 // TestScriptKeepsItsDigest: through a kill, through Ctrl-C and a resume, and on a cluster.
 func TestScriptKeepsItsDigest(t *testing.T) {
-	needAllScripts(t)
-	python := pythontest.Torch(t)
-	r := newScriptRun(t, python, "--nproc", "2")
-	long := r.lightning("--epochs", "40")
+	t.Parallel()
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2")
+	here, err := os.Getwd()
+	noError(t, err)
+	long := r.lightning("--epochs", "40", "--started-in", here)
 	cmd := exec.CommandContext(t.Context(), program, long...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stderr, err := cmd.StderrPipe()
@@ -109,16 +110,28 @@ func TestScriptKeepsItsDigest(t *testing.T) {
 	if err := cmd.Wait(); exitCode(err) != exitcode.Interrupted || !strings.Contains(last, "the same command resumes") {
 		t.Fatalf("after Ctrl-C: %v: %s", err, last)
 	}
-	mustRun(t, slices.Insert(long, 1, "--fault", "kill:worker:1@110")...)
+	_, said, err := runProgram(t, slices.Insert(long, 1, "--fault", "kill:worker:1@110")...)
+	if err != nil || !containsAll(said, []string{"on worker-0, worker-1", "fault kill:worker:1@110"}) {
+		t.Fatalf("%v, want a gang of two that loses a worker:\n%s", err, said)
+	}
 	r.checkResult(t, "1e3 120 40 True "+levelAfter(120)+" "+levelAfter(6)+"\n")
 
 	_, willing := startForPrograms(t)
-	willing.awaitAttachment(willing.startWorker("w", "cpu"))
+	elsewhere := exec.CommandContext(t.Context(), program, append([]string{"worker", "--device", "cpu", "--dir", filepath.Join(willing.dir, "w")}, willing.flags...)...)
+	elsewhere.Dir = willing.dir
+	willing.awaitAttachment(willing.startCommand(elsewhere))
 	flags := willing.flags[:4:4]
 	mustRun(t, append([]string{"job", "submit", filepath.Join(r.dir, "job.yaml"), "--key", "script", "--wait"}, flags...)...)
 	if got, want := strings.TrimSpace(mustRun(t, append([]string{"checkpoint", "digest", "script"}, flags...)...)), digestOf(t, r.dir); got != want {
 		t.Errorf("state digest %s on a cluster, and %s from ringleader run", got, want)
 	}
+}
+
+// TestScriptWithDifferingStates: the workers compare only hashes, and yet the error has the name.
+func TestScriptWithDifferingStates(t *testing.T) {
+	needAllScripts(t)
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2")
+	expectFailure(t, exitcode.Failed, "first in model.process", r.lightning("--unsteady")...)
 }
 
 // TestScriptWithUnevenValidations: fit scores the steps 2, 5, 8 and 11, and the job the ends of

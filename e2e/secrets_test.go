@@ -191,14 +191,15 @@ func TestSecretsAreInNothingThatAClusterWrites(t *testing.T) {
 // TestLocalTakesSecretsFromItsEnvironment: a missing one is named before anything starts.
 func TestLocalTakesSecretsFromItsEnvironment(t *testing.T) {
 	slowtest.Mark(t)
+	t.Parallel()
 	file := writeChatterbox(t, "", "secrets: [HF_TOKEN, SIGNING_KEY]\n  python: "+pythontest.NumPy(t))
-	t.Setenv("HF_TOKEN", hubToken)
+	secrets := []string{"HF_TOKEN=" + hubToken}
 	dir := t.TempDir() + "/run"
-	if _, stderr, err := runProgram(t, "local", "--job", file, "--dir", dir); err == nil || !strings.Contains(stderr, "SIGNING_KEY is not set") {
+	if _, stderr, err := runProgramWith(t, secrets, "local", "--job", file, "--dir", dir); err == nil || !strings.Contains(stderr, "SIGNING_KEY is not set") {
 		t.Errorf("without a secret: %v: %s", err, stderr)
 	}
-	t.Setenv("SIGNING_KEY", signingKey)
-	stdout, stderr, err := runProgram(t, "local", "--job", file, "--dir", dir, "--lanes", "1")
+	secrets = append(secrets, "SIGNING_KEY="+signingKey)
+	stdout, stderr, err := runProgramWith(t, secrets, "local", "--job", file, "--dir", dir, "--lanes", "1")
 	if err != nil {
 		t.Fatalf("%v: %s", err, stderr)
 	}

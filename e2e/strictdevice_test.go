@@ -15,16 +15,11 @@ import (
 // strictBlocks is the number of convolutions in testdata/layers.py.
 const strictBlocks = 40
 
-// writeStrictJob writes a job with testdata/layers.py and more code behind it, and gives the strict
-// device to the processes of the test.
+// writeStrictJob writes a job with testdata/layers.py and more code behind it.
 func writeStrictJob(t *testing.T, more string) (device *strictdevice.Device, jobFile string) {
 	t.Helper()
 	device, dir := strictdevice.Open(t), t.TempDir()
 	device.BeginCounting()
-	for _, entry := range device.Environment {
-		name, value, _ := strings.Cut(entry, "=")
-		t.Setenv(name, value)
-	}
 	spec := fmt.Sprintf(`what: {program: {file: train.py, config: {blocks: %d}}, optimizer: {name: program}, shards: 2, examples_per_shard: 4, steps: 6}
 how: {python: %s, device: cuda, deadlines: {hang: 1m, assemble: 2m}}
 `, strictBlocks, device.Python)
@@ -36,10 +31,11 @@ how: {python: %s, device: cuda, deadlines: {hang: 1m, assemble: 2m}}
 // TestStrictDevice: a program keeps the promise on a device that refuses what a GPU refuses, and an
 // ordinary step asks no more of that device than it has before.
 func TestStrictDevice(t *testing.T) {
+	t.Parallel()
 	device, job := writeStrictJob(t, "")
-	_, alone := runLocal(t, job)
+	_, alone := runLocalWith(t, device.Environment, job)
 	checkWorkOfAStep(t, device.CountWork(t, "step 3"))
-	_, faulted := runLocal(t, job, "--workers", "2", "--fault", "kill:worker:1@3")
+	_, faulted := runLocalWith(t, device.Environment, job, "--workers", "2", "--fault", "kill:worker:1@3")
 	if faulted.StateDigest != alone.StateDigest || len(faulted.Generations) != 2 {
 		t.Errorf("state digest %s after the generations %+v, and %s alone", faulted.StateDigest, faulted.Generations, alone.StateDigest)
 	}
@@ -64,12 +60,13 @@ func checkWorkOfAStep(t *testing.T, w strictdevice.Work) {
 
 // TestStrictDeviceRefuses: a tensor of the host is moved. A write that misses the GPU fails.
 func TestStrictDeviceRefuses(t *testing.T) {
-	_, job := writeStrictJob(t, `MEAN = torch.zeros(8, 1, 1)
+	t.Parallel()
+	device, job := writeStrictJob(t, `MEAN = torch.zeros(8, 1, 1)
 def loss(model, batch, step):
     if step == 2: batch.numpy()[0] = 0
     return model(batch - MEAN).sum()
 `)
-	_, stderr, err := runProgram(t, "local", job, "--dir", t.TempDir())
+	_, stderr, err := runProgramWith(t, device.Environment, "local", job, "--dir", t.TempDir())
 	if err == nil || !strings.Contains(stderr, "in loss: ValueError: assignment destination is read-only") || !strings.Contains(stderr, "step 3") {
 		t.Errorf("%v\n%s", err, stderr)
 	}

@@ -175,6 +175,24 @@ func TestJobOfAnEarlierVersionGoesOn(t *testing.T) {
 	}
 }
 
+// TestJobWithInstalledCode: a new job gets no worker of version 0.7, and one of 0.7 goes on.
+func TestJobWithInstalledCode(t *testing.T) {
+	for version, isOld := range map[int]bool{job.GradientVersion: true, job.InstalledCodeVersion: false} {
+		var notes []string
+		p := &Program{Description: Description{Versions: "torch", Gradient: "right", Hooks: true, PathMatters: true}}
+		p.options.Note = func(text string) { notes = append(notes, text) }
+		w := &p.options.What
+		w.Program = job.Program{Numerics: "torch gradient wrong", GradientVersion: version}
+		p.noteRevision(w)
+		if err := p.compare(t.Context(), w); (err == nil) != isOld || (len(notes) == 1) != isOld || describeOpening(&p.options).OwnedByPath != isOld {
+			t.Errorf("gradient version %d: error %v, notes %q", version, err, notes)
+		}
+		if p.options.Advise = true; describeOpening(&p.options).OwnedByPath || p.GradientVersion("") != job.InstalledCodeVersion {
+			t.Errorf("a submission keeps the gradient version %d", version)
+		}
+	}
+}
+
 func TestUnsteadyTensorIsNamed(t *testing.T) {
 	source := replaced(t, `return {"line": {"weight": np.float32([0.5])}}`,
 		`return {"line": {"weight": np.float32([0.5])}, "spare": np.int64([__import__("os").getppid()])}`)

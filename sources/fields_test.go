@@ -1,10 +1,14 @@
 package sources
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/printer"
+	"go/token"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,9 +17,10 @@ import (
 )
 
 // shownElsewhere names, for each field that is not in effects, the folder and the test that show
-// its effect. These fields need a cluster, a store or a package index.
+// its effect. These fields need a cluster, a store or a package index. If the test sets the field
+// in another way than by its name, the code that does so follows.
 var shownElsewhere = map[string]string{
-	"name":             "coordinator TestEachJobGetsItsStore",
+	"name":             "coordinator TestEachJobGetsItsStore s.Name,",
 	"what.start.from":  "e2e TestStartFrom",
 	"what.start.state": "e2e TestStartFrom",
 	"what.mixed":       "e2e TestCUDAMixed",
@@ -26,24 +31,24 @@ var shownElsewhere = map[string]string{
 
 	"what.program.source":      "e2e TestProgramOverHTTP",
 	"what.program.waive":       "e2e TestTorchPrograms",
-	"what.program.nproc":       "e2e TestRunScript",
-	"what.program.script":      "e2e TestRunScript",
-	"what.program.directory":   "e2e TestScriptKeepsItsDigest",
+	"what.program.nproc":       "e2e TestRunScript --nproc",
+	"what.program.script":      "e2e TestRunScript lightning_script.py",
+	"what.program.directory":   "e2e TestScriptKeepsItsDigest --started-in",
 	"what.program.sparse":      "e2e TestTowers",
 	"what.program.project":     "e2e TestResearcherWithAToken",
 	"what.program.include":     "e2e TestResearcherWithAToken",
 	"what.program.archive":     "e2e TestResearcherWithAToken",
-	"what.program.files":       "program TestModulesOnASharedDisk",
-	"what.program.environment": "e2e TestJobGetsWhatUVRunGives",
-	"what.program.extras":      "e2e TestJobGetsWhatUVRunGives",
-	"what.program.groups":      "e2e TestJobGetsWhatUVRunGives",
-	"what.program.packages":    "internal/pyenv TestVersionsStay",
+	"what.program.files":       "program TestModulesOnASharedDisk Program.Files =",
+	"what.program.environment": "e2e TestJobGetsWhatUVRunGives environment: uv.lock",
+	"what.program.extras":      "e2e TestJobGetsWhatUVRunGives extras: [",
+	"what.program.groups":      "e2e TestJobGetsWhatUVRunGives groups: [",
+	"what.program.packages":    "internal/pyenv TestVersionsStay Packages",
 
-	"how.store":                 "coordinator TestEachJobGetsItsStore",
+	"how.store":                 "coordinator TestEachJobGetsItsStore s.How.Store =",
 	"how.checkpoint.every":      "e2e/fates TestCheckpointsByTime",
 	"how.checkpoint.interval":   "e2e/fates TestCheckpointsByTime",
 	"how.checkpoint.keep":       "e2e TestBestAndFailedEvaluations",
-	"how.checkpoint.keep_every": "e2e TestStreamThroughFaults",
+	"how.checkpoint.keep_every": "e2e/fates TestCheckpointsByTime",
 	"how.checkpoint.keep_best":  "e2e TestBestAndFailedEvaluations",
 	"how.evaluate.every":        "e2e TestEvaluationWhileTraining",
 	"how.evaluate.required":     "e2e TestBestAndFailedEvaluations",
@@ -51,13 +56,13 @@ var shownElsewhere = map[string]string{
 	"how.workers.min":           "e2e/fates TestFates",
 	"how.workers.max":           "e2e/fates TestFates",
 	"how.device":                "e2e TestNumPyProgram",
-	"how.secrets":               "e2e TestLocalTakesSecretsFromItsEnvironment",
+	"how.secrets":               "e2e TestLocalTakesSecretsFromItsEnvironment secrets: [",
 	"how.queue":                 "e2e TestQueues",
 	"how.where":                 "e2e TestLabels",
 	"how.priority":              "coordinator TestPreemption",
 	"how.preempt":               "coordinator TestPreemption",
 	"how.time_limit":            "coordinator TestChangeJob",
-	"how.max_restarts":          "coordinator TestKillerOfWorkersFails",
+	"how.max_restarts":          "coordinator TestKillerOfWorkersFails How.MaxRestarts =",
 	"how.stop_at":               "e2e TestStoreResumesWithoutItsSource",
 	"how.deadlines.store":       "e2e TestS3AwayForGood",
 	"how.deadlines.holder":      "coordinator TestHolderDeadline",
@@ -76,7 +81,7 @@ func listFields(prefix string, section reflect.Type) (names []string) {
 	return names
 }
 
-// TestEveryFieldHasAnEffect fails for a field of a job that no test names. Such a field may be
+// TestEveryFieldHasAnEffect fails for a field of a job that no test sets. Such a field may be
 // parsed, validated and documented, and yet never reach the code that should follow it.
 func TestEveryFieldHasAnEffect(t *testing.T) {
 	named := map[string]bool{}
@@ -88,8 +93,12 @@ func TestEveryFieldHasAnEffect(t *testing.T) {
 	}
 	for field, test := range shownElsewhere {
 		named[field] = true
-		if folder, name, _ := strings.Cut(test, " "); !hasTest(t, folder, name) {
-			t.Errorf("%s: %s has no %s", field, folder, name)
+		words := strings.SplitN(test, " ", 3)
+		switch code := readTest(t, words[0], words[1]); {
+		case code == "":
+			t.Errorf("%s: %s has no %s", field, words[0], words[1])
+		case len(words) == 2 && !setsField(code, field), len(words) == 3 && !strings.Contains(code, words[2]):
+			t.Errorf("%s: %s does not set it", field, test)
 		}
 	}
 	for _, field := range listFields("", reflect.TypeFor[job.Spec]()) {
@@ -103,12 +112,45 @@ func TestEveryFieldHasAnEffect(t *testing.T) {
 	}
 }
 
-func hasTest(t *testing.T, folder, name string) bool {
+// readTest returns the code of a test, and of the functions and values of its folder's tests that it
+// uses, without comments. It is empty if the folder has no such test.
+func readTest(t *testing.T, folder, name string) string {
 	files, err := filepath.Glob(filepath.Join("..", folder, "*_test.go"))
 	noError(t, err)
-	return slices.ContainsFunc(files, func(file string) bool {
-		text, err := os.ReadFile(file)
+	positions, declared := token.NewFileSet(), map[string][]ast.Node{}
+	for _, file := range files {
+		tree, err := parser.ParseFile(positions, file, nil, parser.SkipObjectResolution)
 		noError(t, err)
-		return strings.Contains(string(text), "\nfunc "+name+"(")
-	})
+		ast.Inspect(tree, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				declared[n.Name.Name] = append(declared[n.Name.Name], n)
+				return false
+			case *ast.ValueSpec:
+				declared[n.Names[0].Name] = append(declared[n.Names[0].Name], n)
+				return false
+			}
+			return true
+		})
+	}
+	var code strings.Builder
+	for used := []string{name}; len(used) > 0; used = used[1:] {
+		for _, declaration := range declared[used[0]] {
+			noError(t, printer.Fprint(&code, positions, declaration))
+			for n := range ast.Preorder(declaration) {
+				if identifier, ok := n.(*ast.Ident); ok {
+					used = append(used, identifier.Name)
+				}
+			}
+		}
+		delete(declared, used[0])
+	}
+	return code.String()
+}
+
+// setsField reports whether code has a field as --set or a job file spells it.
+func setsField(code, field string) bool {
+	keys := strings.Split(field, ".")
+	inFile := `\b` + strings.Join(keys[max(len(keys)-2, 0):], `"?:[^\x60]*\b`) + `"?: `
+	return regexp.MustCompile(regexp.QuoteMeta(field) + `[=.]|` + inFile).MatchString(code)
 }

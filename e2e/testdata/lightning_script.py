@@ -1,6 +1,7 @@
 """A script of Lightning with a hook, a random split, a best checkpoint, and code after fit."""
 
 import argparse
+import os
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -28,6 +29,8 @@ class Level(lightning.LightningModule):
 
     def on_train_epoch_end(self) -> None:
         self.epochs += 1
+        if options.unsteady:
+            self.process = os.getpid()
         if options.interval:
             Path(self.trainer.default_root_dir, "sample").touch()
         self.trainer.should_stop = self.epochs == options.epochs
@@ -47,7 +50,10 @@ parser.add_argument("--tag")
 parser.add_argument("--twice", action="store_true")
 parser.add_argument("--interval", type=int, help="batches between two validations")
 parser.add_argument("--shift", action="store_true", help="the data follows a hook")
+parser.add_argument("--unsteady", action="store_true", help="a hook keeps a value of its process")
+parser.add_argument("--started-in", default=".", help="each process must have this directory")
 options = parser.parse_args()
+assert Path().samefile(options.started_in)
 
 train, held = random_split(torch.arange(30.0), [22, 8])
 with tempfile.TemporaryDirectory() as folder:  # a worker must not leave this block

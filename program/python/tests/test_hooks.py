@@ -127,6 +127,45 @@ AGREEING = (
     *("on_epoch_begin", "on_epoch_end", "on_evaluate", "on_log"),
 )
 
+# The library's own trainer fails with these effects in these hooks. It must train all other rows.
+BEFORE_OPTIMIZER = (
+    "prepare_data",
+    "setup",
+    "configure_model",
+    "configure_callbacks",
+    "configure_optimizers",
+)
+INVALID = {
+    "rate": BEFORE_OPTIMIZER,
+    # Autograd still needs the old value.
+    "buffer": (
+        "log",
+        "on_before_zero_grad",
+        "optimizer_zero_grad",
+        "on_before_backward",
+        "backward",
+    ),
+    # Lightning allows no self.log there.
+    "log": (
+        *(*BEFORE_OPTIMIZER, "on_fit_start", "on_fit_end", "on_train_end", "teardown", "log"),
+        *("on_sanity_check_start", "on_sanity_check_end", "on_validation_end", "lr_scheduler_step"),
+        *("on_validation_model_zero_grad", "on_validation_model_eval", "on_validation_model_train"),
+        *("on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer"),
+        *("train_dataloader", "val_dataloader"),
+    ),
+}
+# These need a model of transformers, another package, or a second argument.
+INVALID_ARGUMENTS = (
+    *("label_smoothing_factor", "gradient_checkpointing", "neftune_noise_alpha"),
+    *("use_liger_kernel", "load_best_model_at_end", "dataloader_persistent_workers"),
+)
+INVALID_ROWS = {f"TrainingArguments.{name}" for name in INVALID_ARGUMENTS} | {
+    f"{family}.{hook} {effect}"
+    for family in ("LightningModule", "Callback")
+    for effect, hooks in (*INVALID.items(), ("buffer later", INVALID["buffer"]))
+    for hook in hooks
+}
+
 
 class Family(NamedTuple):
     """A class with hooks, and a program that has a subclass of it."""
@@ -267,6 +306,8 @@ def count_verdicts(rows: Iterator[tuple[str, bool, Callable[[], tuple[str, str]]
             print(f"{verdict}: {name}: {said[-160:]}") if verdict == "named" else None
             if verdict == "silent" or (verdict == "named" and must_agree):
                 faults.append(f"{name}: {said[-700:]}")
+            if verdict == "invalid" and name not in INVALID_ROWS:
+                faults.append(f"{name} fails in the library's own trainer: {said[-700:]}")
     print(dict(counts))
     assert not faults, "\n".join(faults)
     assert CHOSEN not in ("", "all") or counts["agree"] > counts["invalid"]
