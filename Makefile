@@ -13,7 +13,8 @@ export GOFLAGS := -buildvcs=false -trimpath -buildmode=pie
 RACE := -race -buildmode=default -vet=off
 
 # .ci/run sets GOTEST to a command that keeps the results, and sets REUSE, which leaves out tests that
-# have passed with the same inputs. $(call unless-passed,INPUTS) precedes the command of a suite.
+# have passed with the same inputs, and shortens test-race and test-releases.
+# $(call unless-passed,INPUTS) precedes the command of a suite.
 GOTEST ?= go test
 unless-passed = $(if $(REUSE),scripts/unless-passed.sh '$(1)')
 
@@ -44,7 +45,7 @@ deps: ## install missing C libraries (oneDNN, the C++ runtime), and compile the 
 
 .PHONY: demo
 demo: build ## train a small job while workers are killed, and compare the bits
-	$(BIN) demo
+	$(call unless-passed,lab cmd/ringleader/demo.go) $(BIN) demo
 
 # FAULTS is the number of faults, SEED selects them.
 FAULTS ?= 20
@@ -74,7 +75,7 @@ test-scheduler: deps ## check the scheduler's properties on random clusters, and
 PLANTED := $(CACHE)/chaos-planted
 .PHONY: chaos-planted
 chaos-planted: deps ## check that chaos finds a planted bug
-	$(call unless-passed,lab/chaos lab/inject worker/engine worker/comparison.go) $(MAKE) chaos-planted-round
+	$(call unless-passed,lab/chaos lab/inject worker/engine/*fenced.go worker/comparison.go) $(MAKE) chaos-planted-round
 
 .PHONY: chaos-planted-round
 chaos-planted-round:
@@ -100,7 +101,7 @@ test: build test-numpy ## run the quick tests, with whole clusters and kills; th
 test-numpy: ## the part of test that tests the Python code without PyTorch and JAX
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
-# .ci/run lists these targets too.
+# .ci/suites lists these targets too.
 .PHONY: test-all
 test-all: test-numpy test-python test-client test-race test-programs test-e2e test-releases test-cuda test-scheduler chaos chaos-planted ## run all tests; installs PyTorch, MinIO, Chromium and nvcc
 	@echo "Passed. These have their own targets (make help): the examples at full length, deploy/, Kubernetes, Spark, Airflow, cuBLASLt."
@@ -134,7 +135,7 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
 		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done
 
-TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py)
+TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py)
 
 .PHONY: test-trainers
 test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
@@ -150,19 +151,43 @@ test-client: build ## the part of test-all that tests the Python API on a cluste
 PROGRAMS := ./program/... ./internal/testkit/strictdevice
 BINARIES := ./e2e ./e2e/releases
 
+# With REUSE, these run without the race detector: packages that have no goroutine and no lock, the
+# importer's slow tests, and three searches through clusters whose code other tests have too.
+is-concurrent = $(shell grep -lE '"sync(/atomic)?"|^\s*go ' --exclude='*_test.go' $(1)/*.go)
+SEQUENTIAL    = $(foreach p,model exact job scoring coordinator/state coordinator/schedule,$(if $(call is-concurrent,$(p)),,./$(p)))
+UNRACED       = $(SEQUENTIAL) ./dataset/importer
+SEARCHES     := ^Test(Cuts|Reductions|EveryStoreOperation)$$
+all-but       = $$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES) $(1))")
+
 .PHONY: test-race
 test-race: deps ## the part of test-all that has all other packages, with the race detector
-	@$(all-tools) && $(GOTEST) $(RACE) $(if $(REUSE),,-count=1) -timeout 40m \
-		$$(go list ./... | grep -vxF "$$(go list $(PROGRAMS) $(BINARIES))")
+ifeq ($(REUSE),)
+	@$(all-tools) && $(GOTEST) $(RACE) -count=1 -timeout 40m $(call all-but)
+else
+	@$(all-tools) && $(GOTEST) $(RACE) -timeout 40m $(call all-but,$(UNRACED) ./e2e/fates) && \
+		$(GOTEST) $(RACE) -timeout 40m -skip='$(SEARCHES)' ./e2e/fates && \
+		$(GOTEST) -vet=off -timeout 40m -run='$(SEARCHES)' ./e2e/fates && \
+		$(GOTEST) $(RACE) -short ./dataset/importer && \
+		for package in $(UNRACED); do $(GOTEST) -vet=off -timeout 40m $$package || exit 1; done
+endif
+
+.PHONY: test-asan
+test-asan: deps ## test the CPU's kernels with AddressSanitizer
+	go test -asan -buildmode=default -vet=off -count=1 -timeout 1h ./device/cpu/...
 
 .PHONY: test-programs
 test-programs: deps ## the part of test-all that tests program/ and the strict device, with the race detector
 	@$(pythons) && $(call unless-passed,$(PROGRAMS) scripts/words-library.sh) $(GOTEST) $(RACE) -count=1 -timeout 60m $(PROGRAMS)
 
+test-e2e  = $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2
+EXAMPLES := ^Test(TorchPrograms|TowersOnGroceries|GPTExample|ClicksExample)$$
+
 # The race detector would see only the tests here, and not the processes that they start.
 .PHONY: test-e2e
 test-e2e: build ## the part of test-all that tests the binary as users run it
-	@$(all-tools) && $(binary) $(GOTEST) -vet=off -count=1 -timeout 60m -parallel 2 ./e2e
+	@$(all-tools) && export $(binary) && $(test-e2e) -skip='$(EXAMPLES)|^TestChaos$$' ./e2e && \
+		$(call unless-passed,examples $(patsubst %,e2e/%_test.go,program towers recipe stream)) $(test-e2e) -run='$(EXAMPLES)' ./e2e && \
+		$(call unless-passed,lab e2e/chaos_test.go) $(test-e2e) -run='^TestChaos$$' ./e2e
 
 test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.sh) && \
 	$(binary) $(GOTEST) -vet=off -count=1 -timeout 40m -parallel 2 ./e2e/releases
@@ -269,16 +294,19 @@ emulated  = $(cuda-env) LD_LIBRARY_PATH=$(CUDA)/emulation RINGLEADER_PLANTED=$(C
 .PHONY: test-cuda
 test-cuda: cuda emulation ## test the CUDA backend on an emulated GPU (device/cuda/emulation)
 	$(call unless-passed,./device/... ./model ./worker/engine scripts/cuda-*) $(MAKE) test-cuda-kernels
-	$(call unless-passed,device model sources backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-* scripts/gpu-*) $(MAKE) test-cuda-clusters
-	$(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
+	$(call unless-passed,device model sources backends worker/engine e2e/cuda* e2e/placements* scripts/cuda-*) $(MAKE) test-cuda-clusters
+	$(call unless-passed,device/cuda scripts/cuda-* scripts/gpu-*) $(MAKE) test-gpu-check
+	$(call unless-passed,device/cpu dataset/importer) $(GOTEST) -tags lean -vet=off -timeout 30m ./device/cpu ./dataset/importer
 
-# The two parts of test-cuda, after `make cuda emulation`.
-.PHONY: test-cuda-kernels test-cuda-clusters
+# The parts of test-cuda, after `make cuda emulation`.
+.PHONY: test-cuda-kernels test-cuda-clusters test-gpu-check
 test-cuda-kernels:
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow|Resident|TestGPU' ./model ./worker/engine
 
-test-cuda-clusters: gpu-check
+test-cuda-clusters:
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e
+
+test-gpu-check: gpu-check
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
 
 # Flax comes from PyPI: its package of conda-forge does not fit this JAX.

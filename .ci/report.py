@@ -2,6 +2,7 @@
 
     go test -json ... | report.py follow FOLDER    prints what go test prints, and keeps the results
     report.py sum FOLDER                           prints the slowest and the skipped tests
+    report.py times FOLDER                         prints each suite's CPU time and its budget
     report.py passed FOLDER ./PACKAGE              prints a pattern for tests that have passed
 
 sum also reads pytest's JUnit files in FOLDER. It fails if a test has failed, or was skipped without
@@ -107,7 +108,30 @@ def find_passed(results: list[Result], package: str) -> list[str]:
     return sorted(test for test, seen in outcomes.items() if seen == {"pass"})
 
 
+def read_lines(name: str) -> list[str]:
+    """Returns a file of this folder without its comments."""
+    lines = Path(__file__).with_name(name).read_text().splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def print_times(folder: Path) -> bool:
+    """Prints a row for each suite that has run, and tells whether all have passed."""
+    print(f"{'suite':16}{'seconds':>8}{'CPU':>8}{'budget':>8}")
+    used = allowed = failures = 0
+    for suite, budget, _ in map(str.split, read_lines("suites")):
+        if (file := folder / f"{suite}.time").exists():
+            # The shell may have reported a signal before these numbers.
+            seconds, user, system, status = map(int, file.read_text().split()[-4:])
+            remark = "  FAILED" if status else "  over" * (user + system > int(budget))
+            print(f"{suite:16}{seconds:8}{user + system:8}{budget:>8}{remark}")
+            used, allowed, failures = used + user + system, allowed + int(budget), failures + status
+    print(f"{'all':24}{used:8}{allowed:8}")
+    return allowed > 0 and not failures
+
+
 def main(command: str, folder: Path, package: str = "") -> bool:
+    if command == "times":
+        return print_times(folder)
     if command == "follow":
         # Another suite may read the folder meanwhile, so the file appears complete.
         partial = folder / f"{uuid.uuid4()}.partial"
@@ -121,8 +145,7 @@ def main(command: str, folder: Path, package: str = "") -> bool:
         print(f"^({'|'.join(tests)})$" if tests else "")
         return True
     results += [result for file in folder.glob("*.xml") for result in read_junit(file)]
-    lines = Path(__file__).with_name("expected-skips").read_text().splitlines()
-    return sum_up(results, [line for line in lines if line and not line.startswith("#")])
+    return sum_up(results, read_lines("expected-skips"))
 
 
 if __name__ == "__main__":

@@ -1,12 +1,15 @@
 """Tests report.py with the output of real runs of go test and pytest."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-REPORT = [sys.executable, str(Path(__file__).with_name("report.py"))]
+HERE = Path(__file__).parent
+REPORT = [sys.executable, str(HERE / "report.py")]
+BUDGETS = dict(re.findall(r"(?m)^(\w\S*) +(\d+)", (HERE / "suites").read_text()))
 
 
 def follow_go(folder: Path, tests: str) -> str:
@@ -57,3 +60,23 @@ def test_finds_a_module_that_pytest_skips(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-m", "pytest", "--junitxml=r.xml"], cwd=tmp_path, check=True)
     status, summary = sum_up(tmp_path)
     assert status == 1 and "NOT EXPECTED" in summary and "test_away" in summary
+
+
+@pytest.mark.parametrize(("status", "remark"), [(0, "over"), (1, "FAILED")])
+def test_a_failure_counts_and_a_budget_does_not(tmp_path: Path, status: int, remark: str) -> None:
+    (tmp_path / "docs.time").write_text(f"7 9000 1\n{status}\n")
+    done = subprocess.run([*REPORT, "times", tmp_path], capture_output=True, text=True, check=False)
+    assert done.returncode == status
+    assert done.stdout.splitlines()[1].split() == ["docs", "7", "9001", BUDGETS["docs"], remark]
+
+
+def test_the_workflow_has_each_suite_once() -> None:
+    matrix = re.findall(
+        r"suites:\n((?: +- .*\n)+)", (HERE / "../.github/workflows/ci.yml").read_text()
+    )
+    assert sorted(re.findall(r"\w\S*", matrix[0])) == sorted(BUDGETS)
+
+
+def test_each_part_of_test_all_is_a_suite() -> None:
+    parts = re.findall(r"(?m)^test-all:(.*)##", (HERE / "../Makefile").read_text())[0].split()
+    assert set(parts) - BUDGETS.keys() == {"test-numpy"}  # make test has it

@@ -113,6 +113,7 @@ check "ruff format" "$python" -m ruff format --check --quiet
 check "shellcheck" check_scripts "$(dirname "$python")/shellcheck"
 check "clang-format" check_c_format "$(dirname "$python")/clang-format"
 check "mypy" "$python" -m mypy --no-error-summary --python-executable "${RINGLEADER_TORCH:-$(scripts/program-python.sh)}"
+check "actionlint" "$(scripts/conda-program.sh actionlint actionlint 1.7.12)" -shellcheck "$(dirname "$python")/shellcheck" .github/workflows/*.yml
 check "buf lint" buf lint
 check "buf breaking" buf breaking --against $released/protocols.binpb.gz
 check "Go packages for other modules" compatible_packages
