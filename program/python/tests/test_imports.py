@@ -6,6 +6,7 @@ import ast
 import graphlib
 import importlib.util
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -56,6 +57,12 @@ def test_imports_follow_the_layers() -> None:
 def test_the_binary_embeds_each_module() -> None:
     """The patterns in program/python.go reach two levels of folders."""
     assert [module for module in TREES if module.count(".") > 2] == []
+
+
+def test_the_design_names_files_that_exist() -> None:
+    named = re.findall(r"`(\w+/[\w/.]*)`", (PACKAGE / "../../DESIGN.md").read_text())
+    assert {f"{layer.replace('.', '/')}/" for layer in LAYERS} <= set(named)
+    assert [name for name in named if not (PACKAGE / name).exists()] == []
 
 
 def test_libraries_are_left_to_the_program() -> None:

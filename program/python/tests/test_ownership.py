@@ -121,6 +121,13 @@ def test_a_global_of_another_package_is_kept_or_named(install: Install, place: s
         assert "changes team.parts.gain" in Run(source, **ONE_SHARD).notes
 
 
+def test_a_waived_package_is_a_library(install: Install) -> None:
+    source = write_program(install, "installed", "a global of a callback")
+    run = Run(source, waive=["team"], **ONE_SHARD)
+    assert run.tree["trainer"]["attributes"] == []
+    assert "changes team.parts.calls" in run.notes
+
+
 def test_owners_have_the_names_of_earlier_checkpoints(install: Install) -> None:
     """The package has a shorter way to the object than the program has."""
     install("installed", "shared = types.SimpleNamespace(k=1)\nclass Own(L.Callback): pass")

@@ -274,7 +274,7 @@ class Adapter(abc.ABC):
         for name, layer in self.network.named_modules(prefix="model"):
             tracker.add_owner(name, layer, LAYER)
         tracker.add_owner("the global variable ", self.functions.module, GLOBALS)
-        add_held(tracker, self.list_parts(), takes_foreign=is_full)
+        add_held(tracker, self.list_parts(), self.plan["waive"], takes_foreign=is_full)
         settle_ownership()
         held = tracker.list_owners(HOOKS, GLOBALS).values() if is_full else ()
         self.views = Views(self.network, [o.list_attributes() for o in held])

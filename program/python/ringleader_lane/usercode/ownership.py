@@ -23,11 +23,13 @@ TRAINERS = (
     *("torch", "torchmetrics", "transformers", "accelerate", "trl"),
     *("lightning", "pytorch_lightning", "lightning_fabric", "lightning_utilities"),
 )
-# These define models and data for others. Their objects hold caches, times and temporary files,
-# so the state has only those that a training step uses: see trainers/hooks/foreign.py.
+# These supply models, data or callbacks to others. Their objects hold caches, times and temporary
+# files, so the state has only those that a training step uses: see trainers/hooks/foreign.py.
 SUPPLIERS = (
     *("datasets", "diffusers", "huggingface_hub", "numpy", "pandas", "peft"),
     *("sentence_transformers", "timm", "torchaudio", "torchvision", "typing_extensions"),
+    *("aim", "clearml", "codecarbon", "comet_ml", "dvclive", "mlflow", "neptune", "optuna"),
+    *("optuna_integration", "ray", "swanlab", "wandb"),
 )
 
 
@@ -148,10 +150,11 @@ def list_modules(value: object) -> list[object]:
     return [sys.modules.get(base.__module__) for base in kind.__mro__]
 
 
-def adopt_packages(parts: Iterable[object]) -> None:
+def adopt_packages(parts: Iterable[object], waived: Iterable[str]) -> None:
     """Makes the packages that define a trainer's model, callbacks or data the user's."""
     origins = (find_origin(module) for part in parts for module in list_modules(part))
     Ownership.adopted |= {origin.package for origin in origins if origin.may_be_users()}
+    Ownership.adopted.difference_update(waived)
 
 
 def is_users_module(module: object) -> bool:

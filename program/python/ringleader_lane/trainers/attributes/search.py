@@ -66,8 +66,8 @@ class Search:
         return name
 
 
-def add_held(tracker: Tracker, parts: list[object], takes_foreign: bool) -> None:
-    """Adds what the owners refer to. The packages of the parts become the user's.
+def add_held(tracker: Tracker, parts: list[object], waived: list[str], takes_foreign: bool) -> None:
+    """Adds what the owners refer to. The packages of the parts become the user's, unless waived.
 
     The names of owners are keys in checkpoints, and follow from the order of the search. So a first
     search leaves installed code out, as version 0.7 does, and its names stay.
@@ -76,7 +76,7 @@ def add_held(tracker: Tracker, parts: list[object], takes_foreign: bool) -> None
         first = Search(tracker, takes_foreign, {})
     names = {id(owner.value): name for name, owner in first.owners.items()}
     held = (owner.value for owner in first.owners.values() if owner.kind == DATA)
-    adopt_packages([*parts, *(x for x in held if isinstance(x, torch.utils.data.Dataset))])
+    adopt_packages([*parts, *(x for x in held if isinstance(x, torch.utils.data.Dataset))], waived)
     with replace_attributes(Ownership, by_path=False):
         second = Search(tracker, takes_foreign, names)
     Ownership.path_matters |= first.known != second.known or first.foreign != second.foreign
