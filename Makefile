@@ -153,7 +153,7 @@ BINARIES := ./e2e ./e2e/releases
 
 # With REUSE, these run without the race detector: packages that have no goroutine and no lock, the
 # importer's slow tests, and three searches through clusters whose code other tests have too.
-is-concurrent = $(shell grep -lE '"sync(/atomic)?"|^\s*go ' --exclude='*_test.go' $(1)/*.go)
+is-concurrent = $(shell grep -lE '["/]sync["/]|^\s*go ' --exclude='*_test.go' $(1)/*.go)
 SEQUENTIAL    = $(foreach p,model exact job scoring coordinator/state coordinator/schedule,$(if $(call is-concurrent,$(p)),,./$(p)))
 UNRACED       = $(SEQUENTIAL) ./dataset/importer
 SEARCHES     := ^Test(Cuts|Reductions|EveryStoreOperation)$$
@@ -194,7 +194,7 @@ test-releases = $(pythons) && $(call provide,RINGLEADER_RELEASED,released-build.
 
 .PHONY: test-releases
 test-releases: build ## the part of test-all that opens the files of earlier versions, and has test-bits
-	@$(test-releases)
+	@$(test-releases)$(if $(REUSE), -brief)
 
 # JOBS selects some of: dense own sparse joint stream columns lightning transformers jax numpy validated
 # pinnerformer lightning_script transformers_script.

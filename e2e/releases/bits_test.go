@@ -21,6 +21,19 @@ import (
 
 var selectedJobs = flag.String("jobs", "", "the jobs of TestReleasedBits, with blanks between them (default: all)")
 
+var brief = flag.Bool("brief", false, "resume each job of PyTorch or JAX only from its oldest archive, and give only briefGangs a gang")
+
+// briefGangs send the most kinds of values between workers: rows and encodings, a stream's places,
+// and the reports of hooks.
+var briefGangs = []string{"joint", "columns", "lightning_script"}
+
+// needsGang tells whether the last release and today's code train one of comparedJobs together.
+func needsGang(name string) bool {
+	_, hasTorch := torchJobs[name]
+	isSlow := hasTorch || name == "jax" || slices.Contains(scripts, name)
+	return !*brief || !isSlow || slices.Contains(briefGangs, name)
+}
+
 var comparedJobs = map[string]struct {
 	job    string // empty for one of scripts
 	python func(*testing.T) string
@@ -79,7 +92,9 @@ func TestReleasedBits(t *testing.T) {
 			if today.checkDigest(today.trainAlone("today"), want); t.Failed() {
 				return // a gang would wait in vain for two workers that agree
 			}
-			today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
+			if needsGang(name) {
+				today.checkDigest(trainTogether(old, today, "job.yaml"+fiveShards), want)
+			}
 		})
 	}
 }

@@ -33,7 +33,9 @@ func compareScript(old, today *site, name, python string) {
 	if got := train(today, "today"); got != want {
 		today.Fatalf("%swas %s", got, want)
 	}
-	today.checkDigest(trainTogether(old, today, "today/job.yaml"), today.runCommand("checkpoint digest today"))
+	if needsGang(name) {
+		today.checkDigest(trainTogether(old, today, "today/job.yaml"), today.runCommand("checkpoint digest today"))
+	}
 }
 
 // recordScript runs a script to its end in the folder NAME, and halfway in NAME-half.
