@@ -34,7 +34,7 @@ func (p *Program) isChecked(step ringleader.Step) bool {
 }
 
 // repeatsLostUpdate reports whether a trainer repeats the last update before its job went back.
-// The members may have differed after it. They compare only hashes, and a check names the attribute.
+// The members may have differed after it. They compare only hashes; a check names the attribute.
 // The caller holds mu.
 func (k *keeper) repeatsLostUpdate(step ringleader.Step) bool {
 	if step < k.step {

@@ -112,7 +112,7 @@ func TestEveryFieldHasAnEffect(t *testing.T) {
 	}
 }
 
-// readTest returns the code of a test, and of the functions and values of its folder's tests that it
+// readTest returns the code of a test, and of the functions and values in its folder that it
 // uses, without comments. It is empty if the folder has no such test.
 func readTest(t *testing.T, folder, name string) string {
 	files, err := filepath.Glob(filepath.Join("..", folder, "*_test.go"))

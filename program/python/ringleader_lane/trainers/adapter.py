@@ -154,7 +154,7 @@ class Adapter(abc.ABC):
         """Lets a block compute a loss in the middle of an update."""
 
     def leaves_validations_to_job(self, period: int | None) -> bool:
-        """Tells whether the job's validations, and no hook, stop the training or step a scheduler."""
+        """Tells whether the job's validations, and no hook, stop it or step a scheduler."""
         return not self.hooks.state.is_full and self.unsupported.validates_every(period)
 
     def find_wrapped_sampler(self) -> object:

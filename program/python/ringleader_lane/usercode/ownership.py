@@ -46,7 +46,7 @@ def begin_ownership(by_path: bool) -> None:
 
 
 def settle_ownership() -> None:
-    """Ends the loading. A job keeps the rule of version 0.7 only if it has begun to depend on it."""
+    """Ends the loading. A job keeps the rule of version 0.7 only if it depends on it by now."""
     Ownership.by_path &= Ownership.path_matters
 
 

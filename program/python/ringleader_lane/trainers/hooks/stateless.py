@@ -1,4 +1,4 @@
-"""A job whose state has only model and optimizer. The digests of such jobs must stay as they are."""
+"""A job whose state has only model and optimizer. Its digests must stay as they are."""
 
 from __future__ import annotations
 
