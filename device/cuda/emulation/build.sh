@@ -25,6 +25,10 @@ library() {
 }
 [ $# -le 2 ] || { library "${@:3}"; exit; }
 
+# shellcheck source=scripts/lock.sh
+. ../../../scripts/lock.sh
+lock "$out"
+
 # A fresh clone has new times, so the contents of the files tell whether the folder is current.
 sources=$(find . ../kernels ../include ../blaslt -regextype egrep -regex '.*\.(cu|cuh|h|cpp|sh)' | LC_ALL=C sort | xargs cat | sha256sum)
 [ "$(cat "$out/sources" 2>/dev/null)" != "$sources" ] || exit 0
