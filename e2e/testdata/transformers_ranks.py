@@ -72,3 +72,6 @@ if trainer.is_world_process_zero():
         (best / "mine").exists(),
     ]
     (out / "result").write_text(json.dumps(left))
+if torch.distributed.is_initialized():  # Gloo's threads may abort a process that just exits
+    torch.distributed.barrier()
+    torch.distributed.destroy_process_group()
