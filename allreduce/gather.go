@@ -34,14 +34,19 @@ func (g *Group) Gather(ctx context.Context, step ringleader.Step, bucket uint32,
 			chunks[owner] = [][]byte{nil} // every hop sends a frame
 		}
 	}
-	return g.runOperation(ctx, operation{
-		tag:         g.newTag(step, bucket),
-		hops:        g.cfg.Size - 1,
+	return g.runOperation(ctx, planGather(g.newTag(step, bucket), chunks))
+}
+
+// planGather returns the all-gather of chunks, which are listed by their owner's place in a ring.
+func planGather(tag Tag, chunks [][][]byte) operation {
+	return operation{
+		tag:         tag,
+		hops:        len(chunks) - 1,
 		chunkCount:  func(owner int) int { return len(chunks[owner]) },
 		chunkMemory: func(owner, c int) []byte { return chunks[owner][c] },
 		consumeChunk: func(_, owner, c int, payload Payload, want checksums) (sum, next uint32) {
 			sum = copyPayload(chunks[owner][c], payload, want)
 			return sum, sum
 		},
-	})
+	}
 }

@@ -25,6 +25,7 @@ type Group struct {
 	cfg       Config
 	gang      *ring
 	near, far *ring // MachineRing and CrossRing; nil without levels. Guarded by busy
+	pass      onePass
 	busy      atomic.Bool
 
 	done    chan struct{}
@@ -180,6 +181,7 @@ func (g *Group) endGroup(f *Fault) {
 	}
 	g.fault = f
 	close(g.done)
+	g.running.Go(g.pass.peers.close)
 	for _, r := range g.watched {
 		if r != nil {
 			// If a link cannot be closed properly, the peer sees a broken link and reports that.

@@ -1,6 +1,7 @@
 package allreduce_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"unsafe"
@@ -73,22 +74,37 @@ func TestSumInPlace(t *testing.T) {
 	}
 }
 
-// BenchmarkSumInPlace has 8 members of one machine sum the words of the published PinnerFormer. It
-// reports the CPU seconds of a member.
+// BenchmarkSumInPlace has members of one machine sum the words of the published PinnerFormer: in
+// the ring, in one pass as for GPUs, and in one pass with a copy of the sum as for CPUs. It reports
+// the CPU seconds of a member.
 func BenchmarkSumInPlace(b *testing.B) {
-	b.Run("exact32", benchmarkInPlace[int32])
-	b.Run("exact64", benchmarkInPlace[int64])
+	for _, members := range []int{2, 4, 8} {
+		for _, way := range []string{"ring", "pass", "pass+copy"} {
+			b.Run(fmt.Sprintf("exact32/%d/%s", members, way), func(b *testing.B) { benchmarkInPlace[int32](b, members, way) })
+			b.Run(fmt.Sprintf("exact64/%d/%s", members, way), func(b *testing.B) { benchmarkInPlace[int64](b, members, way) })
+		}
+	}
 }
 
-func benchmarkInPlace[T allreduce.Number](b *testing.B) {
-	const members, n, bucket = 8, 46_754_425, 1 << 20
+func benchmarkInPlace[T allreduce.Number](b *testing.B, members int, way string) {
+	const n, bucket = 46_754_425, 1 << 20
 	regions, words := newRegions[T](b, members, n)
+	windows := newWindows(b, members, 0)
 	rg := newGRPCNetOn(b, members, true).ring(b, members, func(c *allreduce.Config) { c.SplitSegments = true })
+	for r, g := range rg.groups {
+		if windows[r].Largest = bucket * int(unsafe.Sizeof(T(0))); way != "ring" {
+			g.AllowOnePass(2)
+		}
+	}
 	sum := func() {
 		noErrors(b, rg.each(func(r int, g *allreduce.Group) error {
 			for part := range slices.Chunk(words[r], bucket) {
-				if err := allreduce.SumInPlace(b.Context(), g, 0, 0, part, regions[r]); err != nil {
+				sum, err := allreduce.SumThrough(b.Context(), g, 0, 0, part, regions[r], windows[r])
+				if err != nil {
 					return err
+				}
+				if way == "pass+copy" {
+					copy(part, sum)
 				}
 			}
 			return g.Barrier(b.Context(), 0)
@@ -99,7 +115,7 @@ func benchmarkInPlace[T allreduce.Number](b *testing.B) {
 	for b.Loop() {
 		sum()
 	}
-	b.ReportMetric((cpuSeconds(b)-began)/members/float64(b.N), "CPU-s/member")
+	b.ReportMetric((cpuSeconds(b)-began)/float64(members*b.N), "CPU-s/member")
 }
 
 func cpuSeconds(b *testing.B) float64 {

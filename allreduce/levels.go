@@ -162,38 +162,60 @@ const maxSlices = 4
 
 // sumInLevels is allReduce over the two levels. It returns false if the group has ended.
 func sumInLevels[T Number](ctx context.Context, g *Group, tag Tag, data []T, into combine[T], memory loan) bool {
-	near, far := g.near, g.far
+	scatter := func(tag Tag, lo, hi int) bool {
+		return g.near.run(ctx, planSum(g.near, tag, data[lo:hi], into, memory).reduceScatter())
+	}
+	gather := func(tag Tag, lo, hi int) bool {
+		return g.near.run(ctx, planSum(g.near, tag, data[lo:hi], into, memory).allGather())
+	}
+	return sumAcross(ctx, g, tag, data, into, memory, scatter, gather)
+}
+
+// ownedRange returns the elements among lo..hi-1 whose sum this member has after a reduce-scatter.
+// It sends them in the first hop of the all-gather.
+func (r *ring) ownedRange(lo, hi int) (from, to int) {
+	from, to = layout{n: hi - lo, members: r.size}.segmentRange(r.sentSegment(r.size - 1))
+	return lo + from, lo + to
+}
+
+// machineStage is what a machine does with the slice lo..hi-1 of a sum. It returns false if the
+// group has ended.
+type machineStage func(tag Tag, lo, hi int) bool
+
+// sumAcross cuts data into slices. For each, scatter puts the machine's sum into the member's
+// ownedRange, the cross ring sums that range, and gather follows.
+func sumAcross[T Number](
+	ctx context.Context, g *Group, tag Tag, data []T, into combine[T], memory loan, scatter, gather machineStage,
+) bool {
 	// The members of a machine share its card, so together they send a long segment in each hop.
-	cut := layout{n: len(data), members: min(max(len(data)*sizeOf[T]()/(far.size*longSegment), 1), maxSlices)}
-	onMachine, across := make([]operation, cut.members), make([]operation, cut.members)
-	for i := range cut.members {
-		lo, hi := cut.segmentRange(i)
-		slice := data[lo:hi]
-		tag.Chunk = uint32(i) << 24
-		onMachine[i] = planSum(near, tag, slice, into, memory)
-		// A member sends its complete segment in the first hop of the all-gather.
-		lo, hi = layout{n: len(slice), members: near.size}.segmentRange(near.sentSegment(near.size - 1))
-		across[i] = planSum(far, tag, slice[lo:hi], into, memory)
+	cut := layout{n: len(data), members: min(max(len(data)*sizeOf[T]()/(g.far.size*longSegment), 1), maxSlices)}
+	slice := func(i int) (tagged Tag, lo, hi int) {
+		tagged = tag
+		tagged.Chunk = uint32(i) << 24
+		lo, hi = cut.segmentRange(i)
+		return tagged, lo, hi
 	}
 
 	// All members must use the machine's ring in one order: all reduce-scatters, then all gathers.
-	scattered, summed := make(chan operation, cut.members), make(chan bool, cut.members)
+	scattered, summed := make(chan int, cut.members), make(chan bool, cut.members)
 	go func() {
 		defer close(summed)
-		for sum := range scattered {
-			summed <- far.run(ctx, sum)
+		for i := range scattered {
+			tagged, lo, hi := slice(i)
+			lo, hi = g.near.ownedRange(lo, hi)
+			summed <- g.far.run(ctx, planSum(g.far, tagged, data[lo:hi], into, memory))
 		}
 	}()
 	ok := true
-	for i, sum := range onMachine {
-		if ok = ok && near.run(ctx, sum.reduceScatter()); ok {
-			scattered <- across[i]
+	for i := range cut.members {
+		if ok = ok && scatter(slice(i)); ok {
+			scattered <- i
 		}
 	}
 	close(scattered)
 	i := 0
 	for isSummed := range summed {
-		ok = ok && isSummed && near.run(ctx, onMachine[i].allGather())
+		ok = ok && isSummed && gather(slice(i))
 		i++
 	}
 	return ok

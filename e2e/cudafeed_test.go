@@ -57,6 +57,7 @@ type timedJob struct {
 	binary, data                    string
 	workers, shards, steps, shardMS int
 	checkpointEvery                 int
+	wantsOnePass                    bool
 }
 
 func (j timedJob) run(t testing.TB) (steps timedSteps) {
@@ -83,7 +84,14 @@ func (j timedJob) run(t testing.TB) (steps timedSteps) {
 	}
 	logs, _ := filepath.Glob(filepath.Join(dir, "run", "logs", "*")) // the pattern is valid
 	for _, file := range logs {
-		if steps = readTimedSteps(t, file); len(steps) >= j.steps {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if steps = parseTimedSteps(string(text)); len(steps) >= j.steps {
+			if j.wantsOnePass && !strings.Contains(string(text), "summed in one pass") {
+				t.Errorf("want sums in one pass:\n%s", text)
+			}
 			return steps
 		}
 	}
@@ -91,12 +99,8 @@ func (j timedJob) run(t testing.TB) (steps timedSteps) {
 	return nil
 }
 
-func readTimedSteps(t testing.TB, file string) (steps timedSteps) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
+func parseTimedSteps(log string) (steps timedSteps) {
+	for line := range strings.Lines(log) {
 		var s timedStep
 		if _, err := fmt.Sscanf(line, "emulation: step of %f shards: %f s, busy %f s, longest idle %f s, %f waits, %f bytes up, %f while idle, %f in use",
 			&s.shards, &s.seconds, &s.busy, &s.longestIdle, &s.waits, &s.uploaded, &s.uploadedIdle, &s.memory); err == nil {
@@ -111,7 +115,7 @@ func readTimedSteps(t testing.TB, file string) (steps timedSteps) {
 func TestCUDAFeed(t *testing.T) {
 	requireCUDA(t)
 	requireEmulation(t, "")
-	steps := timedJob{binary: os.Getenv(cudaVariable), data: writeFeedData(t, 2048, 20_000), workers: 2, shards: 2, steps: 7, shardMS: 25}.run(t)
+	steps := timedJob{binary: os.Getenv(cudaVariable), data: writeFeedData(t, 2048, 20_000), workers: 2, shards: 2, steps: 7, shardMS: 25, wantsOnePass: true}.run(t)
 	const parameters = 46_754_425
 	const sumBytes = 4*parameters + 2*parameters/256 // words and exponents
 	last := steps[len(steps)-1]

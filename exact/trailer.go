@@ -115,6 +115,10 @@ func (t *Trailer) SetPace(r ringleader.Rank, d time.Duration) { *t.paceLane(r) =
 // of the pace, so it is for trailers outside of steps, in which earlier versions leave that lane 0.
 func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r) = distance }
 
+// OfferOnePass records that the member knows allreduce.Group.AllowOnePass. It uses the lane of the
+// tokens, so it is for the same trailers as SetDistance.
+func (t *Trailer) OfferOnePass() { t.lanes[laneTokens] = 1 }
+
 // AddUsers adds to the number of users of this step.
 func (t *Trailer) AddUsers(n int64) { t.lanes[laneUsers] += n }
 

@@ -52,6 +52,9 @@ func (t *Trailer) Ledger() uint64 { return uint64(t.lanes[laneLedger]) }
 // Distance returns what a member has passed to SetDistance, or 0.
 func (t *Trailer) Distance(r ringleader.Rank) int64 { return *t.paceLane(r) }
 
+// AllOfferOnePass reports whether every member has called OfferOnePass.
+func (t *Trailer) AllOfferOnePass() bool { return t.lanes[laneTokens] == int64(t.ranks) }
+
 // Pace returns the mean time that a member needs for a shard.
 func (t *Trailer) Pace(r ringleader.Rank) time.Duration {
 	return time.Duration(*t.paceLane(r)) * time.Microsecond

@@ -40,7 +40,8 @@ type generation struct {
 	group   *allreduce.Group
 	saver   *saver.Saver
 	// The links to the next members, by level; nil for a ring that the gang does not have.
-	outgoing [allreduce.CrossRing + 1]*countedLink
+	outgoing       [allreduce.CrossRing + 1]*countedLink
+	addedInOnePass int64 // bytes that the metrics have counted
 
 	prepared    atomic.Bool    // the replica is open
 	joined      atomic.Bool    // all members are connected and can agree on flags
@@ -249,6 +250,7 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	tr := result.Trailer
 	g.trailer = tr
 	metrics.addStep(time.Since(began), tr.Pace(g.rank)*time.Duration(len(g.shards)), result.Updating)
+	g.countOnePass()
 	if tr.ValidUsers() > 0 {
 		g.replica.loss = tr.Loss() / float64(tr.ValidUsers())
 	} else if g.rank == 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/exact"
 )
 
@@ -22,9 +23,9 @@ func (g *generation) findDistance(l allreduce.Link, to ringleader.Rank) allreduc
 	return grpclink.DistanceOf(l.(*countedLink).Link)
 }
 
-// connectLevels adds the two levels to the group if the gang's machines allow them. The trailer of
-// the first comparison tells all members alike where the ring leaves a machine. incoming is the
-// distance of the previous member.
+// connectLevels adds the two levels to the group if the gang's machines allow them, and the one
+// pass. The trailer of the first comparison tells all members alike where the ring leaves a
+// machine. incoming is the distance of the previous member.
 func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, incoming allreduce.Distance, open allreduce.OpenRing) error {
 	distances := make([]allreduce.Distance, g.size)
 	for rank := range distances {
@@ -37,10 +38,30 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 	if distances[g.rank] != incoming && len(machines) != 1 {
 		g.replica.note(describeLevels(g.size, machines))
 	}
-	if !machines.HaveLevels() {
-		return nil
+	if machines.HaveLevels() {
+		if err := g.group.ConnectLevels(ctx, machines, open); err != nil {
+			return err
+		}
 	}
-	return g.group.ConnectLevels(ctx, machines, open)
+	if g.size > 1 && first.AllOfferOnePass() && (machines.HaveLevels() || len(machines) == 1) {
+		g.group.AllowOnePass(g.fewestForOnePass())
+	}
+	return nil
+}
+
+// fewestForOnePass returns the number of members from which on a machine sums faster in one pass
+// than in the ring: see BenchmarkSumInPlace. A CPU must copy the sum, which a GPU fetches anyway.
+func (g *generation) fewestForOnePass() int {
+	cfg := &g.agent.cfg
+	_, copies := device.As[device.Hosted](cfg.Device)
+	switch {
+	case cfg.OnePass:
+	case cfg.MachineSize > 0:
+		return cfg.MachineSize + 1
+	case copies:
+		return 4
+	}
+	return 2
 }
 
 // describeLevels says how a gang on several machines sums its gradients, and why.
@@ -55,6 +76,17 @@ func describeLevels(members int, machines allreduce.Machines) string {
 	return gang + " in one ring; with equally many workers on each machine, two levels would send less"
 }
 
+// countOnePass adds to the metrics what the one pass has read since the last call. The others have
+// read as much of this member.
+func (g *generation) countOnePass() {
+	if added, _ := g.group.OnePass(); added > g.addedInOnePass {
+		for _, direction := range []string{"in", "out"} {
+			g.agent.cfg.Metrics.bytes.WithLabelValues("memory", direction).Add(float64(added - g.addedInOnePass))
+		}
+		g.addedInOnePass = added
+	}
+}
+
 // logSentBytes logs what this member has sent in each of its rings. No operation may be running.
 func (g *generation) logSentBytes() {
 	for level, name := range []string{"gang", "machine", "cross"} {
@@ -63,5 +95,13 @@ func (g *generation) logSentBytes() {
 			g.agent.cfg.Log.Info("sent", "job", g.assign.JobId, "generation", g.assign.Generation, "ring", name,
 				"path", grpclink.Path(l.Link), "bytes", l.sent, "flows", use.Flows, "spread", use.SpreadBytes)
 		}
+	}
+	log := g.agent.cfg.Log.With("job", g.assign.JobId, "generation", g.assign.Generation)
+	added, refusal := g.group.OnePass()
+	if added > 0 {
+		log.Info("summed in one pass", "bytes", added)
+	}
+	if refusal != nil {
+		log.Info("summed in the ring", "reason", refusal)
 	}
 }

@@ -58,6 +58,7 @@ func (g *generation) joinRing(ctx context.Context) error {
 		return nil
 	}
 	tr := g.newComparison()
+	tr.OfferOnePass()
 	tr.SetDistance(g.rank, g.findDistance(next, (g.rank+1)%n))
 	if _, err := g.compareStatesIn(ctx, firstBucket, tr); err != nil {
 		return err

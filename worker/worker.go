@@ -77,6 +77,9 @@ type Config struct {
 	// MachineSize is the number of consecutive ranks that are said to share a machine. 0: the links
 	// show which members do. Tests set it.
 	MachineSize int
+	// OnePass makes the members of a machine sum in one pass however few they are. With MachineSize
+	// they keep the ring otherwise. Tests set it.
+	OnePass bool
 	// Intercept wraps the stream to the leader; nil: nothing does. Tests set it.
 	Intercept grpc.StreamClientInterceptor
 	Observer  Observer // nil: Ignore

@@ -134,7 +134,7 @@ const (
 // openMemory maps the shared memory of another process. It fails if that process belongs to another
 // user or another PID namespace.
 func openMemory(name memoryName, protection int) (*sharedMemory, error) {
-	file, stat, err := openSealedFile(name.pid, name.fd, os.O_RDWR)
+	file, stat, err := hostmemory.OpenSealed(name.pid, name.fd, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("open shared memory: %w", err)
 	}
@@ -151,21 +151,4 @@ func openMemory(name memoryName, protection int) (*sharedMemory, error) {
 	}
 	m.creator = name.pid
 	return m, nil
-}
-
-// openSealedFile opens a file of another process, if the file's size cannot change.
-func openSealedFile(pid, fd, mode int) (file *os.File, stat unix.Stat_t, err error) {
-	// The descriptor may belong to a pipe by now, whose opening would wait.
-	if file, err = os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", pid, fd), mode|unix.O_NONBLOCK, 0); err != nil {
-		return nil, stat, err
-	}
-	if got, failed := unix.FcntlInt(file.Fd(), unix.F_GET_SEALS, 0); failed != nil || got&hostmemory.Seals != hostmemory.Seals {
-		err = fmt.Errorf("seals %#x (%v), want %#x", got, failed, hostmemory.Seals)
-	} else {
-		err = unix.Fstat(int(file.Fd()), &stat)
-	}
-	if err != nil {
-		return nil, stat, errors.Join(err, file.Close())
-	}
-	return file, stat, nil
 }

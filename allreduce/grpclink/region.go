@@ -2,8 +2,6 @@ package grpclink
 
 import (
 	"fmt"
-	"os"
-	"runtime"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -77,24 +75,12 @@ func (r *peerRegion) mapIfNew(pid int, name regionName) bool {
 	}
 	r.detachLocked()
 	r.number = name.number
-	mapping, err := mapRegion(pid, name)
+	mapping, err := hostmemory.Name{Process: uint64(pid), Descriptor: name.fd, Inode: name.inode}.Map(readOnly)
 	if err != nil {
 		return false // the payloads stay in the slots
 	}
 	r.mapping = &mapping
 	return true
-}
-
-func mapRegion(pid int, name regionName) (hostmemory.Mapping, error) {
-	file, stat, err := openSealedFile(pid, int(name.fd), os.O_RDONLY)
-	if err != nil {
-		return hostmemory.Mapping{}, err
-	}
-	defer file.Close() // the mapping remains valid
-	if stat.Ino != name.inode || stat.Size == 0 {
-		return hostmemory.Mapping{}, fmt.Errorf("file %d has %d bytes: want file %d", stat.Ino, stat.Size, name.inode)
-	}
-	return hostmemory.Map(file, int(stat.Size), readOnly)
 }
 
 // findPayload returns the n bytes at a place.
@@ -119,12 +105,9 @@ func (r *peerRegion) close() {
 	r.detachLocked()
 }
 
-// detachLocked gives the peer's memory back at once: a dead peer's would stay allocated otherwise.
-// An operation may still read a payload, so the addresses stay for as long as the link.
 func (r *peerRegion) detachLocked() {
 	if r.mapping != nil {
-		_ = r.mapping.Detach() // after a failure, the cleanup gives the memory back
-		runtime.AddCleanup(r, func(m hostmemory.Mapping) { _ = m.Unmap() }, *r.mapping)
+		hostmemory.Retire(*r.mapping, r)
 		r.mapping = nil
 	}
 }

@@ -24,6 +24,7 @@ func labWorker() *cobra.Command {
 	var w workerFlags
 	var hold []int64
 	var machineSize int
+	var onePass bool
 	cmd := &cobra.Command{
 		Use: "worker", Short: "Run one worker that can inject faults into itself", Example: "  ringleader lab worker --dir worker-0 --hold 20,40",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -35,6 +36,7 @@ func labWorker() *cobra.Command {
 			supervised, ctx := cluster.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
 			defer supervised.Close()
 			cfg.Observer, cfg.DrainLimit, cfg.MachineSize = supervised, cluster.DrainLimit, machineSize
+			cfg.OnePass = onePass
 			injector.WrapWorker(ctx, &cfg)
 			return w.runWorker(ctx, cfg)
 		},
@@ -42,6 +44,7 @@ func labWorker() *cobra.Command {
 	w.registerFlags(cmd)
 	cmd.Flags().Int64SliceVar(&hold, "hold", nil, "steps after which the worker waits for the order to continue")
 	cmd.Flags().IntVar(&machineSize, "machine-size", 0, "sum as if this many consecutive ranks shared a machine")
+	cmd.Flags().BoolVar(&onePass, "one-pass", false, "sum in one pass within such a machine")
 	return cmd
 }
 

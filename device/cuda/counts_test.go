@@ -53,11 +53,12 @@ func countStep(t *testing.T, environment []string, flags ...string) (counts step
 	return counts, string(out)
 }
 
-// TestPublishedStep holds the counts of docs/records/kernels.md.
+// TestPublishedStep holds the counts of docs/records/kernels.md. The GPU has 10 GB, so the vectors
+// of the larger catalogue must give way.
 func TestPublishedStep(t *testing.T) {
 	slowtest.Mark(t)
 	for items, gigabytes := range map[string]float64{"20000": 54, "300000": 57} {
-		c, _ := countStep(t, []string{"RINGLEADER_EMULATION=kernels=skipped,memory=80000"}, "--items", items)
+		c, _ := countStep(t, []string{"RINGLEADER_EMULATION=kernels=skipped,memory=9536"}, "--items", items)
 		forward, backward, loss := c.Operators["Narrow.Attention"], c.Operators["Narrow.AttentionBackward"], c.Operators["DenseAllAction"]
 		for name, figure := range map[string]struct{ got, most float64 }{
 			"GB moved":               {(c.Step.Read + c.Step.Written) / 1e9, gigabytes},

@@ -55,6 +55,7 @@ type cut struct {
 	deafens bool
 	then    aftermath
 	across  int // not 0: the workers are on two machines, and the link goes this many ranks ahead
+	onePass int // not 0: machines of this many workers sum in one pass
 }
 
 func (x cut) settings() []string {
@@ -69,6 +70,9 @@ func (x cut) String() string {
 	if x.across != 0 {
 		text += fmt.Sprintf(", on machines, to w%d", x.to())
 	}
+	if x.onePass != 0 {
+		text += fmt.Sprintf(", %d in one pass", x.onePass)
+	}
 	return text
 }
 
@@ -81,10 +85,10 @@ func TestCuts(t *testing.T) {
 	slowtest.Mark(t)
 	want := undisturbedDigest(t, cutJob...)
 	for _, x := range []cut{
-		{2, flipInStep, 0, true, nothingElse, 0},
-		{2, flipInLastUpdate, 1, false, nothingElse, 0},
-		{2, flipInStep, 0, true, witnessDies, 0},
-		{3, flipInLastUpdate, 0, true, memberReplaced, 0},
+		{2, flipInStep, 0, true, nothingElse, 0, 0},
+		{2, flipInLastUpdate, 1, false, nothingElse, 0, 0},
+		{2, flipInStep, 0, true, witnessDies, 0, 0},
+		{3, flipInLastUpdate, 0, true, memberReplaced, 0, 0},
 	} {
 		t.Run(x.String(), func(t *testing.T) { x.search(t, want, 0, 1, false) })
 	}
@@ -101,7 +105,7 @@ func TestEveryCut(t *testing.T) {
 		for workers := 2; workers <= 4; workers++ {
 			for _, f := range []flip{flipBetweenSteps, flipInStep, flipInLastUpdate} {
 				for i := range 2 * workers {
-					x := cut{workers, f, i / 2, i%2 == 1, then, 0}
+					x := cut{workers, f, i / 2, i%2 == 1, then, 0, 0}
 					t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
 					searches++
 				}
@@ -121,12 +125,32 @@ func TestEveryCutInLevels(t *testing.T) {
 	sentOnMachines.reset()
 	for _, f := range []flip{flipInStep, flipInLastUpdate} {
 		for _, link := range [][2]int{{0, 1}, {1, 1}, {1, 3}, {0, 2}, {1, 2}} {
-			x := cut{4, f, link[0], searches%2 == 1, nothingElse, link[1]}
+			x := cut{4, f, link[0], searches%2 == 1, nothingElse, link[1], 0}
 			t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, searches%*cutEvery, *cutEvery, true) })
 			searches++
 		}
 	}
 	t.Logf("%d jobs; %s", jobs, sentOnMachines.check(t))
+}
+
+// TestEveryCutInOnePass is TestEveryCut for one machine and for two that sum in one pass.
+func TestEveryCutInOnePass(t *testing.T) {
+	if *cutEvery < 1 {
+		t.Skip("make test-cuts runs this search")
+	}
+	jobs := 0
+	sentOnMachines.reset()
+	for i, x := range []cut{
+		{2, flipInStep, 0, true, nothingElse, 0, 2},
+		{3, flipInLastUpdate, 1, false, memberReplaced, 0, 4},
+		{4, flipInStep, 2, true, nothingElse, 0, 4},
+		{4, flipInStep, 1, false, nothingElse, 3, 2},
+		{4, flipInLastUpdate, 0, true, nothingElse, 2, 2},
+	} {
+		want := undisturbedDigest(t, x.settings()...)
+		t.Run(x.String(), func(t *testing.T) { jobs += x.search(t, want, i%*cutEvery, *cutEvery, true) })
+	}
+	t.Logf("%d jobs; %s", jobs, sentOnMachines.checkOnePass(t))
 }
 
 // search trains the job with a cut at each stride-th write from the first on, and returns the
@@ -163,7 +187,9 @@ func (x cut) start(c *cluster, writes int) (_ *rpcpb.JobInfo, _ *cable, early *a
 	}
 	c.configure = func(cfg *worker.Config) {
 		name := string(cfg.ID)
-		if x.across != 0 {
+		if x.onePass != 0 {
+			sumInOnePass(cfg, x.onePass)
+		} else if x.across != 0 {
 			putOnMachines(cfg)
 		}
 		cfg.Dial = k.wrapDial(name, cfg.Dial)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	seam "github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/testkit/slowtest"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker"
@@ -21,6 +22,21 @@ var wideModel = []string{"what.model.item_hidden=512"}
 // connections.
 func putOnMachines(cfg *worker.Config) {
 	cfg.MachineSize, cfg.Listener, cfg.Log = 2, tcpListener{cfg.Listener}, slog.New(&sentOnMachines)
+}
+
+// sumInOnePass makes machines of the given size sum in one pass.
+func sumInOnePass(cfg *worker.Config, machineSize int) {
+	putOnMachines(cfg)
+	cfg.MachineSize, cfg.OnePass = machineSize, true
+	d := cfg.Device.(*device)
+	cfg.Device = sharingDevice{d, d.Device.(seam.Sharer), d.Device.(seam.Hosted)}
+}
+
+// sharingDevice has memory that other members can map.
+type sharingDevice struct {
+	*device
+	seam.Sharer
+	seam.Hosted
 }
 
 // tcpListener makes connections in memory look like those of TCP.
@@ -48,11 +64,14 @@ func (s *sentBytes) WithAttrs([]slog.Attr) slog.Handler       { return s }
 func (s *sentBytes) WithGroup(string) slog.Handler            { return s }
 
 func (s *sentBytes) Handle(_ context.Context, r slog.Record) error {
-	if r.Message == "sent" {
-		values := map[string]slog.Value{}
-		r.Attrs(func(a slog.Attr) bool { values[a.Key] = a.Value; return true })
-		s.mu.Lock()
-		defer s.mu.Unlock()
+	values := map[string]slog.Value{}
+	r.Attrs(func(a slog.Attr) bool { values[a.Key] = a.Value; return true })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch r.Message {
+	case "summed in one pass":
+		s.whole["one pass"] += values["bytes"].Int64()
+	case "sent":
 		s.whole[values["ring"].String()] += values["bytes"].Int64()
 		s.spread[values["ring"].String()] += values["spread"].Int64()
 	}
@@ -69,6 +88,15 @@ func (s *sentBytes) check(t *testing.T) string {
 		t.Errorf("want pieces in both levels: %s", counts)
 	}
 	return counts
+}
+
+// checkOnePass wants sums in one pass, and returns the counts.
+func (s *sentBytes) checkOnePass(t *testing.T) string {
+	t.Helper()
+	if s.whole["one pass"] == 0 {
+		t.Errorf("want bytes in one pass: %v", s.whole)
+	}
+	return fmt.Sprint("bytes ", s.whole)
 }
 
 // TestMachines: a gang on two machines has the undisturbed bits through losses and a join, and its
@@ -113,6 +141,16 @@ func TestMachines(t *testing.T) {
 			sentOnMachines.reset()
 			got := finalDigest(t, set, func(c *cluster) *rpcpb.JobInfo { c.configure = putOnMachines; return fate(c) })
 			if sentOnMachines.check(t); got != want {
+				t.Errorf("state digest %s, undisturbed %s", got, want)
+			}
+		})
+		t.Run(name+", in one pass", func(t *testing.T) {
+			sentOnMachines.reset()
+			got := finalDigest(t, set, func(c *cluster) *rpcpb.JobInfo {
+				c.configure = func(cfg *worker.Config) { sumInOnePass(cfg, 2) }
+				return fate(c)
+			})
+			if sentOnMachines.checkOnePass(t); got != want {
 				t.Errorf("state digest %s, undisturbed %s", got, want)
 			}
 		})

@@ -17,3 +17,16 @@ func Add[T Number](dst, src []T) {
 		dst[i] += src[i]
 	}
 }
+
+// Sum sets dst to the sum of the vectors' elements from the index first on. It reads each vector
+// once, and does not read dst. There is at least one vector.
+func Sum[T Number](dst []T, vectors [][]T, first int) {
+	for _, v := range vectors {
+		_ = v[first : first+len(dst) : len(v)]
+	}
+	done := sumBlocks(dst, vectors, first)
+	copy(dst[done:], vectors[0][first+done:])
+	for _, v := range vectors[1:] {
+		Add(dst[done:], v[first+done:first+len(dst)])
+	}
+}

@@ -36,3 +36,30 @@ func addBlocks[T Number](dst, src []T) int {
 	}
 	return blocks * (blockBytes / sizeOf[T]())
 }
+
+//go:noescape
+func sumBlocksInt64(dst, slices unsafe.Pointer, count, offset, blocks int)
+
+//go:noescape
+func sumBlocksInt32(dst, slices unsafe.Pointer, count, offset, blocks int)
+
+//go:noescape
+func sumBlocksInt16(dst, slices unsafe.Pointer, count, offset, blocks int)
+
+// sumBlocks does the whole blocks of Sum and returns the number of their elements.
+func sumBlocks[T Number](dst []T, vectors [][]T, first int) int {
+	var sum func(dst, slices unsafe.Pointer, count, offset, blocks int)
+	switch any(dst).(type) {
+	case []int64:
+		sum = sumBlocksInt64
+	case []int32:
+		sum = sumBlocksInt32
+	case []int16:
+		sum = sumBlocksInt16
+	default:
+		return 0
+	}
+	blocks := len(dst) * sizeOf[T]() / blockBytes
+	sum(unsafe.Pointer(unsafe.SliceData(dst)), unsafe.Pointer(&vectors[0]), len(vectors), first*sizeOf[T](), blocks)
+	return blocks * (blockBytes / sizeOf[T]())
+}

@@ -170,7 +170,7 @@ func (c *chaos) runFaults(
 		return cluster.NewReport(), nil, err
 	}
 	injector := newInjector(plan, faults)
-	injector.lenient, injector.machineSize = true, s.MachineSize
+	injector.lenient, injector.machineSize, injector.onePass = true, s.MachineSize, s.OnePass
 	if s.S3 {
 		injector.server = c.server
 	}

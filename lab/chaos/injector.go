@@ -27,6 +27,7 @@ type injector struct {
 	lenient bool      // a fault without a target is reported, and no error
 
 	machineSize int // see Schedule
+	onePass     bool
 
 	pending  []fault // in the order of their steps
 	injected []*injection
@@ -72,7 +73,7 @@ func (i *injector) WorkerFlags() []string {
 		flags = []string{"--hold", strings.Join(slices.Compact(steps), ",")}
 	}
 	if i.machineSize > 0 {
-		flags = append(flags, "--machine-size", strconv.Itoa(i.machineSize))
+		flags = append(flags, "--machine-size", strconv.Itoa(i.machineSize), "--one-pass="+strconv.FormatBool(i.onePass))
 	}
 	return flags
 }

@@ -61,6 +61,9 @@ func (r *RoundReport) String() string {
 	if r.MachineSize > 0 {
 		cluster = fmt.Sprintf(" on machines of %d", r.MachineSize)
 	}
+	if r.OnePass {
+		cluster += ", in one pass"
+	}
 	if r.Program {
 		cluster += ", a program"
 	}

@@ -33,6 +33,8 @@ type Schedule struct {
 	Towers      bool  `json:"towers,omitempty"`  // that program has a table and a joint loss
 	// MachineSize is the number of workers that are said to share a machine; 0: each has its own.
 	MachineSize int `json:"machine_size,omitempty"`
+	// OnePass says that the workers of a machine sum in one pass.
+	OnePass bool `json:"one_pass,omitempty"`
 }
 
 // trainProgram makes a program the job of the schedule. Faults of the recommender's loss and of a
@@ -88,6 +90,9 @@ func drawSchedule(seed uint64, round, faults int, s3 bool) Schedule {
 	d.schedule.Workers = 2 + d.IntN(2)
 	if round%4 == 0 { // two levels
 		d.schedule.Workers, d.schedule.MachineSize = mostWorkers, mostWorkers/2
+		d.schedule.OnePass = round%8 == 0
+	} else if round%5 == 3 { // in turn with each store and each kind of job
+		d.schedule.MachineSize, d.schedule.OnePass = mostWorkers, true
 	}
 	for i := range d.schedule.Workers {
 		d.alive = append(d.alive, i)

@@ -119,11 +119,7 @@ func (x *exchange) sumJoined(ctx context.Context, b bucket, end int) error {
 			return err
 		}
 	}
-	err := x.sumOverMembers(ctx, x.group, x.step, b)
-	if err == nil {
-		x.uploadWords(x.engine.uploader, b.lo, b.hi)
-	}
-	return err
+	return x.sumOverMembers(ctx, x.group, x.step, b)
 }
 
 // takeTotal compares the total of the next bucket with the one that lanes have counted, and goes on

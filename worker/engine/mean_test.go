@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"unsafe"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -129,6 +130,37 @@ func TestFlipsInTheRing(t *testing.T) {
 		both.Wait()
 		faulty.codec = right
 	}
+}
+
+// TestFlipInTheWindow: a bit of a sum flips in shared memory, after the one pass has written it.
+// The member that reads it applies nothing, and no other member has a wrong state.
+func TestFlipInTheWindow(t *testing.T) {
+	right := openChunkedGang(t, "exact64", 2, openCPU(t, 1))[0]
+	_, err := right.step(t)
+	noError(t, err)
+	gang := openChunkedGang(t, "exact64", 2, openCPU(t, 1), openCPU(t, 1))
+	w := gang[1].sum.codec.(fixedPoint).words
+	w.uploader = flippingLane{w.uploader}
+	var both sync.WaitGroup
+	for r, m := range gang {
+		m.group.AllowOnePass(2)
+		both.Go(func() {
+			_, err := m.step(t)
+			refused := err != nil && strings.Contains(err.Error(), "check bucket") && m.StateStep() == 0
+			if added, _ := m.group.OnePass(); added == 0 || !refused && (r == 1 || m.Digest() != right.Digest()) {
+				t.Errorf("rank %d: %v at step %d, after %d bytes in one pass", r, err, m.StateStep(), added)
+			}
+		})
+	}
+	both.Wait()
+}
+
+// flippingLane flips a bit of the host's memory before it uploads that.
+type flippingLane struct{ device.Lane }
+
+func (l flippingLane) Upload(dst uintptr, src unsafe.Pointer, bytes int) {
+	*(*byte)(src) ^= 1
+	l.Lane.Upload(dst, src, bytes)
 }
 
 // TestHostTooSmall: the error names the memory that is missing beside a device.

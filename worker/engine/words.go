@@ -24,13 +24,12 @@ type wordMemory interface {
 	clearWords(l *lane, lo, hi int)
 	// addLanes adds the sums of the lanes 1..lanes-1 to the first lane's.
 	addLanes(l *lane, lanes, lo, hi int)
-	// downloadWords copies words of the first lane's sum to the host, and uploadWords copies them
-	// back. Neither waits, and neither has an effect if the host can access the device's memory.
+	// downloadWords copies words of the first lane's sum to the host. It does not wait, and has no
+	// effect if the host can access the device's memory.
 	downloadWords(l *lane, lo, hi int)
-	uploadWords(l device.Lane, lo, hi int)
-	// sumOverMembers replaces a bucket on the host by its sum over the group, which only the totals
-	// verify. The bucket must stay as it is until the trailer has been summed: see
-	// allreduce.SumInPlace.
+	// sumOverMembers sums a bucket on the host over the group, and queues the copy to the first
+	// lane's sum on the engine's uploader. Only the totals verify the sum. The bucket must stay as
+	// it is until the trailer has been summed: see allreduce.SumInPlace.
 	sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error
 	// totalWords adds words of the first lane's sum to the totals of their buckets, by number and
 	// mod 2^64. It waits once, and returns the total of all these words.
@@ -48,6 +47,8 @@ type words[T allreduce.Number] struct {
 	host       []T               // the memory of lanes[0], if the host can access it
 	region     *allreduce.Region // of host; nil if other processes cannot map it
 	freeHost   func()
+	window     allreduce.Window
+	uploader   device.Lane
 }
 
 // reserve allocates the words of the host and the first lane, and chooses the engine's bucket size
@@ -57,7 +58,11 @@ func (w *words[T]) reserve(e *Engine) (err error) {
 	if e.bucketSize == 0 {
 		e.bucketSize = BucketElements(e.size, device.Buf[T]{N: 1}.Bytes())
 	}
-	w.bucketSize = e.bucketSize
+	w.bucketSize, w.uploader = e.bucketSize, e.uploader
+	w.window.Release = e.uploader.Sync
+	if pinner, ok := device.As[device.HostPinner](e.dev); ok {
+		w.window.Pin = pinner.PinHost
+	}
 	if w.totals, err = device.Alloc[int64](e.dev, (device.Threads(e.dev)+1)*(e.size/e.bucketSize+1)); err != nil {
 		return err
 	}
@@ -132,6 +137,7 @@ func (w *words[T]) free() {
 		freeBuffer(w.dev, &w.lanes[i])
 	}
 	freeBuffer(w.dev, &w.totals)
+	w.window.Close()
 	if w.freeHost != nil {
 		w.freeHost()
 	}
@@ -158,12 +164,14 @@ func (w *words[T]) downloadWords(l *lane, lo, hi int) {
 	device.QueueDownload(l.ops, w.host[lo:hi], w.lanes[0].Slice(lo, hi))
 }
 
-func (w *words[T]) uploadWords(l device.Lane, lo, hi int) {
-	device.QueueUpload(l, w.lanes[0].Slice(lo, hi), w.host[lo:hi])
-}
-
 func (w *words[T]) sumOverMembers(ctx context.Context, group *allreduce.Group, step ringleader.Step, b bucket) error {
-	return allreduce.SumInPlace(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi], w.region)
+	// No joined bucket is longer.
+	w.window.Largest = min(w.lanes[0].Bytes(), group.LongSum()+device.Buf[T]{N: w.bucketSize}.Bytes())
+	sum, err := allreduce.SumThrough(ctx, group, step, uint32(b.number), w.host[b.lo:b.hi], w.region, &w.window)
+	if err == nil {
+		device.QueueUpload(w.uploader, w.lanes[0].Slice(b.lo, b.hi), sum)
+	}
+	return err
 }
 
 func (w *words[T]) totalWords(l *lane, lo, hi int, totals []atomic.Int64) (all int64) {

@@ -18,7 +18,7 @@ enum { LT_COMPUTE_32F = 68, LT_COMPUTE_32F_PEDANTIC = 69 };
 enum { LT_OP_N = 0, LT_OP_T = 1 };
 // attributes of a descriptor, int32_t each
 enum { LT_DESC_TRANSA = 3, LT_DESC_TRANSB = 4, LT_DESC_EPILOGUE = 7 };
-// attribute of a descriptor: the device address of a vector with an element of d's type for each row
+// attribute of a descriptor: the device address of one element of d's type for each row
 enum { LT_DESC_BIAS_POINTER = 8 };
 // cublasLtEpilogue_t
 enum { LT_EPILOGUE_DEFAULT = 1, LT_EPILOGUE_BIAS = 4 };
