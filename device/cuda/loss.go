@@ -14,9 +14,17 @@ import (
 func (l *lane) DenseAllAction(out device.F64, dUsers, dItems device.Mat, a *device.AllAction) {
 	o := l.beginOp("DenseAllAction")
 	o.AllAction(out, dUsers, dItems, a)
-	positive := o.readPositives(a)
+	if loss, tau := o.queueRowLosses(dUsers, dItems, a); loss.N > 0 {
+		o.launch(grid{1, 1}, kernel.LossSum(out, loss, tau, loss.N).WithShared(reductionBytes))
+	}
+}
+
+// queueRowLosses computes the gradients. For each token with positives, it returns the loss and its
+// derivative by the temperature, in scratch memory.
+func (o op) queueRowLosses(dUsers, dItems device.Mat, a *device.AllAction) (loss, tau device.F64) {
+	l, positive := o.l, o.readPositives(a)
 	if !o.OK() {
-		return
+		return loss, tau
 	}
 	o.queueClear(dUsers)
 	if !dItems.IsZero() {
@@ -25,7 +33,7 @@ func (l *lane) DenseAllAction(out device.F64, dUsers, dItems device.Mat, a *devi
 	l.bands.divide(a, positive)
 	rows := len(l.bands.token)
 	if rows == 0 {
-		return
+		return loss, tau
 	}
 	w := &lossWork{op: o, a: a, bands: &l.bands, dItems: dItems}
 	o.fitScratch(w.reserve)
@@ -39,7 +47,7 @@ func (l *lane) DenseAllAction(out device.F64, dUsers, dItems device.Mat, a *devi
 	}
 	o.launch(rowGrid(rows), kernel.LossSpread(
 		chosenRows(dUsers, rows), w.tau, w.du.Data, chosenRows(a.Users, rows), rows, a.Users.Cols, w.token))
-	o.launch(grid{1, 1}, kernel.LossSum(out, w.loss, w.tau, rows).WithShared(reductionBytes))
+	return w.loss, w.tau
 }
 
 // readPositives returns the checked items of the positives. Without a copy on the host, it waits

@@ -125,11 +125,14 @@ func (c *comparison) wantFloats(operator string, got, want device.Mat) {
 }
 
 func wantNear[T float32 | float64](c *comparison, operator string, got, want []T) {
+	if c.l.err != nil {
+		return
+	}
 	var distance, norm float64
 	for i, w := range want {
 		distance, norm = math.Hypot(distance, float64(got[i]-w)), math.Hypot(norm, float64(w))
 	}
-	if c.l.err == nil && !(distance <= checkTolerance*norm) {
+	if !(distance <= checkTolerance*norm) {
 		c.l.err = fmt.Errorf("%s in bfloat16 differs from float32 by %.1f %% on %s: want at most %g %%",
 			operator, 100*distance/norm, c.l.dev.name, 100*checkTolerance)
 	}
@@ -212,6 +215,7 @@ func (c *comparison) compareAttention(d, tokens int) {
 	c.wantTwins("Narrow.AttentionBackward", dqkv)
 }
 
+// compareLoss compares token by token: in the sum, errors could cancel.
 func (c *comparison) compareLoss() {
 	const tokens, items, pool, dim = 4, 40, 30, 16
 	a := &device.AllAction{
@@ -221,10 +225,10 @@ func (c *comparison) compareLoss() {
 		Positive: upload(c, []int32{7, 31, 31, 39, 32}), PosBias: c.input(1, 5, 1).f32.Data, InvTau: 5,
 	}
 	compute := func(p device.Precision) (loss []float64, gradients device.Mat) {
-		out, gradients := take[float64](&c.memory, 2), c.zeros(tokens+items, dim)
+		gradients = c.zeros(tokens+items, dim)
 		c.l.SetPrecision(p)
-		c.l.DenseAllAction(out, gradients.RowRange(0, tokens), gradients.RowRange(tokens, tokens+items), a)
-		return download(c, out), gradients
+		rows, tau := c.l.beginOp("DenseAllAction").queueRowLosses(gradients.RowRange(0, tokens), gradients.RowRange(tokens, tokens+items), a)
+		return append(download(c, rows), download(c, tau)...), gradients
 	}
 	wantLoss, want := compute(device.Float32)
 	loss, got := compute(device.BFloat16)

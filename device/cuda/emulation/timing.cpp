@@ -17,9 +17,6 @@ constexpr double bytes_per_second = 25e9;
 // Smaller copies do not queue behind those of other streams.
 constexpr size_t large_copy = 64 << 10;
 
-// Fewer operations are the check of the kernels, which must not set the speed.
-constexpr double smallest_shard = 1e9;
-
 static thread_local double call_ends;
 static double kernels_end, link_ends[2], default_stream_ends;
 
@@ -99,7 +96,7 @@ void mark_shard() {
   step.shards++;
   most_operations = std::max(most_operations, operations);
   // The last shard of an epoch has fewer users, and takes less time.
-  if (operations > std::max(0.9 * most_operations, smallest_shard))
+  if (operations > 0.9 * most_operations)
     seconds_per_operation =
         std::max(configuration().shard_seconds - kernels * kernel_seconds, 0.0) / operations;
 }
