@@ -2,6 +2,7 @@ package allreduce_test
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"testing"
 	"unsafe"
@@ -88,6 +89,8 @@ func BenchmarkSumInPlace(b *testing.B) {
 
 func benchmarkInPlace[T allreduce.Number](b *testing.B, members int, way string) {
 	const n, bucket = 46_754_425, 1 << 20
+	// As in processes of their own, a member that sleeps on a futex holds up no other.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2 * members))
 	regions, words := newRegions[T](b, members, n)
 	windows := newWindows(b, members, 0)
 	rg := newGRPCNetOn(b, members, true).ring(b, members, func(c *allreduce.Config) { c.SplitSegments = true })
