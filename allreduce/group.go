@@ -25,7 +25,7 @@ type Group struct {
 	cfg       Config
 	gang      *ring
 	near, far *ring // MachineRing and CrossRing; nil without levels. Guarded by busy
-	pass      onePass
+	pass      *onePass
 	busy      atomic.Bool
 
 	done    chan struct{}
@@ -49,7 +49,7 @@ func NewGroup(cfg Config, next, prev Link) (*Group, error) {
 		}
 		return nil, err
 	}
-	g := &Group{cfg: cfg, done: make(chan struct{})}
+	g := &Group{cfg: cfg, pass: new(onePass), done: make(chan struct{})}
 	ranks := make([]ringleader.Rank, cfg.Size)
 	for i := range ranks {
 		ranks[i] = ringleader.Rank(i)

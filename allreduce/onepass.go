@@ -30,11 +30,15 @@ type onePass struct {
 	added   atomic.Int64
 }
 
+// FewestWithCopy is the number of members from which on one pass is faster than the ring even if
+// each copies the sum: see BenchmarkSumInPlace.
+const FewestWithCopy = 4
+
 // AllowOnePass lets SumThrough sum in one pass if this member's machine has at least the given
 // number of members. All members call it, between the same two operations: after ConnectLevels, or
 // if they all share one machine.
 func (g *Group) AllowOnePass(fewest int) {
-	p := &g.pass
+	p := g.pass
 	if p.ring = g.near; p.ring == nil {
 		p.ring = g.gang
 	}
@@ -54,7 +58,7 @@ func (g *Group) OnePass() (added int64, refusal error) { return g.pass.added.Loa
 func SumThrough[T Number](
 	ctx context.Context, g *Group, step ringleader.Step, bucket uint32, data []T, region *Region, w *Window,
 ) (sum []T, err error) {
-	p, bytes := &g.pass, littleendian.Bytes(data)
+	p, bytes := g.pass, littleendian.Bytes(data)
 	if _, floats := any(data).([]float32); !floats && len(data) > 0 && len(bytes) <= w.Largest && bucket < BarrierBucket {
 		err = g.runExclusive(func() bool {
 			if p.ring == nil || p.ended {

@@ -50,7 +50,7 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 }
 
 // fewestForOnePass returns the number of members from which on a machine sums faster in one pass
-// than in the ring: see BenchmarkSumInPlace. A CPU must copy the sum, which a GPU fetches anyway.
+// than in the ring. A CPU must copy the sum, which a GPU fetches anyway.
 func (g *generation) fewestForOnePass() int {
 	cfg := &g.agent.cfg
 	_, copies := device.As[device.Hosted](cfg.Device)
@@ -59,7 +59,7 @@ func (g *generation) fewestForOnePass() int {
 	case cfg.MachineSize > 0:
 		return cfg.MachineSize + 1
 	case copies:
-		return 4
+		return allreduce.FewestWithCopy
 	}
 	return 2
 }

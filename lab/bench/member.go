@@ -136,7 +136,8 @@ func (m *member) close() {
 	m.links.AwaitBulk()
 }
 
-// joinRing connects the member with its neighbours, in two levels where a worker would.
+// joinRing connects the member with its neighbours, in two levels and for one pass where a worker
+// would.
 func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 	cfg := allreduce.DefaultConfig()
 	cfg.Job, cfg.Generation, cfg.Rank, cfg.Size = 1, 1, ringleader.Rank(m.plan.Rank), m.plan.Size
@@ -165,10 +166,14 @@ func (m *member) joinRing(ctx context.Context, addresses []string) (err error) {
 	if err := m.group.SumInt64(ctx, 0, 0, distances); err != nil {
 		return err
 	}
-	if machines := allreduce.FindMachines(distances); machines.HaveLevels() {
-		return m.group.ConnectLevels(ctx, machines, open)
+	machines := allreduce.FindMachines(distances)
+	if machines.HaveLevels() {
+		err = m.group.ConnectLevels(ctx, machines, open)
 	}
-	return nil
+	if machines.HaveLevels() || len(machines) == 1 && m.path == pathMemory {
+		m.group.AllowOnePass(allreduce.FewestWithCopy)
+	}
+	return err
 }
 
 // openLinks dials the member at an address, and accepts the link of the same ring that incoming
