@@ -321,7 +321,7 @@ def test_a_write_to_an_array_of_the_device_is_refused() -> None:
 
 
 def test_logged_values_of_both_devices() -> None:
-    logged, value = Logged(torch.nn.Module), torch.ones(1, device=GPU)
+    logged, value = Logged(), torch.ones(1, device=GPU)
     for name, x in ("a", value), ("b", 5), ("a", torch.tensor(2.0)), ("c", value * 7):
         logged.add(name, x, {})
     value += 1
