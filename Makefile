@@ -305,7 +305,7 @@ test-cuda-kernels:
 	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) ./device/cuda/... && $(test-cuda) -run 'Golden|Ranker|Placements|Narrow|Resident|TestGPU' ./model ./worker/engine
 
 test-cuda-clusters:
-	$(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
+	$(call provide,RINGLEADER_PYTHON,python-venv.sh) && $(emulated) && RINGLEADER_CUDA=$(CURDIR)/$(CUDA_BIN) $(test-cuda) -run CUDA ./e2e ./e2e/releases
 
 test-gpu-check: gpu-check
 	scripts/gpu-check-try.sh bin/gpu-check.tar.gz $(CUDA)/emulation
