@@ -3231,881 +3231,11 @@ func (x *Request) GetResumeUrl() string {
 	return ""
 }
 
-// Worker is one process with one device.
-type Worker struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Incarnation    string                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // random per process
-	Address        string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`         // of its peer service
-	Host           string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Device         string                 `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
-	NumericsClass  string                 `protobuf:"bytes,6,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"`
-	SplitsSegments bool                   `protobuf:"varint,8,opt,name=splits_segments,json=splitsSegments,proto3" json:"splits_segments,omitempty"`                                  // see Generation.split_segments
-	Label          map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *Worker) Reset() {
-	*x = Worker{}
-	mi := &file_logpb_log_proto_msgTypes[31]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Worker) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Worker) ProtoMessage() {}
-
-func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[31]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Worker.ProtoReflect.Descriptor instead.
-func (*Worker) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{31}
-}
-
-func (x *Worker) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *Worker) GetIncarnation() string {
-	if x != nil {
-		return x.Incarnation
-	}
-	return ""
-}
-
-func (x *Worker) GetAddress() string {
-	if x != nil {
-		return x.Address
-	}
-	return ""
-}
-
-func (x *Worker) GetHost() string {
-	if x != nil {
-		return x.Host
-	}
-	return ""
-}
-
-func (x *Worker) GetDevice() string {
-	if x != nil {
-		return x.Device
-	}
-	return ""
-}
-
-func (x *Worker) GetNumericsClass() string {
-	if x != nil {
-		return x.NumericsClass
-	}
-	return ""
-}
-
-func (x *Worker) GetSplitsSegments() bool {
-	if x != nil {
-		return x.SplitsSegments
-	}
-	return false
-}
-
-func (x *Worker) GetLabel() map[string]string {
-	if x != nil {
-		return x.Label
-	}
-	return nil
-}
-
-// Generation is one membership of a gang. A generation never changes.
-type Generation struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // log entry that created it
-	Members       []*Member              `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"` // by rank. Invariant: their shards are a partition of the job's
-	ResumeStep    int64                  `protobuf:"varint,4,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
-	Holders       []int32                `protobuf:"varint,5,rep,packed,name=holders,proto3" json:"holders,omitempty"`                          // ranks that hold the state at resume_step; none: see resume_url
-	ResumeUrl     string                 `protobuf:"bytes,6,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"`             // of a checkpoint, if there are no holders; empty: the job's seed
-	NumericsClass string                 `protobuf:"bytes,7,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"` // of all members, or empty if they differ
-	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,9,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	YieldsTo      string                 `protobuf:"bytes,10,opt,name=yields_to,json=yieldsTo,proto3" json:"yields_to,omitempty"`                 // the job for which a gang with store_only gives up its workers, or empty
-	Restarts      int32                  `protobuf:"varint,11,opt,name=restarts,proto3" json:"restarts,omitempty"`                                // generations in a row before this one that failed without a step
-	StoreOnly     bool                   `protobuf:"varint,12,opt,name=store_only,json=storeOnly,proto3" json:"store_only,omitempty"`             // the gang only stores its state and leaves; it may be smaller than min
-	RingClear     bool                   `protobuf:"varint,13,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
-	ResizedMs     int64                  `protobuf:"varint,14,opt,name=resized_ms,json=resizedMs,proto3" json:"resized_ms,omitempty"`             // when it last gave workers to another job, or took some back; 0: never
-	SplitSegments bool                   `protobuf:"varint,15,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments: all members know it
-	Causes        []*Detail              `protobuf:"bytes,16,rep,name=causes,proto3" json:"causes,omitempty"`                                     // what the reason says; earlier versions set none
-	Doubted       []int32                `protobuf:"varint,17,rep,packed,name=doubted,proto3" json:"doubted,omitempty"`                           // ascending ranks whose state of this generation is given to no one
-	// Ranks that bring a state which does not count, and drop it. Invariant: they are no holders.
-	Discards      []int32 `protobuf:"varint,18,rep,packed,name=discards,proto3" json:"discards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Generation) Reset() {
-	*x = Generation{}
-	mi := &file_logpb_log_proto_msgTypes[32]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Generation) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Generation) ProtoMessage() {}
-
-func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[32]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Generation.ProtoReflect.Descriptor instead.
-func (*Generation) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{32}
-}
-
-func (x *Generation) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *Generation) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-func (x *Generation) GetMembers() []*Member {
-	if x != nil {
-		return x.Members
-	}
-	return nil
-}
-
-func (x *Generation) GetResumeStep() int64 {
-	if x != nil {
-		return x.ResumeStep
-	}
-	return 0
-}
-
-func (x *Generation) GetHolders() []int32 {
-	if x != nil {
-		return x.Holders
-	}
-	return nil
-}
-
-func (x *Generation) GetResumeUrl() string {
-	if x != nil {
-		return x.ResumeUrl
-	}
-	return ""
-}
-
-func (x *Generation) GetNumericsClass() string {
-	if x != nil {
-		return x.NumericsClass
-	}
-	return ""
-}
-
-func (x *Generation) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *Generation) GetCreatedMs() int64 {
-	if x != nil {
-		return x.CreatedMs
-	}
-	return 0
-}
-
-func (x *Generation) GetYieldsTo() string {
-	if x != nil {
-		return x.YieldsTo
-	}
-	return ""
-}
-
-func (x *Generation) GetRestarts() int32 {
-	if x != nil {
-		return x.Restarts
-	}
-	return 0
-}
-
-func (x *Generation) GetStoreOnly() bool {
-	if x != nil {
-		return x.StoreOnly
-	}
-	return false
-}
-
-func (x *Generation) GetRingClear() bool {
-	if x != nil {
-		return x.RingClear
-	}
-	return false
-}
-
-func (x *Generation) GetResizedMs() int64 {
-	if x != nil {
-		return x.ResizedMs
-	}
-	return 0
-}
-
-func (x *Generation) GetSplitSegments() bool {
-	if x != nil {
-		return x.SplitSegments
-	}
-	return false
-}
-
-func (x *Generation) GetCauses() []*Detail {
-	if x != nil {
-		return x.Causes
-	}
-	return nil
-}
-
-func (x *Generation) GetDoubted() []int32 {
-	if x != nil {
-		return x.Doubted
-	}
-	return nil
-}
-
-func (x *Generation) GetDiscards() []int32 {
-	if x != nil {
-		return x.Discards
-	}
-	return nil
-}
-
-// Member is a worker's place in a generation.
-type Member struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WorkerId      string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	Incarnation   string                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the process: another process with the same worker id is no member
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	Shards        []int32                `protobuf:"varint,4,rep,packed,name=shards,proto3" json:"shards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Member) Reset() {
-	*x = Member{}
-	mi := &file_logpb_log_proto_msgTypes[33]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Member) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Member) ProtoMessage() {}
-
-func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[33]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Member.ProtoReflect.Descriptor instead.
-func (*Member) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{33}
-}
-
-func (x *Member) GetWorkerId() string {
-	if x != nil {
-		return x.WorkerId
-	}
-	return ""
-}
-
-func (x *Member) GetIncarnation() string {
-	if x != nil {
-		return x.Incarnation
-	}
-	return ""
-}
-
-func (x *Member) GetAddress() string {
-	if x != nil {
-		return x.Address
-	}
-	return ""
-}
-
-func (x *Member) GetShards() []int32 {
-	if x != nil {
-		return x.Shards
-	}
-	return nil
-}
-
-// Checkpoint is a committed checkpoint.
-type Checkpoint struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Step           int64                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
-	Directory      string                 `protobuf:"bytes,2,opt,name=directory,proto3" json:"directory,omitempty"` // below the job's store
-	StateDigest    string                 `protobuf:"bytes,3,opt,name=state_digest,json=stateDigest,proto3" json:"state_digest,omitempty"`
-	ManifestSha256 string                 `protobuf:"bytes,4,opt,name=manifest_sha256,json=manifestSha256,proto3" json:"manifest_sha256,omitempty"`
-	Generation     uint64                 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
-	Final          bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
-	CommittedMs    int64                  `protobuf:"varint,7,opt,name=committed_ms,json=committedMs,proto3" json:"committed_ms,omitempty"`
-	Refused        string                 `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"` // why the checkpoint does not load, or empty
-	Score          *float64               `protobuf:"fixed64,9,opt,name=score,proto3,oneof" json:"score,omitempty"`
-	Found          bool                   `protobuf:"varint,10,opt,name=found,proto3" json:"found,omitempty"` // see CheckpointsFound and Job.inherited: it may have had a score
-	Nan            bool                   `protobuf:"varint,11,opt,name=nan,proto3" json:"nan,omitempty"`     // the state of the optimizer has a NaN
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *Checkpoint) Reset() {
-	*x = Checkpoint{}
-	mi := &file_logpb_log_proto_msgTypes[34]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Checkpoint) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Checkpoint) ProtoMessage() {}
-
-func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[34]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
-func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{34}
-}
-
-func (x *Checkpoint) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Checkpoint) GetDirectory() string {
-	if x != nil {
-		return x.Directory
-	}
-	return ""
-}
-
-func (x *Checkpoint) GetStateDigest() string {
-	if x != nil {
-		return x.StateDigest
-	}
-	return ""
-}
-
-func (x *Checkpoint) GetManifestSha256() string {
-	if x != nil {
-		return x.ManifestSha256
-	}
-	return ""
-}
-
-func (x *Checkpoint) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *Checkpoint) GetFinal() bool {
-	if x != nil {
-		return x.Final
-	}
-	return false
-}
-
-func (x *Checkpoint) GetCommittedMs() int64 {
-	if x != nil {
-		return x.CommittedMs
-	}
-	return 0
-}
-
-func (x *Checkpoint) GetRefused() string {
-	if x != nil {
-		return x.Refused
-	}
-	return ""
-}
-
-func (x *Checkpoint) GetScore() float64 {
-	if x != nil && x.Score != nil {
-		return *x.Score
-	}
-	return 0
-}
-
-func (x *Checkpoint) GetFound() bool {
-	if x != nil {
-		return x.Found
-	}
-	return false
-}
-
-func (x *Checkpoint) GetNan() bool {
-	if x != nil {
-		return x.Nan
-	}
-	return false
-}
-
-// Dispute records that members held different states of a step, without a majority.
-type Dispute struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
-	Digests       []string               `protobuf:"bytes,3,rep,name=digests,proto3" json:"digests,omitempty"`                                  // by rank. Invariant: not all are equal
-	NumericsClass string                 `protobuf:"bytes,4,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"` // of two members that disagreed; empty: their classes differ
-	Text          string                 `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`                                        // who had which state
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Dispute) Reset() {
-	*x = Dispute{}
-	mi := &file_logpb_log_proto_msgTypes[35]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Dispute) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Dispute) ProtoMessage() {}
-
-func (x *Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[35]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Dispute.ProtoReflect.Descriptor instead.
-func (*Dispute) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{35}
-}
-
-func (x *Dispute) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *Dispute) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Dispute) GetDigests() []string {
-	if x != nil {
-		return x.Digests
-	}
-	return nil
-}
-
-func (x *Dispute) GetNumericsClass() string {
-	if x != nil {
-		return x.NumericsClass
-	}
-	return ""
-}
-
-func (x *Dispute) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
-// Retired is a checkpoint's directory that retention deletes. A worker may be told so twice.
-type Retired struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
-	ByStep        int64                  `protobuf:"varint,2,opt,name=by_step,json=byStep,proto3" json:"by_step,omitempty"` // step of the last commit that retired this checkpoint or found it in use
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Retired) Reset() {
-	*x = Retired{}
-	mi := &file_logpb_log_proto_msgTypes[36]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Retired) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Retired) ProtoMessage() {}
-
-func (x *Retired) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[36]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Retired.ProtoReflect.Descriptor instead.
-func (*Retired) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{36}
-}
-
-func (x *Retired) GetDirectory() string {
-	if x != nil {
-		return x.Directory
-	}
-	return ""
-}
-
-func (x *Retired) GetByStep() int64 {
-	if x != nil {
-		return x.ByStep
-	}
-	return 0
-}
-
-// Mark is the progress of a job at some step.
-type Mark struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
-	Loss          float64                `protobuf:"fixed64,3,opt,name=loss,proto3" json:"loss,omitempty"`
-	Users         uint64                 `protobuf:"varint,4,opt,name=users,proto3" json:"users,omitempty"`
-	Tokens        uint64                 `protobuf:"varint,5,opt,name=tokens,proto3" json:"tokens,omitempty"`
-	TimeMs        int64                  `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	TrainedMs     int64                  `protobuf:"varint,7,opt,name=trained_ms,json=trainedMs,proto3" json:"trained_ms,omitempty"` // how long the job has had workers
-	Steps         int64                  `protobuf:"varint,8,opt,name=steps,proto3" json:"steps,omitempty"`                          // of the whole job, as its workers have counted them
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Mark) Reset() {
-	*x = Mark{}
-	mi := &file_logpb_log_proto_msgTypes[37]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Mark) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Mark) ProtoMessage() {}
-
-func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[37]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Mark.ProtoReflect.Descriptor instead.
-func (*Mark) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{37}
-}
-
-func (x *Mark) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *Mark) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Mark) GetLoss() float64 {
-	if x != nil {
-		return x.Loss
-	}
-	return 0
-}
-
-func (x *Mark) GetUsers() uint64 {
-	if x != nil {
-		return x.Users
-	}
-	return 0
-}
-
-func (x *Mark) GetTokens() uint64 {
-	if x != nil {
-		return x.Tokens
-	}
-	return 0
-}
-
-func (x *Mark) GetTimeMs() int64 {
-	if x != nil {
-		return x.TimeMs
-	}
-	return 0
-}
-
-func (x *Mark) GetTrainedMs() int64 {
-	if x != nil {
-		return x.TrainedMs
-	}
-	return 0
-}
-
-func (x *Mark) GetSteps() int64 {
-	if x != nil {
-		return x.Steps
-	}
-	return 0
-}
-
-// Event is one line of a job's history.
-type Event struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	Detail        *Detail                `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"` // absent if an earlier version has written or applied the entry
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Event) Reset() {
-	*x = Event{}
-	mi := &file_logpb_log_proto_msgTypes[38]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Event) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Event) ProtoMessage() {}
-
-func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[38]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Event.ProtoReflect.Descriptor instead.
-func (*Event) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{38}
-}
-
-func (x *Event) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *Event) GetTimeMs() int64 {
-	if x != nil {
-		return x.TimeMs
-	}
-	return 0
-}
-
-func (x *Event) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
-func (x *Event) GetDetail() *Detail {
-	if x != nil {
-		return x.Detail
-	}
-	return nil
-}
-
-// Detail says in fields what a sentence says to people. See docs/guides/trainer/jobs.md.
-type Detail struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`            // may be empty
-	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`          // that the sentence is about, or empty
-	Job           string                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`                // another job that the sentence is about, or empty
-	Step          int64                  `protobuf:"varint,5,opt,name=step,proto3" json:"step,omitempty"`             // that the sentence is about, or else the newest one that the log had
-	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of the job at that time; 0: it had none yet
-	Result        string                 `protobuf:"bytes,7,opt,name=result,proto3" json:"result,omitempty"`          // of an evaluation, as the worker words it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Detail) Reset() {
-	*x = Detail{}
-	mi := &file_logpb_log_proto_msgTypes[39]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Detail) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Detail) ProtoMessage() {}
-
-func (x *Detail) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[39]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Detail.ProtoReflect.Descriptor instead.
-func (*Detail) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{39}
-}
-
-func (x *Detail) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *Detail) GetCause() string {
-	if x != nil {
-		return x.Cause
-	}
-	return ""
-}
-
-func (x *Detail) GetWorker() string {
-	if x != nil {
-		return x.Worker
-	}
-	return ""
-}
-
-func (x *Detail) GetJob() string {
-	if x != nil {
-		return x.Job
-	}
-	return ""
-}
-
-func (x *Detail) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Detail) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *Detail) GetResult() string {
-	if x != nil {
-		return x.Result
-	}
-	return ""
-}
-
 var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\x95\x11\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\x95\x11\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -4401,107 +3531,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\vspec_sha256\x18\x01 \x01(\fR\n" +
 	"specSha256\x12\x1d\n" +
 	"\n" +
-	"resume_url\x18\x02 \x01(\tR\tresumeUrl\"\xd4\x02\n" +
-	"\x06Worker\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04host\x18\x04 \x01(\tR\x04host\x12\x16\n" +
-	"\x06device\x18\x05 \x01(\tR\x06device\x12%\n" +
-	"\x0enumerics_class\x18\x06 \x01(\tR\rnumericsClass\x12'\n" +
-	"\x0fsplits_segments\x18\b \x01(\bR\x0esplitsSegments\x12:\n" +
-	"\x05label\x18\t \x03(\v2$.ringleader.log.v1.Worker.LabelEntryR\x05label\x1a8\n" +
-	"\n" +
-	"LabelEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\a\x10\bR\x06labels\"\xcd\x04\n" +
-	"\n" +
-	"Generation\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\x123\n" +
-	"\amembers\x18\x03 \x03(\v2\x19.ringleader.log.v1.MemberR\amembers\x12\x1f\n" +
-	"\vresume_step\x18\x04 \x01(\x03R\n" +
-	"resumeStep\x12\x18\n" +
-	"\aholders\x18\x05 \x03(\x05R\aholders\x12\x1d\n" +
-	"\n" +
-	"resume_url\x18\x06 \x01(\tR\tresumeUrl\x12%\n" +
-	"\x0enumerics_class\x18\a \x01(\tR\rnumericsClass\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1d\n" +
-	"\n" +
-	"created_ms\x18\t \x01(\x03R\tcreatedMs\x12\x1b\n" +
-	"\tyields_to\x18\n" +
-	" \x01(\tR\byieldsTo\x12\x1a\n" +
-	"\brestarts\x18\v \x01(\x05R\brestarts\x12\x1d\n" +
-	"\n" +
-	"store_only\x18\f \x01(\bR\tstoreOnly\x12\x1d\n" +
-	"\n" +
-	"ring_clear\x18\r \x01(\bR\tringClear\x12\x1d\n" +
-	"\n" +
-	"resized_ms\x18\x0e \x01(\x03R\tresizedMs\x12%\n" +
-	"\x0esplit_segments\x18\x0f \x01(\bR\rsplitSegments\x121\n" +
-	"\x06causes\x18\x10 \x03(\v2\x19.ringleader.log.v1.DetailR\x06causes\x12\x18\n" +
-	"\adoubted\x18\x11 \x03(\x05R\adoubted\x12\x1a\n" +
-	"\bdiscards\x18\x12 \x03(\x05R\bdiscards\"y\n" +
-	"\x06Member\x12\x1b\n" +
-	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06shards\x18\x04 \x03(\x05R\x06shards\"\xca\x02\n" +
-	"\n" +
-	"Checkpoint\x12\x12\n" +
-	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x1c\n" +
-	"\tdirectory\x18\x02 \x01(\tR\tdirectory\x12!\n" +
-	"\fstate_digest\x18\x03 \x01(\tR\vstateDigest\x12'\n" +
-	"\x0fmanifest_sha256\x18\x04 \x01(\tR\x0emanifestSha256\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x05 \x01(\x04R\n" +
-	"generation\x12\x14\n" +
-	"\x05final\x18\x06 \x01(\bR\x05final\x12!\n" +
-	"\fcommitted_ms\x18\a \x01(\x03R\vcommittedMs\x12\x18\n" +
-	"\arefused\x18\b \x01(\tR\arefused\x12\x19\n" +
-	"\x05score\x18\t \x01(\x01H\x00R\x05score\x88\x01\x01\x12\x14\n" +
-	"\x05found\x18\n" +
-	" \x01(\bR\x05found\x12\x10\n" +
-	"\x03nan\x18\v \x01(\bR\x03nanB\b\n" +
-	"\x06_score\"\x92\x01\n" +
-	"\aDispute\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x01 \x01(\x04R\n" +
-	"generation\x12\x12\n" +
-	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x18\n" +
-	"\adigests\x18\x03 \x03(\tR\adigests\x12%\n" +
-	"\x0enumerics_class\x18\x04 \x01(\tR\rnumericsClass\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04text\"@\n" +
-	"\aRetired\x12\x1c\n" +
-	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x17\n" +
-	"\aby_step\x18\x02 \x01(\x03R\x06byStep\"\xca\x01\n" +
-	"\x04Mark\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x01 \x01(\x04R\n" +
-	"generation\x12\x12\n" +
-	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x12\n" +
-	"\x04loss\x18\x03 \x01(\x01R\x04loss\x12\x14\n" +
-	"\x05users\x18\x04 \x01(\x04R\x05users\x12\x16\n" +
-	"\x06tokens\x18\x05 \x01(\x04R\x06tokens\x12\x17\n" +
-	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x12\x1d\n" +
-	"\n" +
-	"trained_ms\x18\a \x01(\x03R\ttrainedMs\x12\x14\n" +
-	"\x05steps\x18\b \x01(\x03R\x05steps\"\x7f\n" +
-	"\x05Event\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\x121\n" +
-	"\x06detail\x18\x04 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\"\xa8\x01\n" +
-	"\x06Detail\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
-	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x10\n" +
-	"\x03job\x18\x04 \x01(\tR\x03job\x12\x12\n" +
-	"\x04step\x18\x05 \x01(\x03R\x04step\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x06 \x01(\x04R\n" +
-	"generation\x12\x16\n" +
-	"\x06result\x18\a \x01(\tR\x06result*\xc9\x01\n" +
+	"resume_url\x18\x02 \x01(\tR\tresumeUrl*\xc9\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n" +
@@ -4532,7 +3562,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -4567,29 +3597,27 @@ var file_logpb_log_proto_goTypes = []any{
 	(*Job)(nil),                 // 30: ringleader.log.v1.Job
 	(*Outcome)(nil),             // 31: ringleader.log.v1.Outcome
 	(*Request)(nil),             // 32: ringleader.log.v1.Request
-	(*Worker)(nil),              // 33: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 34: ringleader.log.v1.Generation
-	(*Member)(nil),              // 35: ringleader.log.v1.Member
-	(*Checkpoint)(nil),          // 36: ringleader.log.v1.Checkpoint
-	(*Dispute)(nil),             // 37: ringleader.log.v1.Dispute
-	(*Retired)(nil),             // 38: ringleader.log.v1.Retired
-	(*Mark)(nil),                // 39: ringleader.log.v1.Mark
-	(*Event)(nil),               // 40: ringleader.log.v1.Event
-	(*Detail)(nil),              // 41: ringleader.log.v1.Detail
-	nil,                         // 42: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 43: ringleader.log.v1.JobsArchived.EndedMsEntry
-	nil,                         // 44: ringleader.log.v1.Worker.LabelEntry
-	(*QueueChanged)(nil),        // 45: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 46: ringleader.log.v1.SecretChanged
-	(*RightsRenewed)(nil),       // 47: ringleader.log.v1.RightsRenewed
-	(*VersionAgreed)(nil),       // 48: ringleader.log.v1.VersionAgreed
-	(*JobMoved)(nil),            // 49: ringleader.log.v1.JobMoved
-	(*Admission)(nil),           // 50: ringleader.log.v1.Admission
-	(*Metric)(nil),              // 51: ringleader.log.v1.Metric
-	(*Queue)(nil),               // 52: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 53: ringleader.log.v1.Secret
-	(*Score)(nil),               // 54: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 55: ringleader.log.v1.Extremes
+	nil,                         // 33: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 34: ringleader.log.v1.JobsArchived.EndedMsEntry
+	(*QueueChanged)(nil),        // 35: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 36: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 37: ringleader.log.v1.RightsRenewed
+	(*VersionAgreed)(nil),       // 38: ringleader.log.v1.VersionAgreed
+	(*JobMoved)(nil),            // 39: ringleader.log.v1.JobMoved
+	(*Checkpoint)(nil),          // 40: ringleader.log.v1.Checkpoint
+	(*Admission)(nil),           // 41: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 42: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 43: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 44: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 45: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 46: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 47: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 48: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 49: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 50: ringleader.log.v1.Retired
+	(*Event)(nil),               // 51: ringleader.log.v1.Event
+	(*Score)(nil),               // 52: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 53: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -4610,73 +3638,69 @@ var file_logpb_log_proto_depIdxs = []int32{
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	45, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	35, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
 	21, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
 	22, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
 	23, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
 	24, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
 	25, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	46, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	47, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	36, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	37, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
-	48, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
-	49, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
+	38, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
+	39, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
 	4,  // 29: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	36, // 30: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	42, // 31: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	50, // 32: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	40, // 30: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	33, // 31: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	41, // 32: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
 	4,  // 33: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
 	1,  // 34: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
 	4,  // 35: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	36, // 36: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	33, // 37: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	34, // 38: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	36, // 39: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	36, // 40: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	51, // 41: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	39, // 42: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	40, // 36: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	42, // 37: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	43, // 38: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	40, // 39: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	40, // 40: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	44, // 41: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	45, // 42: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
 	0,  // 43: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	41, // 44: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	41, // 45: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	41, // 46: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	41, // 47: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	51, // 48: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	43, // 49: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	46, // 44: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	46, // 45: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	46, // 46: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	46, // 47: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	44, // 48: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	34, // 49: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
 	30, // 50: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	37, // 51: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	47, // 51: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
 	30, // 52: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	33, // 53: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	42, // 53: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
 	28, // 54: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	52, // 55: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	48, // 55: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
 	26, // 56: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	53, // 57: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	49, // 57: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
 	4,  // 58: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
 	0,  // 59: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
 	1,  // 60: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	39, // 61: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	34, // 62: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	36, // 63: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	38, // 64: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	40, // 65: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	54, // 66: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	37, // 67: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	36, // 68: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	45, // 61: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	43, // 62: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	40, // 63: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	50, // 64: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	51, // 65: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	52, // 66: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	47, // 67: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	40, // 68: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
 	32, // 69: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	51, // 70: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	44, // 70: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
 	31, // 71: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	55, // 72: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	36, // 73: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	36, // 74: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	36, // 75: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	44, // 76: ringleader.log.v1.Worker.label:type_name -> ringleader.log.v1.Worker.LabelEntry
-	35, // 77: ringleader.log.v1.Generation.members:type_name -> ringleader.log.v1.Member
-	41, // 78: ringleader.log.v1.Generation.causes:type_name -> ringleader.log.v1.Detail
-	41, // 79: ringleader.log.v1.Event.detail:type_name -> ringleader.log.v1.Detail
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	53, // 72: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	40, // 73: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	40, // 74: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	40, // 75: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -4686,6 +3710,7 @@ func file_logpb_log_proto_init() {
 	}
 	file_logpb_admission_proto_init()
 	file_logpb_queue_proto_init()
+	file_logpb_record_proto_init()
 	file_logpb_score_proto_init()
 	file_logpb_secret_proto_init()
 	file_logpb_upgrade_proto_init()
@@ -4720,14 +3745,13 @@ func file_logpb_log_proto_init() {
 		(*Command_VersionAgreed)(nil),
 		(*Command_JobMoved)(nil),
 	}
-	file_logpb_log_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   43,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

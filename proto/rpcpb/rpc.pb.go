@@ -1153,6 +1153,8 @@ type AttachRequest struct {
 	//	*AttachRequest_Noted
 	//	*AttachRequest_CheckpointsFound
 	//	*AttachRequest_Waiting
+	//	*AttachRequest_Probed
+	//	*AttachRequest_LinkLoad
 	Message       isAttachRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1321,6 +1323,24 @@ func (x *AttachRequest) GetWaiting() *Waiting {
 	return nil
 }
 
+func (x *AttachRequest) GetProbed() *Probed {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_Probed); ok {
+			return x.Probed
+		}
+	}
+	return nil
+}
+
+func (x *AttachRequest) GetLinkLoad() *LinkLoad {
+	if x != nil {
+		if x, ok := x.Message.(*AttachRequest_LinkLoad); ok {
+			return x.LinkLoad
+		}
+	}
+	return nil
+}
+
 type isAttachRequest_Message interface {
 	isAttachRequest_Message()
 }
@@ -1381,6 +1401,14 @@ type AttachRequest_Waiting struct {
 	Waiting *Waiting `protobuf:"bytes,21,opt,name=waiting,proto3,oneof"`
 }
 
+type AttachRequest_Probed struct {
+	Probed *Probed `protobuf:"bytes,80,opt,name=probed,proto3,oneof"`
+}
+
+type AttachRequest_LinkLoad struct {
+	LinkLoad *LinkLoad `protobuf:"bytes,81,opt,name=link_load,json=linkLoad,proto3,oneof"`
+}
+
 func (*AttachRequest_Register) isAttachRequest_Message() {}
 
 func (*AttachRequest_Heartbeat) isAttachRequest_Message() {}
@@ -1409,6 +1437,10 @@ func (*AttachRequest_CheckpointsFound) isAttachRequest_Message() {}
 
 func (*AttachRequest_Waiting) isAttachRequest_Message() {}
 
+func (*AttachRequest_Probed) isAttachRequest_Message() {}
+
+func (*AttachRequest_LinkLoad) isAttachRequest_Message() {}
+
 // Register introduces a worker. It is the first message of every stream.
 type Register struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1426,6 +1458,7 @@ type Register struct {
 	Programs       bool                   `protobuf:"varint,14,opt,name=programs,proto3" json:"programs,omitempty"`                                                                    // the worker accepts them. Without either field, that is unknown
 	Forks          bool                   `protobuf:"varint,30,opt,name=forks,proto3" json:"forks,omitempty"`                                                                          // the worker knows Assign.fork
 	Limits         *WorkerLimits          `protobuf:"bytes,80,opt,name=limits,proto3" json:"limits,omitempty"`                                                                         // absent before version 0.8
+	Probes         bool                   `protobuf:"varint,81,opt,name=probes,proto3" json:"probes,omitempty"`                                                                        // the worker knows Probe, and serves PathService
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1556,6 +1589,13 @@ func (x *Register) GetLimits() *WorkerLimits {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *Register) GetProbes() bool {
+	if x != nil {
+		return x.Probes
+	}
+	return false
 }
 
 // Holding is the generation that a worker is in, and the state that the worker holds. A worker
@@ -1812,574 +1852,6 @@ func (x *Dispute) GetDigests() []string {
 	return nil
 }
 
-// FileInfo is one file of a checkpoint.
-type FileInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FileInfo) Reset() {
-	*x = FileInfo{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[22]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FileInfo) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FileInfo) ProtoMessage() {}
-
-func (x *FileInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[22]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FileInfo.ProtoReflect.Descriptor instead.
-func (*FileInfo) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{22}
-}
-
-func (x *FileInfo) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *FileInfo) GetSize() int64 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *FileInfo) GetSha256() string {
-	if x != nil {
-		return x.Sha256
-	}
-	return ""
-}
-
-// PartsWritten means that this member's files of a checkpoint are in the store. The member repeats
-// it on every new stream until the checkpoint is committed or given up.
-type PartsWritten struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	StateDigest   string                 `protobuf:"bytes,4,opt,name=state_digest,json=stateDigest,proto3" json:"state_digest,omitempty"`
-	Files         []*FileInfo            `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`
-	Final         bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`        // the job ends with this checkpoint
-	Pause         bool                   `protobuf:"varint,7,opt,name=pause,proto3" json:"pause,omitempty"`        // the job waits for this checkpoint, and then pauses or fails
-	Evaluated     *Evaluated             `protobuf:"bytes,8,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // as in ManifestWritten, for a step that is committed already
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PartsWritten) Reset() {
-	*x = PartsWritten{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[23]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PartsWritten) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PartsWritten) ProtoMessage() {}
-
-func (x *PartsWritten) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[23]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PartsWritten.ProtoReflect.Descriptor instead.
-func (*PartsWritten) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{23}
-}
-
-func (x *PartsWritten) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *PartsWritten) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *PartsWritten) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *PartsWritten) GetStateDigest() string {
-	if x != nil {
-		return x.StateDigest
-	}
-	return ""
-}
-
-func (x *PartsWritten) GetFiles() []*FileInfo {
-	if x != nil {
-		return x.Files
-	}
-	return nil
-}
-
-func (x *PartsWritten) GetFinal() bool {
-	if x != nil {
-		return x.Final
-	}
-	return false
-}
-
-func (x *PartsWritten) GetPause() bool {
-	if x != nil {
-		return x.Pause
-	}
-	return false
-}
-
-func (x *PartsWritten) GetEvaluated() *Evaluated {
-	if x != nil {
-		return x.Evaluated
-	}
-	return nil
-}
-
-// ManifestWritten means that rank 0 has completed and verified a checkpoint. The leader then
-// commits the checkpoint to the log.
-type ManifestWritten struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Checkpoint *CheckpointInfo        `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Earlier versions send neither of these.
-	Evaluated     *Evaluated   `protobuf:"bytes,4,opt,name=evaluated,proto3" json:"evaluated,omitempty"`     // of this step, in case that its own message was lost
-	Stopped       string       `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`         // why the job ends before its last step
-	Inheritance   *Inheritance `protobuf:"bytes,6,opt,name=inheritance,proto3" json:"inheritance,omitempty"` // see Assign.inherit_url
-	Nan           string       `protobuf:"bytes,7,opt,name=nan,proto3" json:"nan,omitempty"`                 // the name of a tensor of the optimizer that has a NaN, or empty
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ManifestWritten) Reset() {
-	*x = ManifestWritten{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[24]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ManifestWritten) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ManifestWritten) ProtoMessage() {}
-
-func (x *ManifestWritten) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[24]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ManifestWritten.ProtoReflect.Descriptor instead.
-func (*ManifestWritten) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{24}
-}
-
-func (x *ManifestWritten) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *ManifestWritten) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *ManifestWritten) GetCheckpoint() *CheckpointInfo {
-	if x != nil {
-		return x.Checkpoint
-	}
-	return nil
-}
-
-func (x *ManifestWritten) GetEvaluated() *Evaluated {
-	if x != nil {
-		return x.Evaluated
-	}
-	return nil
-}
-
-func (x *ManifestWritten) GetStopped() string {
-	if x != nil {
-		return x.Stopped
-	}
-	return ""
-}
-
-func (x *ManifestWritten) GetInheritance() *Inheritance {
-	if x != nil {
-		return x.Inheritance
-	}
-	return nil
-}
-
-func (x *ManifestWritten) GetNan() string {
-	if x != nil {
-		return x.Nan
-	}
-	return ""
-}
-
-// CheckpointFailed means that this member could not write its files. The gang skips the checkpoint,
-// unless it waits for it.
-type CheckpointFailed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`     // the member tries again
-	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"` // the same, for any checkpoint; earlier versions do not say
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckpointFailed) Reset() {
-	*x = CheckpointFailed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[25]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckpointFailed) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckpointFailed) ProtoMessage() {}
-
-func (x *CheckpointFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[25]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckpointFailed.ProtoReflect.Descriptor instead.
-func (*CheckpointFailed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{25}
-}
-
-func (x *CheckpointFailed) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *CheckpointFailed) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *CheckpointFailed) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *CheckpointFailed) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-func (x *CheckpointFailed) GetFinal() bool {
-	if x != nil {
-		return x.Final
-	}
-	return false
-}
-
-func (x *CheckpointFailed) GetAwaited() bool {
-	if x != nil {
-		return x.Awaited
-	}
-	return false
-}
-
-// CheckpointUnusable means that the checkpoint of an assignment does not load. The worker leaves
-// the generation, and the next generation resumes from an older checkpoint.
-type CheckpointUnusable struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	ResumeUrl     string                 `protobuf:"bytes,3,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // as in Assign
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckpointUnusable) Reset() {
-	*x = CheckpointUnusable{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[26]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckpointUnusable) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckpointUnusable) ProtoMessage() {}
-
-func (x *CheckpointUnusable) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[26]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckpointUnusable.ProtoReflect.Descriptor instead.
-func (*CheckpointUnusable) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{26}
-}
-
-func (x *CheckpointUnusable) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *CheckpointUnusable) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *CheckpointUnusable) GetResumeUrl() string {
-	if x != nil {
-		return x.ResumeUrl
-	}
-	return ""
-}
-
-func (x *CheckpointUnusable) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-// CheckpointsFound answers Assign.restored if the store has a later checkpoint than resume_step.
-type CheckpointsFound struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Checkpoints   []*CheckpointInfo      `protobuf:"bytes,3,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // all of the job's, by increasing step
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckpointsFound) Reset() {
-	*x = CheckpointsFound{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckpointsFound) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckpointsFound) ProtoMessage() {}
-
-func (x *CheckpointsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[27]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckpointsFound.ProtoReflect.Descriptor instead.
-func (*CheckpointsFound) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
-}
-
-func (x *CheckpointsFound) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *CheckpointsFound) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *CheckpointsFound) GetCheckpoints() []*CheckpointInfo {
-	if x != nil {
-		return x.Checkpoints
-	}
-	return nil
-}
-
-// Evaluated is the result of an evaluation on rank 0, for the job's history.
-type Evaluated struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	Score         *float64               `protobuf:"fixed64,5,opt,name=score,proto3,oneof" json:"score,omitempty"` // higher is better; absent if the evaluation was skipped or failed
-	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`       // of the score; earlier versions send none
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`         // of an evaluation that has failed; earlier versions send none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Evaluated) Reset() {
-	*x = Evaluated{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Evaluated) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Evaluated) ProtoMessage() {}
-
-func (x *Evaluated) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[28]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Evaluated.ProtoReflect.Descriptor instead.
-func (*Evaluated) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
-}
-
-func (x *Evaluated) GetJobId() string {
-	if x != nil {
-		return x.JobId
-	}
-	return ""
-}
-
-func (x *Evaluated) GetGeneration() uint64 {
-	if x != nil {
-		return x.Generation
-	}
-	return 0
-}
-
-func (x *Evaluated) GetStep() int64 {
-	if x != nil {
-		return x.Step
-	}
-	return 0
-}
-
-func (x *Evaluated) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
-func (x *Evaluated) GetScore() float64 {
-	if x != nil && x.Score != nil {
-		return *x.Score
-	}
-	return 0
-}
-
-func (x *Evaluated) GetMetric() *Metric {
-	if x != nil {
-		return x.Metric
-	}
-	return nil
-}
-
-func (x *Evaluated) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
 // Noted is something that the user should know about a job which a worker trains or prepares.
 type Noted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2391,7 +1863,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +1875,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[29]
+	mi := &file_rpcpb_rpc_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +1888,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Noted) GetJobId() string {
@@ -2445,7 +1917,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +1929,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[30]
+	mi := &file_rpcpb_rpc_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +1942,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -2523,7 +1995,7 @@ type Prepared struct {
 
 func (x *Prepared) Reset() {
 	*x = Prepared{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2007,7 @@ func (x *Prepared) String() string {
 func (*Prepared) ProtoMessage() {}
 
 func (x *Prepared) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[31]
+	mi := &file_rpcpb_rpc_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2020,7 @@ func (x *Prepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepared.ProtoReflect.Descriptor instead.
 func (*Prepared) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Prepared) GetJobId() string {
@@ -2700,6 +2172,7 @@ type AttachResponse struct {
 	//	*AttachResponse_Heartbeat
 	//	*AttachResponse_Prepare
 	//	*AttachResponse_Drain
+	//	*AttachResponse_Probe
 	Message       isAttachResponse_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2707,7 +2180,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2192,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[32]
+	mi := &file_rpcpb_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2205,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AttachResponse) GetMessage() isAttachResponse_Message {
@@ -2832,6 +2305,15 @@ func (x *AttachResponse) GetDrain() *Drain {
 	return nil
 }
 
+func (x *AttachResponse) GetProbe() *Probe {
+	if x != nil {
+		if x, ok := x.Message.(*AttachResponse_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
 type isAttachResponse_Message interface {
 	isAttachResponse_Message()
 }
@@ -2876,6 +2358,10 @@ type AttachResponse_Drain struct {
 	Drain *Drain `protobuf:"bytes,11,opt,name=drain,proto3,oneof"`
 }
 
+type AttachResponse_Probe struct {
+	Probe *Probe `protobuf:"bytes,80,opt,name=probe,proto3,oneof"`
+}
+
 func (*AttachResponse_Registered) isAttachResponse_Message() {}
 
 func (*AttachResponse_Assign) isAttachResponse_Message() {}
@@ -2896,6 +2382,8 @@ func (*AttachResponse_Prepare) isAttachResponse_Message() {}
 
 func (*AttachResponse_Drain) isAttachResponse_Message() {}
 
+func (*AttachResponse_Probe) isAttachResponse_Message() {}
+
 // Drain tells a worker to leave after the present step and to end, as SIGTERM does.
 type Drain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2905,7 +2393,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2405,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[33]
+	mi := &file_rpcpb_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +2418,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 // Prepare tells an idle worker to open the data, build the model and reserve memory for a job that
@@ -2955,7 +2443,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +2455,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[34]
+	mi := &file_rpcpb_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +2468,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Prepare) GetJobId() string {
@@ -3050,7 +2538,7 @@ type Registered struct {
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +2550,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[35]
+	mi := &file_rpcpb_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +2563,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Registered) GetTerm() uint64 {
@@ -3131,7 +2619,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +2631,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[36]
+	mi := &file_rpcpb_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +2644,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{36}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Assign) GetTerm() uint64 {
@@ -3303,7 +2791,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +2803,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[37]
+	mi := &file_rpcpb_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +2816,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{37}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Member) GetWorkerId() string {
@@ -3365,7 +2853,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +2865,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[38]
+	mi := &file_rpcpb_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +2878,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{38}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Change) GetJobId() string {
@@ -3427,7 +2915,7 @@ type WriteManifest struct {
 
 func (x *WriteManifest) Reset() {
 	*x = WriteManifest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +2927,7 @@ func (x *WriteManifest) String() string {
 func (*WriteManifest) ProtoMessage() {}
 
 func (x *WriteManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[39]
+	mi := &file_rpcpb_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +2940,7 @@ func (x *WriteManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteManifest.ProtoReflect.Descriptor instead.
 func (*WriteManifest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{39}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WriteManifest) GetJobId() string {
@@ -3497,7 +2985,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +2997,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[40]
+	mi := &file_rpcpb_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3010,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{40}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Committed) GetJobId() string {
@@ -3574,7 +3062,7 @@ type CheckpointAbandoned struct {
 
 func (x *CheckpointAbandoned) Reset() {
 	*x = CheckpointAbandoned{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[41]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3074,7 @@ func (x *CheckpointAbandoned) String() string {
 func (*CheckpointAbandoned) ProtoMessage() {}
 
 func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[41]
+	mi := &file_rpcpb_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3087,7 @@ func (x *CheckpointAbandoned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAbandoned.ProtoReflect.Descriptor instead.
 func (*CheckpointAbandoned) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{41}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CheckpointAbandoned) GetJobId() string {
@@ -3641,7 +3129,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[42]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3653,7 +3141,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[42]
+	mi := &file_rpcpb_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3666,7 +3154,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{42}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Release) GetJobId() string {
@@ -3685,7 +3173,7 @@ type RingRequest struct {
 
 func (x *RingRequest) Reset() {
 	*x = RingRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[43]
+	mi := &file_rpcpb_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3185,7 @@ func (x *RingRequest) String() string {
 func (*RingRequest) ProtoMessage() {}
 
 func (x *RingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[43]
+	mi := &file_rpcpb_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3198,7 @@ func (x *RingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingRequest.ProtoReflect.Descriptor instead.
 func (*RingRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{43}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 type RingResponse struct {
@@ -3721,7 +3209,7 @@ type RingResponse struct {
 
 func (x *RingResponse) Reset() {
 	*x = RingResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[44]
+	mi := &file_rpcpb_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3221,7 @@ func (x *RingResponse) String() string {
 func (*RingResponse) ProtoMessage() {}
 
 func (x *RingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[44]
+	mi := &file_rpcpb_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3234,7 @@ func (x *RingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingResponse.ProtoReflect.Descriptor instead.
 func (*RingResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{44}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 // FetchStateRequest asks for a run of the state's words in canonical order, so that a joiner can
@@ -3763,7 +3251,7 @@ type FetchStateRequest struct {
 
 func (x *FetchStateRequest) Reset() {
 	*x = FetchStateRequest{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[45]
+	mi := &file_rpcpb_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3263,7 @@ func (x *FetchStateRequest) String() string {
 func (*FetchStateRequest) ProtoMessage() {}
 
 func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[45]
+	mi := &file_rpcpb_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3276,7 @@ func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateRequest.ProtoReflect.Descriptor instead.
 func (*FetchStateRequest) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{45}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FetchStateRequest) GetJobId() string {
@@ -3829,7 +3317,7 @@ type FetchStateResponse struct {
 
 func (x *FetchStateResponse) Reset() {
 	*x = FetchStateResponse{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[46]
+	mi := &file_rpcpb_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +3329,7 @@ func (x *FetchStateResponse) String() string {
 func (*FetchStateResponse) ProtoMessage() {}
 
 func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[46]
+	mi := &file_rpcpb_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +3342,7 @@ func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateResponse.ProtoReflect.Descriptor instead.
 func (*FetchStateResponse) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{46}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FetchStateResponse) GetHeader() *StateHeader {
@@ -3886,7 +3374,7 @@ type StateHeader struct {
 
 func (x *StateHeader) Reset() {
 	*x = StateHeader{}
-	mi := &file_rpcpb_rpc_proto_msgTypes[47]
+	mi := &file_rpcpb_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3898,7 +3386,7 @@ func (x *StateHeader) String() string {
 func (*StateHeader) ProtoMessage() {}
 
 func (x *StateHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_rpcpb_rpc_proto_msgTypes[47]
+	mi := &file_rpcpb_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3911,7 +3399,7 @@ func (x *StateHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHeader.ProtoReflect.Descriptor instead.
 func (*StateHeader) Descriptor() ([]byte, []int) {
-	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{47}
+	return file_rpcpb_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StateHeader) GetStep() int64 {
@@ -4002,7 +3490,7 @@ var File_rpcpb_rpc_proto protoreflect.FileDescriptor
 
 const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
-	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
+	"\x0frpcpb/rpc.proto\x12\x11ringleader.rpc.v1\x1a\x15rpcpb/admission.proto\x1a\x16rpcpb/checkpoint.proto\x1a\x10rpcpb/gang.proto\x1a\x0frpcpb/job.proto\x1a\x12rpcpb/limits.proto\x1a\x10rpcpb/load.proto\x1a\x10rpcpb/path.proto\x1a\x12rpcpb/secret.proto\"\x10\n" +
 	"\x0eClusterRequest\"\xb0\x04\n" +
 	"\x0fClusterResponse\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12%\n" +
@@ -4083,7 +3571,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x16AddCoordinatorResponse\"4\n" +
 	"\x18RemoveCoordinatorRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x1b\n" +
-	"\x19RemoveCoordinatorResponse\"\xcf\a\n" +
+	"\x19RemoveCoordinatorResponse\"\xc0\b\n" +
 	"\rAttachRequest\x129\n" +
 	"\bregister\x18\x01 \x01(\v2\x1b.ringleader.rpc.v1.RegisterH\x00R\bregister\x12<\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x129\n" +
@@ -4100,8 +3588,10 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\aholding\x18\r \x01(\v2\x1a.ringleader.rpc.v1.HoldingH\x00R\aholding\x120\n" +
 	"\x05noted\x18\x0e \x01(\v2\x18.ringleader.rpc.v1.NotedH\x00R\x05noted\x12R\n" +
 	"\x11checkpoints_found\x18\x14 \x01(\v2#.ringleader.rpc.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x126\n" +
-	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaitingB\t\n" +
-	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xd1\x04\n" +
+	"\awaiting\x18\x15 \x01(\v2\x1a.ringleader.rpc.v1.WaitingH\x00R\awaiting\x123\n" +
+	"\x06probed\x18P \x01(\v2\x19.ringleader.rpc.v1.ProbedH\x00R\x06probed\x12:\n" +
+	"\tlink_load\x18Q \x01(\v2\x1b.ringleader.rpc.v1.LinkLoadH\x00R\blinkLoadB\t\n" +
+	"\amessageJ\x04\b\x04\x10\x05R\x04left\"\xe9\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x18\n" +
@@ -4118,7 +3608,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"noPrograms\x12\x1a\n" +
 	"\bprograms\x18\x0e \x01(\bR\bprograms\x12\x14\n" +
 	"\x05forks\x18\x1e \x01(\bR\x05forks\x127\n" +
-	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x1a8\n" +
+	"\x06limits\x18P \x01(\v2\x1f.ringleader.rpc.v1.WorkerLimitsR\x06limits\x12\x16\n" +
+	"\x06probes\x18Q \x01(\bR\x06probes\x1a8\n" +
 	"\n" +
 	"LabelEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4147,68 +3638,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\x04load\x18\x02 \x01(\v2\x17.ringleader.rpc.v1.LoadR\x04load\"7\n" +
 	"\aDispute\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x03R\x04step\x12\x18\n" +
-	"\adigests\x18\x02 \x03(\tR\adigests\"J\n" +
-	"\bFileInfo\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x97\x02\n" +
-	"\fPartsWritten\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\x03R\x04step\x12!\n" +
-	"\fstate_digest\x18\x04 \x01(\tR\vstateDigest\x121\n" +
-	"\x05files\x18\x05 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\x12\x14\n" +
-	"\x05final\x18\x06 \x01(\bR\x05final\x12\x14\n" +
-	"\x05pause\x18\a \x01(\bR\x05pause\x12:\n" +
-	"\tevaluated\x18\b \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\"\xb5\x02\n" +
-	"\x0fManifestWritten\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12A\n" +
-	"\n" +
-	"checkpoint\x18\x03 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\n" +
-	"checkpoint\x12:\n" +
-	"\tevaluated\x18\x04 \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\x12\x18\n" +
-	"\astopped\x18\x05 \x01(\tR\astopped\x12@\n" +
-	"\vinheritance\x18\x06 \x01(\v2\x1e.ringleader.rpc.v1.InheritanceR\vinheritance\x12\x10\n" +
-	"\x03nan\x18\a \x01(\tR\x03nan\"\xa3\x01\n" +
-	"\x10CheckpointFailed\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\x12\x14\n" +
-	"\x05final\x18\x05 \x01(\bR\x05final\x12\x18\n" +
-	"\aawaited\x18\x06 \x01(\bR\aawaited\"\x80\x01\n" +
-	"\x12CheckpointUnusable\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12\x1d\n" +
-	"\n" +
-	"resume_url\x18\x03 \x01(\tR\tresumeUrl\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x8e\x01\n" +
-	"\x10CheckpointsFound\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12C\n" +
-	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xd8\x01\n" +
-	"\tEvaluated\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
-	"\n" +
-	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\x12\x19\n" +
-	"\x05score\x18\x05 \x01(\x01H\x00R\x05score\x88\x01\x01\x121\n" +
-	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05errorB\b\n" +
-	"\x06_score\"2\n" +
+	"\adigests\x18\x02 \x03(\tR\adigests\"2\n" +
 	"\x05Noted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"X\n" +
@@ -4245,7 +3675,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +
 	"startState\x12\x18\n" +
 	"\arefused\x182 \x01(\bR\arefused\x12\x12\n" +
-	"\x04fork\x18( \x01(\bR\x04fork\"\x8c\x05\n" +
+	"\x04fork\x18( \x01(\bR\x04fork\"\xbe\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
 	"registered\x18\x01 \x01(\v2\x1d.ringleader.rpc.v1.RegisteredH\x00R\n" +
@@ -4259,7 +3689,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\theartbeat\x18\b \x01(\v2\x1c.ringleader.rpc.v1.HeartbeatH\x00R\theartbeat\x126\n" +
 	"\aprepare\x18\n" +
 	" \x01(\v2\x1a.ringleader.rpc.v1.PrepareH\x00R\aprepare\x120\n" +
-	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drainB\t\n" +
+	"\x05drain\x18\v \x01(\v2\x18.ringleader.rpc.v1.DrainH\x00R\x05drain\x120\n" +
+	"\x05probe\x18P \x01(\v2\x18.ringleader.rpc.v1.ProbeH\x00R\x05probeB\t\n" +
 	"\amessage\"\a\n" +
 	"\x05Drain\"\x86\x02\n" +
 	"\aPrepare\x12\x15\n" +
@@ -4415,7 +3846,7 @@ func file_rpcpb_rpc_proto_rawDescGZIP() []byte {
 }
 
 var file_rpcpb_rpc_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_rpcpb_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_rpcpb_rpc_proto_goTypes = []any{
 	(LeftReason)(0),                   // 0: ringleader.rpc.v1.LeftReason
 	(ChangeAction)(0),                 // 1: ringleader.rpc.v1.ChangeAction
@@ -4441,159 +3872,156 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*Holding)(nil),                   // 21: ringleader.rpc.v1.Holding
 	(*Heartbeat)(nil),                 // 22: ringleader.rpc.v1.Heartbeat
 	(*Dispute)(nil),                   // 23: ringleader.rpc.v1.Dispute
-	(*FileInfo)(nil),                  // 24: ringleader.rpc.v1.FileInfo
-	(*PartsWritten)(nil),              // 25: ringleader.rpc.v1.PartsWritten
-	(*ManifestWritten)(nil),           // 26: ringleader.rpc.v1.ManifestWritten
-	(*CheckpointFailed)(nil),          // 27: ringleader.rpc.v1.CheckpointFailed
-	(*CheckpointUnusable)(nil),        // 28: ringleader.rpc.v1.CheckpointUnusable
-	(*CheckpointsFound)(nil),          // 29: ringleader.rpc.v1.CheckpointsFound
-	(*Evaluated)(nil),                 // 30: ringleader.rpc.v1.Evaluated
-	(*Noted)(nil),                     // 31: ringleader.rpc.v1.Noted
-	(*JobFailed)(nil),                 // 32: ringleader.rpc.v1.JobFailed
-	(*Prepared)(nil),                  // 33: ringleader.rpc.v1.Prepared
-	(*AttachResponse)(nil),            // 34: ringleader.rpc.v1.AttachResponse
-	(*Drain)(nil),                     // 35: ringleader.rpc.v1.Drain
-	(*Prepare)(nil),                   // 36: ringleader.rpc.v1.Prepare
-	(*Registered)(nil),                // 37: ringleader.rpc.v1.Registered
-	(*Assign)(nil),                    // 38: ringleader.rpc.v1.Assign
-	(*Member)(nil),                    // 39: ringleader.rpc.v1.Member
-	(*Change)(nil),                    // 40: ringleader.rpc.v1.Change
-	(*WriteManifest)(nil),             // 41: ringleader.rpc.v1.WriteManifest
-	(*Committed)(nil),                 // 42: ringleader.rpc.v1.Committed
-	(*CheckpointAbandoned)(nil),       // 43: ringleader.rpc.v1.CheckpointAbandoned
-	(*Release)(nil),                   // 44: ringleader.rpc.v1.Release
-	(*RingRequest)(nil),               // 45: ringleader.rpc.v1.RingRequest
-	(*RingResponse)(nil),              // 46: ringleader.rpc.v1.RingResponse
-	(*FetchStateRequest)(nil),         // 47: ringleader.rpc.v1.FetchStateRequest
-	(*FetchStateResponse)(nil),        // 48: ringleader.rpc.v1.FetchStateResponse
-	(*StateHeader)(nil),               // 49: ringleader.rpc.v1.StateHeader
-	nil,                               // 50: ringleader.rpc.v1.WorkerInfo.LabelEntry
-	nil,                               // 51: ringleader.rpc.v1.Register.LabelEntry
-	(*Load)(nil),                      // 52: ringleader.rpc.v1.Load
-	(*Progress)(nil),                  // 53: ringleader.rpc.v1.Progress
-	(*Waiting)(nil),                   // 54: ringleader.rpc.v1.Waiting
-	(*WorkerLimits)(nil),              // 55: ringleader.rpc.v1.WorkerLimits
-	(*CheckpointInfo)(nil),            // 56: ringleader.rpc.v1.CheckpointInfo
-	(*Inheritance)(nil),               // 57: ringleader.rpc.v1.Inheritance
-	(*Metric)(nil),                    // 58: ringleader.rpc.v1.Metric
-	(*Clearance)(nil),                 // 59: ringleader.rpc.v1.Clearance
-	(*JobSecrets)(nil),                // 60: ringleader.rpc.v1.JobSecrets
-	(*SubmitJobRequest)(nil),          // 61: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 62: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 63: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 64: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 65: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 66: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 67: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 68: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 69: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 70: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 71: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 72: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 73: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 74: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 75: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 76: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 77: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 78: ringleader.rpc.v1.ListQueuesResponse
+	(*Noted)(nil),                     // 24: ringleader.rpc.v1.Noted
+	(*JobFailed)(nil),                 // 25: ringleader.rpc.v1.JobFailed
+	(*Prepared)(nil),                  // 26: ringleader.rpc.v1.Prepared
+	(*AttachResponse)(nil),            // 27: ringleader.rpc.v1.AttachResponse
+	(*Drain)(nil),                     // 28: ringleader.rpc.v1.Drain
+	(*Prepare)(nil),                   // 29: ringleader.rpc.v1.Prepare
+	(*Registered)(nil),                // 30: ringleader.rpc.v1.Registered
+	(*Assign)(nil),                    // 31: ringleader.rpc.v1.Assign
+	(*Member)(nil),                    // 32: ringleader.rpc.v1.Member
+	(*Change)(nil),                    // 33: ringleader.rpc.v1.Change
+	(*WriteManifest)(nil),             // 34: ringleader.rpc.v1.WriteManifest
+	(*Committed)(nil),                 // 35: ringleader.rpc.v1.Committed
+	(*CheckpointAbandoned)(nil),       // 36: ringleader.rpc.v1.CheckpointAbandoned
+	(*Release)(nil),                   // 37: ringleader.rpc.v1.Release
+	(*RingRequest)(nil),               // 38: ringleader.rpc.v1.RingRequest
+	(*RingResponse)(nil),              // 39: ringleader.rpc.v1.RingResponse
+	(*FetchStateRequest)(nil),         // 40: ringleader.rpc.v1.FetchStateRequest
+	(*FetchStateResponse)(nil),        // 41: ringleader.rpc.v1.FetchStateResponse
+	(*StateHeader)(nil),               // 42: ringleader.rpc.v1.StateHeader
+	nil,                               // 43: ringleader.rpc.v1.WorkerInfo.LabelEntry
+	nil,                               // 44: ringleader.rpc.v1.Register.LabelEntry
+	(*Load)(nil),                      // 45: ringleader.rpc.v1.Load
+	(*Progress)(nil),                  // 46: ringleader.rpc.v1.Progress
+	(*PartsWritten)(nil),              // 47: ringleader.rpc.v1.PartsWritten
+	(*ManifestWritten)(nil),           // 48: ringleader.rpc.v1.ManifestWritten
+	(*CheckpointFailed)(nil),          // 49: ringleader.rpc.v1.CheckpointFailed
+	(*CheckpointUnusable)(nil),        // 50: ringleader.rpc.v1.CheckpointUnusable
+	(*Evaluated)(nil),                 // 51: ringleader.rpc.v1.Evaluated
+	(*CheckpointsFound)(nil),          // 52: ringleader.rpc.v1.CheckpointsFound
+	(*Waiting)(nil),                   // 53: ringleader.rpc.v1.Waiting
+	(*Probed)(nil),                    // 54: ringleader.rpc.v1.Probed
+	(*LinkLoad)(nil),                  // 55: ringleader.rpc.v1.LinkLoad
+	(*WorkerLimits)(nil),              // 56: ringleader.rpc.v1.WorkerLimits
+	(*Probe)(nil),                     // 57: ringleader.rpc.v1.Probe
+	(*Clearance)(nil),                 // 58: ringleader.rpc.v1.Clearance
+	(*JobSecrets)(nil),                // 59: ringleader.rpc.v1.JobSecrets
+	(*CheckpointInfo)(nil),            // 60: ringleader.rpc.v1.CheckpointInfo
+	(*FileInfo)(nil),                  // 61: ringleader.rpc.v1.FileInfo
+	(*SubmitJobRequest)(nil),          // 62: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 63: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 64: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 65: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 66: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 67: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 68: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 69: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 70: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 71: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 72: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 73: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 74: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 75: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 76: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 77: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 78: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 79: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
 	5,  // 1: ringleader.rpc.v1.ClusterResponse.workers:type_name -> ringleader.rpc.v1.WorkerInfo
 	5,  // 2: ringleader.rpc.v1.ClusterResponse.drained_workers:type_name -> ringleader.rpc.v1.WorkerInfo
-	50, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
-	52, // 4: ringleader.rpc.v1.WorkerInfo.load:type_name -> ringleader.rpc.v1.Load
+	43, // 3: ringleader.rpc.v1.WorkerInfo.label:type_name -> ringleader.rpc.v1.WorkerInfo.LabelEntry
+	45, // 4: ringleader.rpc.v1.WorkerInfo.load:type_name -> ringleader.rpc.v1.Load
 	10, // 5: ringleader.rpc.v1.ListTokensResponse.tokens:type_name -> ringleader.rpc.v1.TokenInfo
 	20, // 6: ringleader.rpc.v1.AttachRequest.register:type_name -> ringleader.rpc.v1.Register
 	22, // 7: ringleader.rpc.v1.AttachRequest.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	53, // 8: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
-	25, // 9: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
-	26, // 10: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
-	27, // 11: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
-	32, // 12: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
-	28, // 13: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
-	30, // 14: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	33, // 15: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
+	46, // 8: ringleader.rpc.v1.AttachRequest.progress:type_name -> ringleader.rpc.v1.Progress
+	47, // 9: ringleader.rpc.v1.AttachRequest.parts_written:type_name -> ringleader.rpc.v1.PartsWritten
+	48, // 10: ringleader.rpc.v1.AttachRequest.manifest_written:type_name -> ringleader.rpc.v1.ManifestWritten
+	49, // 11: ringleader.rpc.v1.AttachRequest.checkpoint_failed:type_name -> ringleader.rpc.v1.CheckpointFailed
+	25, // 12: ringleader.rpc.v1.AttachRequest.job_failed:type_name -> ringleader.rpc.v1.JobFailed
+	50, // 13: ringleader.rpc.v1.AttachRequest.checkpoint_unusable:type_name -> ringleader.rpc.v1.CheckpointUnusable
+	51, // 14: ringleader.rpc.v1.AttachRequest.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	26, // 15: ringleader.rpc.v1.AttachRequest.prepared:type_name -> ringleader.rpc.v1.Prepared
 	21, // 16: ringleader.rpc.v1.AttachRequest.holding:type_name -> ringleader.rpc.v1.Holding
-	31, // 17: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
-	29, // 18: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
-	54, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
-	21, // 20: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
-	51, // 21: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
-	55, // 22: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
-	0,  // 23: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
-	23, // 24: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
-	52, // 25: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
-	24, // 26: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
-	30, // 27: ringleader.rpc.v1.PartsWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	56, // 28: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	30, // 29: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	57, // 30: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
-	56, // 31: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	58, // 32: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	37, // 33: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
-	38, // 34: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
-	40, // 35: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
-	41, // 36: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
-	42, // 37: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
-	44, // 38: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
-	43, // 39: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
-	22, // 40: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
-	36, // 41: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
-	35, // 42: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
-	59, // 43: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
-	60, // 44: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	39, // 45: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
-	59, // 46: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
-	60, // 47: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
-	56, // 48: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 49: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	24, // 50: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	56, // 51: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	49, // 52: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	61, // 53: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	62, // 54: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	63, // 55: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	64, // 56: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	65, // 57: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	66, // 58: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	67, // 59: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	68, // 60: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	69, // 61: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 62: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 63: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 64: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 65: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 66: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 67: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 68: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 69: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	45, // 70: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	47, // 71: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	70, // 72: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	71, // 73: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	72, // 74: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	73, // 75: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	74, // 76: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	75, // 77: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	76, // 78: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	77, // 79: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	78, // 80: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 81: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 82: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 83: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 84: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 85: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 86: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 87: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	34, // 88: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	46, // 89: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	48, // 90: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	72, // [72:91] is the sub-list for method output_type
-	53, // [53:72] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	24, // 17: ringleader.rpc.v1.AttachRequest.noted:type_name -> ringleader.rpc.v1.Noted
+	52, // 18: ringleader.rpc.v1.AttachRequest.checkpoints_found:type_name -> ringleader.rpc.v1.CheckpointsFound
+	53, // 19: ringleader.rpc.v1.AttachRequest.waiting:type_name -> ringleader.rpc.v1.Waiting
+	54, // 20: ringleader.rpc.v1.AttachRequest.probed:type_name -> ringleader.rpc.v1.Probed
+	55, // 21: ringleader.rpc.v1.AttachRequest.link_load:type_name -> ringleader.rpc.v1.LinkLoad
+	21, // 22: ringleader.rpc.v1.Register.holding:type_name -> ringleader.rpc.v1.Holding
+	44, // 23: ringleader.rpc.v1.Register.label:type_name -> ringleader.rpc.v1.Register.LabelEntry
+	56, // 24: ringleader.rpc.v1.Register.limits:type_name -> ringleader.rpc.v1.WorkerLimits
+	0,  // 25: ringleader.rpc.v1.Holding.reason:type_name -> ringleader.rpc.v1.LeftReason
+	23, // 26: ringleader.rpc.v1.Holding.dispute:type_name -> ringleader.rpc.v1.Dispute
+	45, // 27: ringleader.rpc.v1.Heartbeat.load:type_name -> ringleader.rpc.v1.Load
+	30, // 28: ringleader.rpc.v1.AttachResponse.registered:type_name -> ringleader.rpc.v1.Registered
+	31, // 29: ringleader.rpc.v1.AttachResponse.assign:type_name -> ringleader.rpc.v1.Assign
+	33, // 30: ringleader.rpc.v1.AttachResponse.change:type_name -> ringleader.rpc.v1.Change
+	34, // 31: ringleader.rpc.v1.AttachResponse.write_manifest:type_name -> ringleader.rpc.v1.WriteManifest
+	35, // 32: ringleader.rpc.v1.AttachResponse.committed:type_name -> ringleader.rpc.v1.Committed
+	37, // 33: ringleader.rpc.v1.AttachResponse.release:type_name -> ringleader.rpc.v1.Release
+	36, // 34: ringleader.rpc.v1.AttachResponse.checkpoint_abandoned:type_name -> ringleader.rpc.v1.CheckpointAbandoned
+	22, // 35: ringleader.rpc.v1.AttachResponse.heartbeat:type_name -> ringleader.rpc.v1.Heartbeat
+	29, // 36: ringleader.rpc.v1.AttachResponse.prepare:type_name -> ringleader.rpc.v1.Prepare
+	28, // 37: ringleader.rpc.v1.AttachResponse.drain:type_name -> ringleader.rpc.v1.Drain
+	57, // 38: ringleader.rpc.v1.AttachResponse.probe:type_name -> ringleader.rpc.v1.Probe
+	58, // 39: ringleader.rpc.v1.Prepare.clearance:type_name -> ringleader.rpc.v1.Clearance
+	59, // 40: ringleader.rpc.v1.Prepare.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	32, // 41: ringleader.rpc.v1.Assign.members:type_name -> ringleader.rpc.v1.Member
+	58, // 42: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
+	59, // 43: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
+	60, // 44: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 45: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	61, // 46: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	60, // 47: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	42, // 48: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	62, // 49: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	63, // 50: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	64, // 51: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	65, // 52: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	66, // 53: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	67, // 54: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	68, // 55: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	69, // 56: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	70, // 57: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 58: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 59: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 60: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 61: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 62: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 63: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 64: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 65: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	38, // 66: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	40, // 67: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	71, // 68: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	72, // 69: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	73, // 70: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	74, // 71: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	75, // 72: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	76, // 73: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	77, // 74: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	78, // 75: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	79, // 76: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 77: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 78: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 79: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 80: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 81: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 82: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 83: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	27, // 84: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	39, // 85: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	41, // 86: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	68, // [68:87] is the sub-list for method output_type
+	49, // [49:68] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4602,10 +4030,12 @@ func file_rpcpb_rpc_proto_init() {
 		return
 	}
 	file_rpcpb_admission_proto_init()
+	file_rpcpb_checkpoint_proto_init()
 	file_rpcpb_gang_proto_init()
 	file_rpcpb_job_proto_init()
 	file_rpcpb_limits_proto_init()
 	file_rpcpb_load_proto_init()
+	file_rpcpb_path_proto_init()
 	file_rpcpb_secret_proto_init()
 	file_rpcpb_rpc_proto_msgTypes[1].OneofWrappers = []any{}
 	file_rpcpb_rpc_proto_msgTypes[3].OneofWrappers = []any{}
@@ -4624,9 +4054,10 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachRequest_Noted)(nil),
 		(*AttachRequest_CheckpointsFound)(nil),
 		(*AttachRequest_Waiting)(nil),
+		(*AttachRequest_Probed)(nil),
+		(*AttachRequest_LinkLoad)(nil),
 	}
-	file_rpcpb_rpc_proto_msgTypes[28].OneofWrappers = []any{}
-	file_rpcpb_rpc_proto_msgTypes[32].OneofWrappers = []any{
+	file_rpcpb_rpc_proto_msgTypes[25].OneofWrappers = []any{
 		(*AttachResponse_Registered)(nil),
 		(*AttachResponse_Assign)(nil),
 		(*AttachResponse_Change)(nil),
@@ -4637,6 +4068,7 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachResponse_Heartbeat)(nil),
 		(*AttachResponse_Prepare)(nil),
 		(*AttachResponse_Drain)(nil),
+		(*AttachResponse_Probe)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4644,7 +4076,7 @@ func file_rpcpb_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rpcpb_rpc_proto_rawDesc), len(file_rpcpb_rpc_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   50,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
