@@ -87,15 +87,19 @@ func (x *FileInfo) GetSha256() string {
 // PartsWritten means that this member's files of a checkpoint are in the store. The member repeats
 // it on every new stream until the checkpoint is committed or given up.
 type PartsWritten struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	StateDigest   string                 `protobuf:"bytes,4,opt,name=state_digest,json=stateDigest,proto3" json:"state_digest,omitempty"`
-	Files         []*FileInfo            `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`
-	Final         bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`        // the job ends with this checkpoint
-	Pause         bool                   `protobuf:"varint,7,opt,name=pause,proto3" json:"pause,omitempty"`        // the job waits for this checkpoint, and then pauses or fails
-	Evaluated     *Evaluated             `protobuf:"bytes,8,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // as in ManifestWritten, for a step that is committed already
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	JobId       string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation  uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Step        int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	StateDigest string                 `protobuf:"bytes,4,opt,name=state_digest,json=stateDigest,proto3" json:"state_digest,omitempty"`
+	Files       []*FileInfo            `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`
+	Final       bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`        // the job ends with this checkpoint
+	Pause       bool                   `protobuf:"varint,7,opt,name=pause,proto3" json:"pause,omitempty"`        // the job waits for this checkpoint, and then pauses or fails
+	Evaluated   *Evaluated             `protobuf:"bytes,8,opt,name=evaluated,proto3" json:"evaluated,omitempty"` // as in ManifestWritten, for a step that is committed already
+	// The member could not write its files, and has stopped trying. They are left to the member that
+	// writes the manifest.
+	Failed        *CheckpointFailed `protobuf:"bytes,9,opt,name=failed,proto3" json:"failed,omitempty"`
+	StandsIn      bool              `protobuf:"varint,10,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"` // the member can write the manifest, whatever its rank; false before version 0.8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,7 +190,21 @@ func (x *PartsWritten) GetEvaluated() *Evaluated {
 	return nil
 }
 
-// ManifestWritten means that rank 0 has completed and verified a checkpoint. The leader then
+func (x *PartsWritten) GetFailed() *CheckpointFailed {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *PartsWritten) GetStandsIn() bool {
+	if x != nil {
+		return x.StandsIn
+	}
+	return false
+}
+
+// ManifestWritten means that a member has completed and verified a checkpoint. The leader then
 // commits the checkpoint to the log.
 type ManifestWritten struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -198,6 +216,7 @@ type ManifestWritten struct {
 	Stopped       string       `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`         // why the job ends before its last step
 	Inheritance   *Inheritance `protobuf:"bytes,6,opt,name=inheritance,proto3" json:"inheritance,omitempty"` // see Assign.inherit_url
 	Nan           string       `protobuf:"bytes,7,opt,name=nan,proto3" json:"nan,omitempty"`                 // the name of a tensor of the optimizer that has a NaN, or empty
+	Alone         bool         `protobuf:"varint,8,opt,name=alone,proto3" json:"alone,omitempty"`            // any member has completed the checkpoint without being asked; no parts were counted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +300,13 @@ func (x *ManifestWritten) GetNan() string {
 	return ""
 }
 
+func (x *ManifestWritten) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
+}
+
 // CheckpointFailed means that this member could not write its files. The gang skips the checkpoint,
 // unless it waits for it.
 type CheckpointFailed struct {
@@ -289,8 +315,9 @@ type CheckpointFailed struct {
 	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`     // the member tries again
-	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"` // the same, for any checkpoint; earlier versions do not say
+	Final         bool                   `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`                    // the member tries again
+	Awaited       bool                   `protobuf:"varint,6,opt,name=awaited,proto3" json:"awaited,omitempty"`                // the same, for any checkpoint; earlier versions do not say
+	OfStore       bool                   `protobuf:"varint,7,opt,name=of_store,json=ofStore,proto3" json:"of_store,omitempty"` // the error is one of the store; false before version 0.8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +390,13 @@ func (x *CheckpointFailed) GetFinal() bool {
 func (x *CheckpointFailed) GetAwaited() bool {
 	if x != nil {
 		return x.Awaited
+	}
+	return false
+}
+
+func (x *CheckpointFailed) GetOfStore() bool {
+	if x != nil {
+		return x.OfStore
 	}
 	return false
 }
@@ -508,6 +542,7 @@ type Evaluated struct {
 	Score         *float64               `protobuf:"fixed64,5,opt,name=score,proto3,oneof" json:"score,omitempty"` // higher is better; absent if the evaluation was skipped or failed
 	Metric        *Metric                `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`       // of the score; earlier versions send none
 	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`         // of an evaluation that has failed; earlier versions send none
+	Resent        bool                   `protobuf:"varint,8,opt,name=resent,proto3" json:"resent,omitempty"`      // a leader may have the result already
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -591,6 +626,13 @@ func (x *Evaluated) GetError() string {
 	return ""
 }
 
+func (x *Evaluated) GetResent() bool {
+	if x != nil {
+		return x.Resent
+	}
+	return false
+}
+
 var File_rpcpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_rpcpb_checkpoint_proto_rawDesc = "" +
@@ -599,7 +641,7 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\bFileInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x97\x02\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\xf1\x02\n" +
 	"\fPartsWritten\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -610,7 +652,10 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\x05files\x18\x05 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\x12\x14\n" +
 	"\x05final\x18\x06 \x01(\bR\x05final\x12\x14\n" +
 	"\x05pause\x18\a \x01(\bR\x05pause\x12:\n" +
-	"\tevaluated\x18\b \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\"\xb5\x02\n" +
+	"\tevaluated\x18\b \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\x12;\n" +
+	"\x06failed\x18\t \x01(\v2#.ringleader.rpc.v1.CheckpointFailedR\x06failed\x12\x1b\n" +
+	"\tstands_in\x18\n" +
+	" \x01(\bR\bstandsIn\"\xcb\x02\n" +
 	"\x0fManifestWritten\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -622,7 +667,8 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\tevaluated\x18\x04 \x01(\v2\x1c.ringleader.rpc.v1.EvaluatedR\tevaluated\x12\x18\n" +
 	"\astopped\x18\x05 \x01(\tR\astopped\x12@\n" +
 	"\vinheritance\x18\x06 \x01(\v2\x1e.ringleader.rpc.v1.InheritanceR\vinheritance\x12\x10\n" +
-	"\x03nan\x18\a \x01(\tR\x03nan\"\xa3\x01\n" +
+	"\x03nan\x18\a \x01(\tR\x03nan\x12\x14\n" +
+	"\x05alone\x18\b \x01(\bR\x05alone\"\xbe\x01\n" +
 	"\x10CheckpointFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -631,7 +677,8 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x14\n" +
 	"\x05final\x18\x05 \x01(\bR\x05final\x12\x18\n" +
-	"\aawaited\x18\x06 \x01(\bR\aawaited\"\x80\x01\n" +
+	"\aawaited\x18\x06 \x01(\bR\aawaited\x12\x19\n" +
+	"\bof_store\x18\a \x01(\bR\aofStore\"\x80\x01\n" +
 	"\x12CheckpointUnusable\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -645,7 +692,7 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12C\n" +
-	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xd8\x01\n" +
+	"\vcheckpoints\x18\x03 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\vcheckpoints\"\xf0\x01\n" +
 	"\tEvaluated\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -655,7 +702,8 @@ const file_rpcpb_checkpoint_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x19\n" +
 	"\x05score\x18\x05 \x01(\x01H\x00R\x05score\x88\x01\x01\x121\n" +
 	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05errorB\b\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x16\n" +
+	"\x06resent\x18\b \x01(\bR\x06resentB\b\n" +
 	"\x06_scoreB2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
 
 var (
@@ -686,16 +734,17 @@ var file_rpcpb_checkpoint_proto_goTypes = []any{
 var file_rpcpb_checkpoint_proto_depIdxs = []int32{
 	0, // 0: ringleader.rpc.v1.PartsWritten.files:type_name -> ringleader.rpc.v1.FileInfo
 	6, // 1: ringleader.rpc.v1.PartsWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	7, // 2: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
-	6, // 3: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
-	8, // 4: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
-	7, // 5: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
-	9, // 6: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	3, // 2: ringleader.rpc.v1.PartsWritten.failed:type_name -> ringleader.rpc.v1.CheckpointFailed
+	7, // 3: ringleader.rpc.v1.ManifestWritten.checkpoint:type_name -> ringleader.rpc.v1.CheckpointInfo
+	6, // 4: ringleader.rpc.v1.ManifestWritten.evaluated:type_name -> ringleader.rpc.v1.Evaluated
+	8, // 5: ringleader.rpc.v1.ManifestWritten.inheritance:type_name -> ringleader.rpc.v1.Inheritance
+	7, // 6: ringleader.rpc.v1.CheckpointsFound.checkpoints:type_name -> ringleader.rpc.v1.CheckpointInfo
+	9, // 7: ringleader.rpc.v1.Evaluated.metric:type_name -> ringleader.rpc.v1.Metric
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_checkpoint_proto_init() }

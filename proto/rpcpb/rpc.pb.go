@@ -2607,12 +2607,15 @@ type Assign struct {
 	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
 	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
-	Fork          bool            `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
-	Restored      bool            `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
-	Discards      []int32         `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
-	Secrets       *JobSecrets     `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
-	InheritUrl    string          `protobuf:"bytes,31,opt,name=inherit_url,json=inheritUrl,proto3" json:"inherit_url,omitempty"` // a checkpoint of the resumed run, whose best ones rank 0 has yet to copy
-	Unevaluated   *CheckpointInfo `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
+	Fork        bool              `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
+	Restored    bool              `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
+	Discards    []int32           `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
+	Secrets     *JobSecrets       `protobuf:"bytes,30,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	InheritUrl  string            `protobuf:"bytes,31,opt,name=inherit_url,json=inheritUrl,proto3" json:"inherit_url,omitempty"` // a checkpoint of the resumed run, whose best ones rank 0 has yet to copy
+	Unevaluated *CheckpointInfo   `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
+	Unscored    []*CheckpointInfo `protobuf:"bytes,40,rep,name=unscored,proto3" json:"unscored,omitempty"`                       // all checkpoints that keep_best must rank, and that lack an evaluation
+	// Workers that left without a leader may have stored checkpoints after this step. Absent: none have.
+	SeekAfter     *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2780,6 +2783,20 @@ func (x *Assign) GetUnevaluated() *CheckpointInfo {
 	return nil
 }
 
+func (x *Assign) GetUnscored() []*CheckpointInfo {
+	if x != nil {
+		return x.Unscored
+	}
+	return nil
+}
+
+func (x *Assign) GetSeekAfter() int64 {
+	if x != nil && x.SeekAfter != nil {
+		return *x.SeekAfter
+	}
+	return 0
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId      string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
@@ -2902,13 +2919,18 @@ func (x *Change) GetAction() ChangeAction {
 	return ChangeAction_CHANGE_ACTION_UNSPECIFIED
 }
 
-// WriteManifest tells rank 0 that all members' files are in the store.
+// WriteManifest tells rank 0, or a member that stands in for it, that all members have reported their files.
 type WriteManifest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Step          int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	Files         []*FileInfo            `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"` // sorted by name
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Step       int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	Files      []*FileInfo            `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"` // sorted by name
+	// The member writes the files that are not listed. If it cannot, it says so in a PartsWritten, and
+	// the leader asks another one. False before version 0.8.
+	TakesTurns    bool              `protobuf:"varint,5,opt,name=takes_turns,json=takesTurns,proto3" json:"takes_turns,omitempty"`
+	Scored        []*CheckpointInfo `protobuf:"bytes,6,rep,name=scored,proto3" json:"scored,omitempty"` // the job's checkpoints that have a score, for its curves
+	Metric        *Metric           `protobuf:"bytes,7,opt,name=metric,proto3" json:"metric,omitempty"` // of the scores
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2971,6 +2993,27 @@ func (x *WriteManifest) GetFiles() []*FileInfo {
 	return nil
 }
 
+func (x *WriteManifest) GetTakesTurns() bool {
+	if x != nil {
+		return x.TakesTurns
+	}
+	return false
+}
+
+func (x *WriteManifest) GetScored() []*CheckpointInfo {
+	if x != nil {
+		return x.Scored
+	}
+	return nil
+}
+
+func (x *WriteManifest) GetMetric() *Metric {
+	if x != nil {
+		return x.Metric
+	}
+	return nil
+}
+
 // Committed means that the checkpoint is in the log.
 type Committed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2979,6 +3022,7 @@ type Committed struct {
 	Final         bool                   `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
 	Retire        []string               `protobuf:"bytes,4,rep,name=retire,proto3" json:"retire,omitempty"`           // directories of old checkpoints for rank 0 to delete
 	Unevaluated   *CheckpointInfo        `protobuf:"bytes,5,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"` // as in Assign
+	Unscored      []*CheckpointInfo      `protobuf:"bytes,6,rep,name=unscored,proto3" json:"unscored,omitempty"`       // as in Assign
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3044,6 +3088,13 @@ func (x *Committed) GetRetire() []string {
 func (x *Committed) GetUnevaluated() *CheckpointInfo {
 	if x != nil {
 		return x.Unevaluated
+	}
+	return nil
+}
+
+func (x *Committed) GetUnscored() []*CheckpointInfo {
+	if x != nil {
+		return x.Unscored
 	}
 	return nil
 }
@@ -3707,7 +3758,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"Registered\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\x16\n" +
-	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x98\x05\n" +
+	"\x06stores\x18\x03 \x01(\tR\x06stores\"\x8a\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x15\n" +
@@ -3735,7 +3786,11 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\asecrets\x18\x1e \x01(\v2\x1d.ringleader.rpc.v1.JobSecretsR\asecrets\x12\x1f\n" +
 	"\vinherit_url\x18\x1f \x01(\tR\n" +
 	"inheritUrl\x12C\n" +
-	"\vunevaluated\x18  \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\"W\n" +
+	"\vunevaluated\x18  \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\x12=\n" +
+	"\bunscored\x18( \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\bunscored\x12\"\n" +
+	"\n" +
+	"seek_after\x18) \x01(\x03H\x00R\tseekAfter\x88\x01\x01B\r\n" +
+	"\v_seek_after\"W\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -3745,20 +3800,25 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x127\n" +
-	"\x06action\x18\x03 \x01(\x0e2\x1f.ringleader.rpc.v1.ChangeActionR\x06action\"\x8d\x01\n" +
+	"\x06action\x18\x03 \x01(\x0e2\x1f.ringleader.rpc.v1.ChangeActionR\x06action\"\x9c\x02\n" +
 	"\rWriteManifest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x121\n" +
-	"\x05files\x18\x04 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\"\xa9\x01\n" +
+	"\x05files\x18\x04 \x03(\v2\x1b.ringleader.rpc.v1.FileInfoR\x05files\x12\x1f\n" +
+	"\vtakes_turns\x18\x05 \x01(\bR\n" +
+	"takesTurns\x129\n" +
+	"\x06scored\x18\x06 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\x06scored\x121\n" +
+	"\x06metric\x18\a \x01(\v2\x19.ringleader.rpc.v1.MetricR\x06metric\"\xe8\x01\n" +
 	"\tCommitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
 	"\x06retire\x18\x04 \x03(\tR\x06retire\x12C\n" +
-	"\vunevaluated\x18\x05 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\"v\n" +
+	"\vunevaluated\x18\x05 \x01(\v2!.ringleader.rpc.v1.CheckpointInfoR\vunevaluated\x12=\n" +
+	"\bunscored\x18\x06 \x03(\v2!.ringleader.rpc.v1.CheckpointInfoR\bunscored\"v\n" +
 	"\x13CheckpointAbandoned\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -3910,24 +3970,25 @@ var file_rpcpb_rpc_proto_goTypes = []any{
 	(*JobSecrets)(nil),                // 59: ringleader.rpc.v1.JobSecrets
 	(*CheckpointInfo)(nil),            // 60: ringleader.rpc.v1.CheckpointInfo
 	(*FileInfo)(nil),                  // 61: ringleader.rpc.v1.FileInfo
-	(*SubmitJobRequest)(nil),          // 62: ringleader.rpc.v1.SubmitJobRequest
-	(*ListJobsRequest)(nil),           // 63: ringleader.rpc.v1.ListJobsRequest
-	(*GetJobRequest)(nil),             // 64: ringleader.rpc.v1.GetJobRequest
-	(*WatchJobRequest)(nil),           // 65: ringleader.rpc.v1.WatchJobRequest
-	(*ControlJobRequest)(nil),         // 66: ringleader.rpc.v1.ControlJobRequest
-	(*RetryJobRequest)(nil),           // 67: ringleader.rpc.v1.RetryJobRequest
-	(*ChangeJobRequest)(nil),          // 68: ringleader.rpc.v1.ChangeJobRequest
-	(*ChangeQueueRequest)(nil),        // 69: ringleader.rpc.v1.ChangeQueueRequest
-	(*ListQueuesRequest)(nil),         // 70: ringleader.rpc.v1.ListQueuesRequest
-	(*SubmitJobResponse)(nil),         // 71: ringleader.rpc.v1.SubmitJobResponse
-	(*ListJobsResponse)(nil),          // 72: ringleader.rpc.v1.ListJobsResponse
-	(*GetJobResponse)(nil),            // 73: ringleader.rpc.v1.GetJobResponse
-	(*WatchJobResponse)(nil),          // 74: ringleader.rpc.v1.WatchJobResponse
-	(*ControlJobResponse)(nil),        // 75: ringleader.rpc.v1.ControlJobResponse
-	(*RetryJobResponse)(nil),          // 76: ringleader.rpc.v1.RetryJobResponse
-	(*ChangeJobResponse)(nil),         // 77: ringleader.rpc.v1.ChangeJobResponse
-	(*ChangeQueueResponse)(nil),       // 78: ringleader.rpc.v1.ChangeQueueResponse
-	(*ListQueuesResponse)(nil),        // 79: ringleader.rpc.v1.ListQueuesResponse
+	(*Metric)(nil),                    // 62: ringleader.rpc.v1.Metric
+	(*SubmitJobRequest)(nil),          // 63: ringleader.rpc.v1.SubmitJobRequest
+	(*ListJobsRequest)(nil),           // 64: ringleader.rpc.v1.ListJobsRequest
+	(*GetJobRequest)(nil),             // 65: ringleader.rpc.v1.GetJobRequest
+	(*WatchJobRequest)(nil),           // 66: ringleader.rpc.v1.WatchJobRequest
+	(*ControlJobRequest)(nil),         // 67: ringleader.rpc.v1.ControlJobRequest
+	(*RetryJobRequest)(nil),           // 68: ringleader.rpc.v1.RetryJobRequest
+	(*ChangeJobRequest)(nil),          // 69: ringleader.rpc.v1.ChangeJobRequest
+	(*ChangeQueueRequest)(nil),        // 70: ringleader.rpc.v1.ChangeQueueRequest
+	(*ListQueuesRequest)(nil),         // 71: ringleader.rpc.v1.ListQueuesRequest
+	(*SubmitJobResponse)(nil),         // 72: ringleader.rpc.v1.SubmitJobResponse
+	(*ListJobsResponse)(nil),          // 73: ringleader.rpc.v1.ListJobsResponse
+	(*GetJobResponse)(nil),            // 74: ringleader.rpc.v1.GetJobResponse
+	(*WatchJobResponse)(nil),          // 75: ringleader.rpc.v1.WatchJobResponse
+	(*ControlJobResponse)(nil),        // 76: ringleader.rpc.v1.ControlJobResponse
+	(*RetryJobResponse)(nil),          // 77: ringleader.rpc.v1.RetryJobResponse
+	(*ChangeJobResponse)(nil),         // 78: ringleader.rpc.v1.ChangeJobResponse
+	(*ChangeQueueResponse)(nil),       // 79: ringleader.rpc.v1.ChangeQueueResponse
+	(*ListQueuesResponse)(nil),        // 80: ringleader.rpc.v1.ListQueuesResponse
 }
 var file_rpcpb_rpc_proto_depIdxs = []int32{
 	4,  // 0: ringleader.rpc.v1.ClusterResponse.coordinators:type_name -> ringleader.rpc.v1.CoordinatorInfo
@@ -3975,53 +4036,57 @@ var file_rpcpb_rpc_proto_depIdxs = []int32{
 	58, // 42: ringleader.rpc.v1.Assign.clearance:type_name -> ringleader.rpc.v1.Clearance
 	59, // 43: ringleader.rpc.v1.Assign.secrets:type_name -> ringleader.rpc.v1.JobSecrets
 	60, // 44: ringleader.rpc.v1.Assign.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	1,  // 45: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
-	61, // 46: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
-	60, // 47: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
-	42, // 48: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
-	62, // 49: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
-	63, // 50: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
-	64, // 51: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
-	65, // 52: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
-	66, // 53: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
-	67, // 54: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
-	68, // 55: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
-	69, // 56: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
-	70, // 57: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
-	2,  // 58: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
-	15, // 59: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
-	17, // 60: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
-	6,  // 61: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
-	8,  // 62: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
-	11, // 63: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
-	13, // 64: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
-	19, // 65: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
-	38, // 66: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
-	40, // 67: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
-	71, // 68: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
-	72, // 69: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
-	73, // 70: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
-	74, // 71: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
-	75, // 72: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
-	76, // 73: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
-	77, // 74: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
-	78, // 75: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
-	79, // 76: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
-	3,  // 77: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
-	16, // 78: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
-	18, // 79: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
-	7,  // 80: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
-	9,  // 81: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
-	12, // 82: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
-	14, // 83: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
-	27, // 84: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
-	39, // 85: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
-	41, // 86: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
-	68, // [68:87] is the sub-list for method output_type
-	49, // [49:68] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	60, // 45: ringleader.rpc.v1.Assign.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	1,  // 46: ringleader.rpc.v1.Change.action:type_name -> ringleader.rpc.v1.ChangeAction
+	61, // 47: ringleader.rpc.v1.WriteManifest.files:type_name -> ringleader.rpc.v1.FileInfo
+	60, // 48: ringleader.rpc.v1.WriteManifest.scored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	62, // 49: ringleader.rpc.v1.WriteManifest.metric:type_name -> ringleader.rpc.v1.Metric
+	60, // 50: ringleader.rpc.v1.Committed.unevaluated:type_name -> ringleader.rpc.v1.CheckpointInfo
+	60, // 51: ringleader.rpc.v1.Committed.unscored:type_name -> ringleader.rpc.v1.CheckpointInfo
+	42, // 52: ringleader.rpc.v1.FetchStateResponse.header:type_name -> ringleader.rpc.v1.StateHeader
+	63, // 53: ringleader.rpc.v1.CoordinatorService.SubmitJob:input_type -> ringleader.rpc.v1.SubmitJobRequest
+	64, // 54: ringleader.rpc.v1.CoordinatorService.ListJobs:input_type -> ringleader.rpc.v1.ListJobsRequest
+	65, // 55: ringleader.rpc.v1.CoordinatorService.GetJob:input_type -> ringleader.rpc.v1.GetJobRequest
+	66, // 56: ringleader.rpc.v1.CoordinatorService.WatchJob:input_type -> ringleader.rpc.v1.WatchJobRequest
+	67, // 57: ringleader.rpc.v1.CoordinatorService.ControlJob:input_type -> ringleader.rpc.v1.ControlJobRequest
+	68, // 58: ringleader.rpc.v1.CoordinatorService.RetryJob:input_type -> ringleader.rpc.v1.RetryJobRequest
+	69, // 59: ringleader.rpc.v1.CoordinatorService.ChangeJob:input_type -> ringleader.rpc.v1.ChangeJobRequest
+	70, // 60: ringleader.rpc.v1.CoordinatorService.ChangeQueue:input_type -> ringleader.rpc.v1.ChangeQueueRequest
+	71, // 61: ringleader.rpc.v1.CoordinatorService.ListQueues:input_type -> ringleader.rpc.v1.ListQueuesRequest
+	2,  // 62: ringleader.rpc.v1.CoordinatorService.Cluster:input_type -> ringleader.rpc.v1.ClusterRequest
+	15, // 63: ringleader.rpc.v1.CoordinatorService.AddCoordinator:input_type -> ringleader.rpc.v1.AddCoordinatorRequest
+	17, // 64: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:input_type -> ringleader.rpc.v1.RemoveCoordinatorRequest
+	6,  // 65: ringleader.rpc.v1.CoordinatorService.DrainWorker:input_type -> ringleader.rpc.v1.DrainWorkerRequest
+	8,  // 66: ringleader.rpc.v1.CoordinatorService.BackUp:input_type -> ringleader.rpc.v1.BackUpRequest
+	11, // 67: ringleader.rpc.v1.CoordinatorService.ListTokens:input_type -> ringleader.rpc.v1.ListTokensRequest
+	13, // 68: ringleader.rpc.v1.CoordinatorService.RevokeToken:input_type -> ringleader.rpc.v1.RevokeTokenRequest
+	19, // 69: ringleader.rpc.v1.CoordinatorService.Attach:input_type -> ringleader.rpc.v1.AttachRequest
+	38, // 70: ringleader.rpc.v1.RingService.Ring:input_type -> ringleader.rpc.v1.RingRequest
+	40, // 71: ringleader.rpc.v1.PeerService.FetchState:input_type -> ringleader.rpc.v1.FetchStateRequest
+	72, // 72: ringleader.rpc.v1.CoordinatorService.SubmitJob:output_type -> ringleader.rpc.v1.SubmitJobResponse
+	73, // 73: ringleader.rpc.v1.CoordinatorService.ListJobs:output_type -> ringleader.rpc.v1.ListJobsResponse
+	74, // 74: ringleader.rpc.v1.CoordinatorService.GetJob:output_type -> ringleader.rpc.v1.GetJobResponse
+	75, // 75: ringleader.rpc.v1.CoordinatorService.WatchJob:output_type -> ringleader.rpc.v1.WatchJobResponse
+	76, // 76: ringleader.rpc.v1.CoordinatorService.ControlJob:output_type -> ringleader.rpc.v1.ControlJobResponse
+	77, // 77: ringleader.rpc.v1.CoordinatorService.RetryJob:output_type -> ringleader.rpc.v1.RetryJobResponse
+	78, // 78: ringleader.rpc.v1.CoordinatorService.ChangeJob:output_type -> ringleader.rpc.v1.ChangeJobResponse
+	79, // 79: ringleader.rpc.v1.CoordinatorService.ChangeQueue:output_type -> ringleader.rpc.v1.ChangeQueueResponse
+	80, // 80: ringleader.rpc.v1.CoordinatorService.ListQueues:output_type -> ringleader.rpc.v1.ListQueuesResponse
+	3,  // 81: ringleader.rpc.v1.CoordinatorService.Cluster:output_type -> ringleader.rpc.v1.ClusterResponse
+	16, // 82: ringleader.rpc.v1.CoordinatorService.AddCoordinator:output_type -> ringleader.rpc.v1.AddCoordinatorResponse
+	18, // 83: ringleader.rpc.v1.CoordinatorService.RemoveCoordinator:output_type -> ringleader.rpc.v1.RemoveCoordinatorResponse
+	7,  // 84: ringleader.rpc.v1.CoordinatorService.DrainWorker:output_type -> ringleader.rpc.v1.DrainWorkerResponse
+	9,  // 85: ringleader.rpc.v1.CoordinatorService.BackUp:output_type -> ringleader.rpc.v1.BackUpResponse
+	12, // 86: ringleader.rpc.v1.CoordinatorService.ListTokens:output_type -> ringleader.rpc.v1.ListTokensResponse
+	14, // 87: ringleader.rpc.v1.CoordinatorService.RevokeToken:output_type -> ringleader.rpc.v1.RevokeTokenResponse
+	27, // 88: ringleader.rpc.v1.CoordinatorService.Attach:output_type -> ringleader.rpc.v1.AttachResponse
+	39, // 89: ringleader.rpc.v1.RingService.Ring:output_type -> ringleader.rpc.v1.RingResponse
+	41, // 90: ringleader.rpc.v1.PeerService.FetchState:output_type -> ringleader.rpc.v1.FetchStateResponse
+	72, // [72:91] is the sub-list for method output_type
+	53, // [53:72] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_rpcpb_rpc_proto_init() }
@@ -4070,6 +4135,7 @@ func file_rpcpb_rpc_proto_init() {
 		(*AttachResponse_Drain)(nil),
 		(*AttachResponse_Probe)(nil),
 	}
+	file_rpcpb_rpc_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
