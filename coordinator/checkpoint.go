@@ -1,9 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -14,66 +14,6 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
-
-// partsOfGeneration collects which members of a generation have written their parts of a
-// checkpoint.
-type partsOfGeneration struct {
-	generation     uint64
-	steps          map[int64]map[string]*rpcpb.PartsWritten // by step, then worker
-	contradictions int                                      // since the last commit
-	evaluated      map[int64]bool                           // steps whose evaluation has ended
-	// directories of earlier submissions that rank 0 deletes
-	outdated map[string]bool
-}
-
-// maxStepsInFlight bounds the unfinished checkpoints of a job. A member writes one at a time, and
-// members are at most one checkpoint apart.
-const maxStepsInFlight = 4
-
-func (l *leadership) partsOf(j *logpb.Job) *partsOfGeneration {
-	g := l.gathering[j.Id]
-	if now := state.Current(j).Number; g == nil || g.generation != now {
-		g = &partsOfGeneration{
-			generation: now, steps: map[int64]map[string]*rpcpb.PartsWritten{}, evaluated: map[int64]bool{},
-			outdated: map[string]bool{},
-		}
-		l.gathering[j.Id] = g
-	}
-	return g
-}
-
-func (g *partsOfGeneration) addParts(worker string, m *rpcpb.PartsWritten) {
-	if g.steps[m.Step] == nil {
-		g.steps[m.Step] = map[string]*rpcpb.PartsWritten{}
-	}
-	g.steps[m.Step][worker] = m
-	for len(g.steps) > maxStepsInFlight {
-		delete(g.steps, slices.Min(slices.Collect(maps.Keys(g.steps))))
-	}
-}
-
-// forgetUpTo drops the parts of all steps up to this one.
-func (g *partsOfGeneration) forgetUpTo(step int64) {
-	maps.DeleteFunc(g.steps, func(s int64, _ map[string]*rpcpb.PartsWritten) bool { return s <= step })
-}
-
-// newestComplete returns the newest step for which every member has written its parts, and all
-// files of that step. Without such a step it returns -1.
-func (g *partsOfGeneration) newestComplete(gen *logpb.Generation) (step int64, files []*rpcpb.FileInfo) {
-	step = -1
-	if g == nil || g.generation != gen.Number {
-		return step, nil
-	}
-	for s, parts := range g.steps {
-		if s > step && len(parts) == len(gen.Members) {
-			step = s
-		}
-	}
-	for _, m := range gen.Members {
-		files = append(files, g.steps[step][m.WorkerId].GetFiles()...)
-	}
-	return step, files
-}
 
 // onParts records that a member has written its parts, unless the members contradict each other.
 func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
@@ -86,7 +26,7 @@ func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
 	c := l.committedCheckpoint(m.JobId, m.Step)
 	if c != nil && c.StateDigest == m.StateDigest && (c.Final || !m.Final) {
 		// The answer to the first report was lost, or the gang has evaluated the step since.
-		sess.queueMessage(newCommitted(m.JobId, c, nil, nil))
+		sess.queueMessage(newCommitted(l.c.fsm.View().Job(m.JobId), c, nil))
 		return nil
 	}
 	if j == nil {
@@ -100,10 +40,19 @@ func (l *leadership) onParts(sess *session, m *rpcpb.PartsWritten) error {
 		}
 	}
 	g.addParts(sess.id, m)
-	if m.Final {
-		return l.markFinishing(j)
+	if m.StandsIn {
+		sess.manifest = stepKey{} // it may have been asked for this step before
 	}
-	return nil
+	if m.Failed != nil {
+		m.Failed.Step = m.Step
+		g.failures++
+	}
+	if m.Final {
+		if err := l.markFinishing(j); err != nil {
+			return err
+		}
+	}
+	return l.checkWriters(l.c.fsm.View().Job(j.Id), m.Step)
 }
 
 // maxContradictions is the number of contradictions without a commit between them after which a job
@@ -156,15 +105,21 @@ func (l *leadership) committedCheckpoint(job string, step int64) *logpb.Checkpoi
 // onManifest commits a checkpoint whose parts and manifest are all in the store.
 func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 	j := l.jobOfMember(m.JobId, m.Generation, sess.id)
-	if j == nil || m.Checkpoint == nil || state.RankIn(state.Current(j), sess.id) != 0 {
+	if j == nil || m.Checkpoint == nil {
 		return nil
+	}
+	if m.Alone {
+		return l.onStoredAlone(sess, j, m)
 	}
 	g, cp := l.partsOf(j), m.Checkpoint
 	parts := g.steps[cp.Step]
 	mine := parts[sess.id]
+	if mine != nil && !mine.StandsIn && state.RankIn(state.Current(j), sess.id) != 0 {
+		return nil
+	}
 	if len(parts) != len(state.Current(j).Members) {
-		// parts are still missing, for instance after a change of leader; rank 0 is asked again
-		// later
+		// parts are still missing, for instance after a change of leader; the member is asked
+		// again later
 		sess.manifest = stepKey{}
 		return nil
 	}
@@ -174,18 +129,63 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 			"worker %s has written files of %s and a manifest of %s",
 			cp.Step, sess.id, mine.StateDigest, cp.StateDigest))
 	}
+	if err := l.noteStandIn(j, sess.id, parts); err != nil {
+		return err
+	}
+	// Only rank 0 knows whether the job has all its evaluations.
+	first := parts[state.Current(j).Members[0].WorkerId]
+	m.Evaluated = cmp.Or(m.Evaluated, first.Evaluated)
+	return l.commitManifest(j, m, first.Final, first.Pause)
+}
+
+// onStoredAlone commits a checkpoint that a member has completed by itself. Several may have.
+func (l *leadership) onStoredAlone(sess *session, j *logpb.Job, m *rpcpb.ManifestWritten) error {
+	// Retention may have removed the checkpoint since its commit.
+	if step := m.Checkpoint.Step; l.committedCheckpoint(j.Id, step) != nil || wasCommitted(j, step) {
+		sess.queueMessage(newCommitted(j, &logpb.Checkpoint{Step: step}, nil))
+		return nil
+	}
+	return l.commitManifest(j, m, false, false)
+}
+
+// wasCommitted tells whether the job's history has a commit of a step, and the job has gone on.
+func wasCommitted(j *logpb.Job, step int64) bool {
+	return step < state.NewestCheckpoint(j).GetStep() && slices.ContainsFunc(j.Events, func(e *logpb.Event) bool {
+		return e.Detail.GetKind() == history.KindCheckpoint && e.Detail.Step == step
+	})
+}
+
+// findSeekAfter returns Assign.seek_after.
+func findSeekAfter(j *logpb.Job) *int64 {
+	g := state.Current(j)
+	if g.Number == 1 || len(g.Holders) > 0 || j.Restored {
+		return nil
+	}
+	step := g.ResumeStep
+	for _, c := range j.Checkpoints { // also those that were refused
+		step = max(step, c.Step)
+	}
+	return &step
+}
+
+// commitManifest adds a complete checkpoint to the log, and tells the members.
+func (l *leadership) commitManifest(j *logpb.Job, m *rpcpb.ManifestWritten, final, pause bool) error {
+	g, cp := l.partsOf(j), m.Checkpoint
+	if err := l.noteUnranked(j, cp.Step, final); err != nil {
+		return err
+	}
 	if err := l.onRepeatedEvaluation(j, cp.Step, m.Evaluated); err != nil {
 		return err
 	}
 	// A job that fails by its evaluation has no final checkpoint, so a retry evaluates again.
 	why := state.BoundText(m.Evaluated.GetError())
-	fails := mine.Final && why != "" && requiresEvaluation(j)
+	fails := final && why != "" && requiresEvaluation(j)
 	committed := &logpb.CheckpointCommitted{
-		JobId: j.Id, Pause: mine.Pause, InUse: l.listInUse(j),
+		JobId: j.Id, Pause: pause, InUse: l.listInUse(j),
 		Stopped: state.BoundText(m.Stopped), EvaluationError: why,
 		Checkpoint: &logpb.Checkpoint{
 			Step: cp.Step, Directory: cp.Directory, StateDigest: cp.StateDigest, ManifestSha256: cp.ManifestSha256,
-			Generation: m.Generation, Final: mine.Final && !fails, Nan: m.Nan != "",
+			Generation: m.Generation, Final: final && !fails, Nan: m.Nan != "",
 		},
 	}
 	committed.Evaluating = l.listSpared(j, committed.Checkpoint)
@@ -213,7 +213,7 @@ func (l *leadership) onManifest(sess *session, m *rpcpb.ManifestWritten) error {
 		return l.failJob(j.Id, m.Generation, history.FailedEvaluation(cp.Step, why))
 	}
 	if c := l.committedCheckpoint(j.Id, cp.Step); c != nil {
-		l.sendToMembers(j, newCommitted(j.Id, c, l.listDeletable(r.Job, r.Retire), findUnevaluated(r.Job)))
+		l.sendToMembers(j, newCommitted(r.Job, c, l.listDeletable(r.Job, r.Retire)))
 	}
 	return nil
 }
@@ -223,9 +223,9 @@ func requiresEvaluation(j *logpb.Job) bool {
 	return err == nil && spec.How.Evaluate.Required
 }
 
-func newCommitted(job string, c *logpb.Checkpoint, retire []string, unevaluated *rpcpb.CheckpointInfo) *rpcpb.AttachResponse {
+func newCommitted(j *logpb.Job, c *logpb.Checkpoint, retire []string) *rpcpb.AttachResponse {
 	return &rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_Committed{Committed: &rpcpb.Committed{
-		JobId: job, Step: c.Step, Final: c.Final, Retire: retire, Unevaluated: unevaluated,
+		JobId: j.Id, Step: c.Step, Final: c.Final, Retire: retire, Unevaluated: findUnevaluated(j), Unscored: listUnscored(j),
 	}}}
 }
 
@@ -236,6 +236,15 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 	if j == nil {
 		return nil
 	}
+	return l.failCheckpoint(j, sess.id, m)
+}
+
+func (l *leadership) failCheckpoint(j *logpb.Job, worker string, m *rpcpb.CheckpointFailed) error {
+	if m.OfStore {
+		if err := l.noteOnce(j.Id, history.LacksStore(worker, l.c.fsm.View().Worker(worker).GetHost())); err != nil {
+			return err
+		}
+	}
 	if _, known := l.unstored[j.Id]; !known && (m.Final || j.Wish == logpb.JobAction_JOB_ACTION_PAUSE) {
 		l.unstored[j.Id] = l.c.cfg.Now()
 	}
@@ -243,60 +252,18 @@ func (l *leadership) onCheckpointFailed(sess *session, m *rpcpb.CheckpointFailed
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-		return l.noteOnce(j.Id, history.FinalUnstored(m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, history.FinalUnstored(m.Step, worker, m.Error))
 	}
 	if !m.Awaited {
 		l.abandonCheckpoint(j, m.Step, m.Error)
 	}
 	switch {
 	case j.Wish == logpb.JobAction_JOB_ACTION_PAUSE:
-		return l.noteOnce(j.Id, history.PauseUnstored(m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, history.PauseUnstored(m.Step, worker, m.Error))
 	case m.Awaited:
-		return l.noteOnce(j.Id, history.CheckpointAwaited(m.Step, sess.id, m.Error))
+		return l.noteOnce(j.Id, history.CheckpointAwaited(m.Step, worker, m.Error))
 	}
-	return l.noteOnce(j.Id, history.CheckpointSkipped(m.Step, sess.id, m.Error))
-}
-
-// onRepeatedEvaluation records the evaluation that comes with a report about the checkpoint of a
-// step, if its own message was lost. e may be nil.
-func (l *leadership) onRepeatedEvaluation(j *logpb.Job, step int64, e *rpcpb.Evaluated) error {
-	if e == nil || e.JobId != j.Id || e.Step != step || l.partsOf(j).evaluated[step] {
-		return nil
-	}
-	if e.Generation != state.Current(j).Number && hasEvaluation(j, step) {
-		return nil
-	}
-	return l.onEvaluated(j, e)
-}
-
-// logMetric returns a metric as the log has it, or nil if it has no name.
-func logMetric(m *rpcpb.Metric) *logpb.Metric {
-	if m.GetName() == "" {
-		return nil
-	}
-	return &logpb.Metric{Name: state.BoundText(m.Name), Lowest: m.Lowest, Guessed: m.Guessed}
-}
-
-// onEvaluated records the score, which retention uses to choose the checkpoints to keep.
-func (l *leadership) onEvaluated(j *logpb.Job, m *rpcpb.Evaluated) error {
-	l.partsOf(j).evaluated[m.Step] = true
-	var metric *logpb.Metric
-	// A coordinator of an earlier version would ignore the metric, and keep other checkpoints.
-	if l.c.fsm.View().HasUpkeep() {
-		metric = logMetric(m.Metric)
-	}
-	text, scored := m.Text, m.Score != nil
-	if metric != nil && j.Metric != nil && metric.Name != j.Metric.Name {
-		text, scored = text+"; no score: the job's metric is "+j.Metric.Name+", which is not the first number", false
-	}
-	line := history.Evaluation(m.Step, state.BoundText(text))
-	if !scored {
-		return l.noteOnce(m.JobId, line)
-	}
-	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobEvaluated{JobEvaluated: &logpb.JobEvaluated{
-		JobId: m.JobId, Step: m.Step, Text: state.BoundText(line.Text), Score: *m.Score, Detail: line.ToLog(), Metric: metric,
-		Extreme: true,
-	}}})
+	return l.noteOnce(j.Id, history.CheckpointSkipped(m.Step, worker, m.Error))
 }
 
 // onCheckpointUnusable marks a checkpoint that does not load, so that the next generation resumes

@@ -1,10 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
-	"slices"
-	"strings"
-
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
 	"github.com/ringleader-dev/ringleader/coordinator/state"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
@@ -95,7 +91,7 @@ func (l *leadership) newPreparation(j *logpb.Job, shards []int32) *rpcpb.Prepare
 func (l *leadership) sendToGang(j *logpb.Job) {
 	g, ask := state.Current(j), l.asks[j.Id]
 	var assign *rpcpb.AttachResponse // the same for all members
-	for rank, m := range g.Members {
+	for _, m := range g.Members {
 		w := l.workers[m.WorkerId]
 		if !w.Attached || w.Incarnation != m.Incarnation {
 			continue
@@ -114,9 +110,9 @@ func (l *leadership) sendToGang(j *logpb.Job) {
 		if ask.Generation == g.Number && !w.Holding.Left {
 			l.sessions[m.WorkerId].sendChange(changeKey{j.Id, g.Number, changeAction(ask.Action)})
 		}
-		if rank == 0 && l.gathering[j.Id] != nil {
-			l.sendWriteManifest(l.sessions[m.WorkerId], j, g)
-		}
+	}
+	if l.gathering[j.Id] != nil {
+		l.sendWriteManifest(j, g)
 	}
 }
 
@@ -146,28 +142,10 @@ func (l *leadership) newAssignment(j *logpb.Job, g *logpb.Generation) *rpcpb.Ass
 		ResumeStep: g.ResumeStep, Holders: g.Holders, ResumeUrl: g.ResumeUrl, StoreOnly: g.StoreOnly,
 		RingClear: g.RingClear, SplitSegments: g.SplitSegments, Clearance: l.newClearance(j), Discards: g.Discards,
 		Fork: state.AwaitsFork(j) && len(g.Holders) == 0, Secrets: l.c.packSecrets(j), Restored: j.Restored,
-		InheritUrl: findInheritURL(j), Unevaluated: findUnevaluated(j),
+		InheritUrl: findInheritURL(j), Unevaluated: findUnevaluated(j), Unscored: listUnscored(j), SeekAfter: findSeekAfter(j),
 	}
 	for _, m := range g.Members {
 		a.Members = append(a.Members, &rpcpb.Member{WorkerId: m.WorkerId, Address: m.Address, Shards: m.Shards})
 	}
 	return a
-}
-
-// sendWriteManifest tells rank 0 to write the manifest of the newest checkpoint whose parts are all
-// in the store.
-func (l *leadership) sendWriteManifest(s *session, j *logpb.Job, g *logpb.Generation) {
-	step, files := l.gathering[j.Id].newestComplete(g)
-	key := stepKey{j.Id, g.Number, step}
-	if step < 0 || s.manifest == key {
-		return
-	}
-	s.manifest = key
-	slices.SortFunc(files, func(a, b *rpcpb.FileInfo) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Sha256, b.Sha256))
-	})
-	files = slices.CompactFunc(files, func(a, b *rpcpb.FileInfo) bool { return a.Name == b.Name && a.Sha256 == b.Sha256 })
-	s.queueMessage(&rpcpb.AttachResponse{Message: &rpcpb.AttachResponse_WriteManifest{WriteManifest: &rpcpb.WriteManifest{
-		JobId: j.Id, Generation: g.Number, Step: step, Files: files,
-	}}})
 }

@@ -72,7 +72,7 @@ func findUnevaluated(j *logpb.Job) *rpcpb.CheckpointInfo {
 		return nil
 	}
 	for _, c := range slices.Backward(state.ListRanked(j)) {
-		isEarlier := c.Found || c.Generation > 0 && c.Generation < state.Current(j).Number
+		isEarlier := c.Found || c.Generation > 0 && c.Generation < state.Current(j).GetNumber()
 		if isEarlier && c.Score == nil && c.Refused == "" && c.Step%spec.How.Evaluate.Every == 0 && !hasEvaluation(j, c.Step) {
 			return describeCheckpoint(c)
 		}

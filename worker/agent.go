@@ -33,7 +33,8 @@ type agent struct {
 	lines       *jobLog
 	heartbeat   heartbeat
 	attachment  *client.Attachment
-	draining    atomic.Bool // the process ends and wants no new generation
+	draining    atomic.Bool               // the process ends and wants no new generation
+	leaderLost  atomic.Pointer[time.Time] // nil while the worker is attached
 
 	// used by the control loop only
 	newest    *rpcpb.Assign // the newest assignment that was accepted
@@ -102,7 +103,13 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 				deadline = time.After(time.Duration(g.storeTime.Swap(0)))
 				continue
 			}
+			if g := a.running; g != nil && g.saver.Advances() {
+				a.reportStoring()
+				deadline = time.After(time.Second)
+				continue
+			}
 			if mayStore := a.leaveAtDeadline(); !mayStore {
+				a.rescueState(live)
 				return a.deviceErr
 			}
 		case err := <-served:
@@ -126,6 +133,10 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 		if a.running == nil && a.currentHolding().GetStep() <= 0 {
 			return nil
 		}
+		if a.running == nil && a.lacksLeader() {
+			a.rescueState(live)
+			return nil
+		}
 		if deadline == nil || a.running != last {
 			last, deadline = a.running, time.After(releaseLimit)
 			if a.running != nil {
@@ -135,37 +146,8 @@ func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error)
 	}
 }
 
-// beginDraining tells the gang, or the leader if no generation is running, that this worker leaves.
-// The leader then releases the worker, or has the worker store its state if no other worker holds
-// the state.
-func (a *agent) beginDraining() {
-	if a.draining.Swap(true) {
-		return
-	}
-	if a.running != nil {
-		a.cfg.Log.Info("draining: leaving after the current step")
-		a.running.requestDrain()
-	} else if h := a.currentHolding(); h != nil {
-		a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Holding{Holding: h}})
-	}
-}
-
-// leaveAtDeadline ends the wait of a draining worker for its generation, or for the leader.
-// mayStore is true if the worker has given up a step or an evaluation, and should wait until the
-// leader says whether its state must be stored.
-func (a *agent) leaveAtDeadline() (mayStore bool) {
-	g := a.running
-	if g == nil {
-		a.cfg.Log.Warn("leaving with a state that may not be stored: no answer from a leader",
-			"job", a.currentHolding().GetJobId())
-		return false
-	}
-	g.leave(errDrained) // a fault to the other members, so they do not wait for this one
-	a.reportLeaving(<-a.ended)
-	return !g.assign.StoreOnly
-}
-
 func (a *agent) handleEvent(ctx context.Context, e client.Event) {
+	a.followLeader(e)
 	switch {
 	case errors.Is(e.Lost, client.ErrNoLeader):
 		a.cfg.Log.Warn("looking for a leader", "error", e.Lost)
@@ -181,6 +163,7 @@ func (a *agent) handleEvent(ctx context.Context, e client.Event) {
 			a.sendToLeader(a.verdict)
 		}
 		if g := a.running; g != nil {
+			g.resendEvaluations()
 			g.saver.Resend()
 			g.resendWaiting()
 		}
@@ -218,7 +201,7 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 	case *rpcpb.AttachResponse_Committed:
 		// The generation may have ended, if another member has received the message earlier.
 		if g := a.recent; g != nil && g.assign.JobId == m.Committed.JobId {
-			g.offerUnevaluated(m.Committed.Unevaluated)
+			g.offerUnevaluated(append(m.Committed.Unscored, m.Committed.Unevaluated)...)
 			g.saver.HandleCommitted(m.Committed)
 		}
 	case *rpcpb.AttachResponse_CheckpointAbandoned:
@@ -226,7 +209,9 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 			g.saver.HandleAbandoned(m.CheckpointAbandoned)
 		}
 	case *rpcpb.AttachResponse_Release:
-		a.releaseJob(m.Release.JobId)
+		if a.releaseJob(m.Release.JobId); a.newest == nil {
+			a.attachment.SetRelays(nil)
+		}
 	}
 }
 
@@ -264,6 +249,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 		return
 	}
 	a.newest, a.verdict = as, nil
+	a.attachment.SetRelays(listRelays(as.Members, rank))
 	a.peers.closeOthers(as.Members)
 	if r := a.replicaOf(as.JobId); r != nil && slices.Contains(as.Discards, int32(rank)) {
 		r.DropState()

@@ -18,12 +18,19 @@ func (g *generation) saveCheckpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	began, step := time.Now(), g.replica.StateStep()
+	step, save := g.replica.StateStep(), g.saver.SavePending
+	if g.ranksStep(step) {
+		if hasRoom, err := g.awaitRoom(ctx, step); !hasRoom {
+			return err
+		}
+		save = g.saver.SaveRanked
+	}
+	began := time.Now()
 	await, err := g.replica.BeginSnapshot(g.saver.TakeSpare())
 	g.agent.cfg.Metrics.observeCheckpoint(phaseSnapshot, time.Since(began))
 	if err == nil {
 		g.inheritance.storing.Store(int64(step))
-		g.saver.SavePending(step, digest, await)
+		save(step, digest, await)
 		g.replica.lastCheckpoint = time.Now()
 	}
 	return err

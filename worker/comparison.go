@@ -31,6 +31,7 @@ func (g *generation) compareStatesIn(ctx context.Context, bucket uint32, tr *exa
 		readDigest = g.replica.FullDigestInPlace
 	}
 	digest := readDigest()
+	g.compared = digest
 	tr.SetDigest(g.rank, digest)
 	if err := g.replica.CheckMemory(); err != nil {
 		return digest, g.blameSelf(err)

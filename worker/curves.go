@@ -10,6 +10,7 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/curves"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
 )
 
@@ -21,8 +22,13 @@ func (g *generation) beginCurves() (end func()) {
 	if g.rank != 0 {
 		return func() {}
 	}
+	return g.storeCurves(step)
+}
+
+// storeCurves starts to store what the store lacks of the curves, and all after a step.
+func (g *generation) storeCurves(step ringleader.Step) (end func()) {
 	how, open := g.spec.How, g.agent.stores.openerFor(g.assign.JobId)
-	return recorder.Store(curves.Target{
+	return g.agent.curves.Store(curves.Target{
 		Open:       func(ctx context.Context) (checkpoints.Store, error) { return open(ctx, how.Store) },
 		Limit:      time.Duration(how.Deadlines.Store),
 		Generation: ringleader.Generation(g.assign.Generation),
@@ -57,6 +63,7 @@ func (g *generation) recordStep(s StepReport) {
 
 // recordEvaluation adds the result of an evaluation to the curves.
 func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluation) {
+	g.replica.scored.Store(step, true)
 	if len(e.Figures) == 0 {
 		return
 	}
@@ -69,6 +76,26 @@ func (g *generation) recordEvaluation(step ringleader.Step, e training.Evaluatio
 		entry.Score = nil // a resume may name another metric, which the evaluation has
 	}
 	g.agent.curves.AddEvaluation(entry)
+}
+
+// recordScores implements saver.Config.Asked. RUN/step-best follows the curves, which lack the
+// scores of a rank 0 that has died or cannot write. So the member that completes a checkpoint adds
+// the scores that it has not recorded itself.
+func (g *generation) recordScores(m *rpcpb.WriteManifest) {
+	if g.assign.StoreOnly {
+		return // it has no curves
+	}
+	metric := curves.Metric{Name: m.Metric.GetName(), Lowest: m.Metric.GetLowest(), Guessed: m.Metric.GetGuessed()}
+	for _, c := range m.Scored {
+		step := ringleader.Step(c.Step)
+		if _, isRecorded := g.replica.scored.LoadOrStore(step, true); !isRecorded && !math.IsInf(c.GetScore(), 0) {
+			g.agent.curves.AddEvaluation(curves.Entry{Step: step, Time: time.Now(), Score: &curves.Score{Metric: metric, Value: metric.Orient(c.GetScore())}})
+		}
+	}
+	if g.rank != 0 && g.ctx.Err() == nil {
+		g.storeCurves(ringleader.Step(m.Step))()
+		g.agent.curves.Wait()
+	}
 }
 
 func sortFigures(figures map[string]float64) (values []curves.Value) {

@@ -3,16 +3,13 @@ package worker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
-	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
-	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // evaluations are those that rank 0 makes beside the training, one at a time. The goroutine that
@@ -21,8 +18,12 @@ type evaluations struct {
 	last    chan struct{} // closed when all have ended; nil: none was started
 	running atomic.Int32  // of the generation's own steps
 
-	unevaluated atomic.Pointer[rpcpb.CheckpointInfo] // the leader lacks its evaluation; may be nil
-	repeated    sync.Map                             // the steps that takeUnevaluated has returned
+	// by step, as an int64
+	unevaluated sync.Map // the directories of checkpoints that wait for their evaluation
+	begun       sync.Map // the evaluations that this generation has begun
+
+	mu      sync.Mutex
+	reports []*rpcpb.Evaluated // the newest of ranked steps
 }
 
 // start calls do in the background, when the earlier evaluations have ended.
@@ -47,9 +48,9 @@ func (e *evaluations) ended() <-chan struct{} {
 
 func (e *evaluations) wait() { <-e.ended() }
 
-// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. It skips
-// the evaluation if the one before is still running, so that no step waits. finishJob evaluates the
-// last step.
+// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. No step
+// waits for the evaluation before: a ranked step is then evaluated from the store, and another one
+// is skipped. finishJob evaluates the last step.
 func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
@@ -62,13 +63,27 @@ func (g *generation) startEvaluation() error {
 	switch {
 	case step%every != 0 || r.IsValidationDue():
 		return nil
-	case g.evaluations.running.Load() > 0:
+	case g.evaluations.running.Load() == 0:
+	case !g.ranksStep(step):
 		g.skipEvaluation(step, "the one before it is still running")
 		return nil
+	case g.canEvaluateStored() && !g.saver.IsExcused():
+		return nil
+	default:
+		if err := g.holdGang(g.ctx, func() bool { return g.evaluations.running.Load() == 0 || g.asked.Err() != nil }); err != nil {
+			return err
+		}
 	}
 	// A keeper may evaluate before it returns, and a stop must not wait for that.
-	return g.evaluateBeside(g.asked)
+	err := g.evaluateBeside(g.asked)
+	if err == nil && g.asked.Err() != nil && g.ranksStep(step) && !g.canEvaluateStored() {
+		g.leave(errLeftEvaluation) // after one more step, no gang could evaluate this one
+		return errLeftEvaluation
+	}
+	return err
 }
+
+var errLeftEvaluation = errors.New("asked to leave during an evaluation")
 
 // evaluateBeside starts the evaluation of the present state in the background. The end of ctx
 // abandons it only until then.
@@ -93,6 +108,7 @@ func (g *generation) beginEvaluation(ctx context.Context) (func(context.Context)
 	if step >= g.lastStep() && r.source.Model().ValidateEvery > 0 {
 		mark = func(ctx context.Context) context.Context { return training.WithValidation(ctx, true) }
 	}
+	g.evaluations.begun.Store(int64(step), true)
 	counts := g.countsForBest(step)
 	evaluate, err := r.BeginEvaluation(mark(ctx))
 	if err != nil {
@@ -125,63 +141,6 @@ func (g *generation) countsForBest(step ringleader.Step) bool {
 // isMultiple tells whether a step is a multiple of a period. The period 0 means never.
 func isMultiple(step, every ringleader.Step) bool { return every > 0 && step%every == 0 }
 
-// offerUnevaluated takes the checkpoint whose evaluation the leader misses. c may be nil.
-func (g *generation) offerUnevaluated(c *rpcpb.CheckpointInfo) {
-	if c != nil && g.rank == 0 {
-		g.evaluations.unevaluated.Store(c)
-	}
-}
-
-// takeUnevaluated returns a function that repeats the evaluation of a checkpoint before a step, or
-// nil if none is missing.
-func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Context) {
-	c := g.evaluations.unevaluated.Swap(nil)
-	if c == nil || c.Step >= int64(before) {
-		return nil
-	}
-	if every := int64(g.replica.source.Model().ValidateEvery); every > 0 && c.Step%every == 0 {
-		return nil // the gang has repeated a validation itself
-	}
-	if _, isTaken := g.evaluations.repeated.LoadOrStore(c.Step, true); isTaken {
-		return nil
-	}
-	step := ringleader.Step(c.Step)
-	return func(ctx context.Context) {
-		e, err := g.evaluateStored(training.WithStep(ctx, step), c.Directory)
-		if g.spec.What.Stops() {
-			e.Score = math.NaN()
-		}
-		if errors.Is(err, errOneModel) {
-			g.skipEvaluation(step, err.Error())
-		} else if ctx.Err() == nil {
-			g.endEvaluation(step, e, err)
-		}
-	}
-}
-
-var errOneModel = errors.New("a stop has abandoned it, and the device has no room for a second model")
-
-// evaluateStored scores a checkpoint in the job's store.
-func (g *generation) evaluateStored(ctx context.Context, dir string) (training.Evaluation, error) {
-	source := g.replica.source
-	m := source.Model()
-	if m.Keeper != nil && m.EvaluateStored == nil {
-		return training.Evaluation{}, errOneModel
-	}
-	var st *checkpoints.State
-	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
-	if err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		st, _, err = checkpoints.Load(ctx, store, dir)
-		return err
-	}); err != nil {
-		return training.Evaluation{}, fmt.Errorf("load checkpoint %s: %w", dir, err)
-	}
-	if m.EvaluateStored != nil {
-		return m.EvaluateStored(ctx, st)
-	}
-	return source.Evaluate(ctx, st.Params)
-}
-
 // endEvaluation reports the result of an evaluation, or its failure.
 func (g *generation) endEvaluation(step ringleader.Step, e training.Evaluation, failure error) {
 	if failure != nil {
@@ -206,6 +165,9 @@ func (g *generation) reportEvaluation(step ringleader.Step, e training.Evaluatio
 	}
 	if before := g.replica.reported.Load(); before == nil || before.Step <= m.Step || before.Generation != m.Generation {
 		g.replica.reported.Store(m) // that of a repeated evaluation is older
+	}
+	if g.ranksStep(step) {
+		g.evaluations.rememberReport(m)
 	}
 	g.agent.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Evaluated{Evaluated: m}})
 }

@@ -79,7 +79,7 @@ func (g *generation) lacksLastEvaluation() bool {
 // storeAndLeave is all that a generation does whose workers are wanted elsewhere. It leaves the
 // last evaluation to the next one.
 func (g *generation) storeAndLeave(ctx context.Context) error {
-	if g.replica.StateStep() < g.lastStep() || g.lacksLastEvaluation() {
+	if g.replica.StateStep() < g.lastStep() || g.lacksLastEvaluation() || len(g.assign.Unscored) > 0 {
 		return g.commitCheckpoint(ctx, saver.Pause)
 	}
 	defer g.beginCurves()()

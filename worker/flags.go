@@ -93,7 +93,9 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 	case g.replica.StateStep() >= g.lastStep():
 		// No member knew that before, and the last checkpoint follows.
 	case tr.Raised(exact.FlagCheckpoint) && tr.Raised(exact.FlagRegroup):
-		g.saver.ReportSkipped(g.replica.StateStep(), saver.ErrRegroup)
+		if step := g.replica.StateStep(); !g.ranksStep(step) { // see rankFirstStep
+			g.saver.ReportSkipped(step, saver.ErrRegroup)
+		}
 	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue() && !g.isCurrent:
 		g.owesCheckpoint = true
 	case tr.Raised(exact.FlagCheckpoint):

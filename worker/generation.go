@@ -43,12 +43,13 @@ type generation struct {
 	outgoing       [allreduce.CrossRing + 1]*countedLink
 	addedInOnePass int64 // bytes that the metrics have counted
 
-	prepared    atomic.Bool    // the replica is open
-	joined      atomic.Bool    // all members are connected and can agree on flags
-	flags       atomic.Uint32  // bits of the flags that this member raises in every trailer
-	storeTime   atomic.Int64   // nanoseconds that a drain may take longer, for a large state
-	trailer     *exact.Trailer // of the newest step
-	uncounted   int            // steps in which nothing counted
+	prepared    atomic.Bool       // the replica is open
+	joined      atomic.Bool       // all members are connected and can agree on flags
+	flags       atomic.Uint32     // bits of the flags that this member raises in every trailer
+	storeTime   atomic.Int64      // nanoseconds that a drain may take longer, for a large state
+	trailer     *exact.Trailer    // of the newest step
+	compared    ringleader.Digest // of the state in the last comparison outside of a step
+	uncounted   int               // steps in which nothing counted
 	speed       speed
 	evaluations evaluations
 	background  sync.WaitGroup // of the last checkpoint, which waits for an evaluation
@@ -71,11 +72,17 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 	g.ctx, g.leave = context.WithCancelCause(ctx)
 	g.asked, g.setAsked = context.WithCancel(g.ctx)
 	g.offerUnevaluated(as.Unevaluated)
+	g.offerUnevaluated(as.Unscored...)
 	g.spec, g.specErr = job.FromCanonical(as.Spec)
 	g.shards = g.shardsOf(0)
-	how := g.spec.How
-	g.saver = saver.New(g.ctx, saver.Config{
-		Gang: g, Job: as.JobId, Generation: as.Generation, Rank: int(rank), Size: g.size, Spec: as.Spec,
+	g.saver = g.newSaver(g.ctx, g)
+	return g
+}
+
+func (g *generation) newSaver(ctx context.Context, gang saver.Gang) *saver.Saver {
+	a, as, how := g.agent, g.assign, g.spec.How
+	return saver.New(ctx, saver.Config{
+		Gang: gang, Job: as.JobId, Generation: as.Generation, Rank: int(g.rank), Size: g.size, Spec: as.Spec,
 		Store: saver.Store{URL: how.Store, Open: a.stores.openerFor(as.JobId), Limit: g.storeLimit()}, Complete: g.completeStore,
 		Manifest: checkpoints.Manifest{
 			Numerics: g.numericsClass(), Libraries: a.cfg.Libraries, Gathered: g.spec.What.Gathers(),
@@ -84,8 +91,8 @@ func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringlea
 		},
 		Inputs:     func() json.RawMessage { return g.replica.source.Model().Inputs },
 		AddResults: g.addResults, Evaluated: g.findReport, Cleaner: a.cleaner, Log: a.cfg.Log, Observer: savedMetrics{a.cfg.Metrics},
+		Asked: g.recordScores, Ranked: g.offerStored, Missed: g.noteUnshared, LacksLeader: a.lacksLeader, IsLeaving: a.draining.Load,
 	})
-	return g
 }
 
 func (g *generation) storeLimit() time.Duration { return time.Duration(g.spec.How.Deadlines.Store) }
@@ -99,7 +106,7 @@ func (g *generation) Abort(cause error) { g.leave(cause) }
 // run takes part in the generation until it ends.
 func (g *generation) run() outcome {
 	err := g.train(g.ctx)
-	if errors.Is(err, errCancelled) || errors.Is(err, errAbandoned) {
+	if errors.Is(err, errCancelled) || errors.Is(err, errAbandoned) || errors.Is(err, errFoundLater) {
 		err = nil // all members have agreed to end
 	}
 	if fault, ok := errors.AsType[*allreduce.Fault](err); ok && slices.Contains(fault.Diverged, g.rank) && g.replica != nil {
@@ -112,6 +119,9 @@ func (g *generation) run() outcome {
 		g.logSentBytes()
 	}
 	g.saver.Close()
+	if g.joined.Load() {
+		g.replica.backlog = g.saver.TakeBacklog()
+	}
 	out := g.explainEnd(err)
 	out.deviceErr = deviceErr
 	g.leave(nil)
@@ -130,10 +140,16 @@ func (g *generation) train(ctx context.Context) error {
 	if err := g.joinGang(ctx); err != nil {
 		return err
 	}
+	backlog := g.replica.backlog
+	g.replica.backlog = saver.Backlog{}
+	g.saver.AdoptBacklog(backlog)
 	if g.assign.StoreOnly {
 		return g.storeAndLeave(ctx)
 	}
 	defer g.beginCurves()()
+	if err := g.rankFirstStep(&backlog); err != nil {
+		return err
+	}
 	for g.replica.StateStep() < g.lastStep() {
 		var report StepReport
 		err := g.validateState(ctx)

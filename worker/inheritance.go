@@ -123,7 +123,7 @@ func listRun(ctx context.Context, store checkpoints.Store, last *checkpoints.Man
 }
 
 // chooseInherited returns those of some increasing steps that the job's retention would keep as the
-// best, and the first one after the run's last evaluation, which a stop may have abandoned.
+// best, and those whose evaluations a stop may have abandoned.
 func (g *generation) chooseInherited(ranking *curves.Ranking, steps []ringleader.Step) (chosen []ringleader.Step) {
 	scored := slices.DeleteFunc(ranking.ListSteps(), func(s ringleader.Step) bool { _, found := slices.BinarySearch(steps, s); return !found })
 	n := min(g.spec.CountBest(), len(scored))
@@ -134,6 +134,11 @@ func (g *generation) chooseInherited(ranking *curves.Ranking, steps []ringleader
 	every := ringleader.Step(g.spec.How.Evaluate.Every)
 	if i := slices.IndexFunc(steps, func(s ringleader.Step) bool { return s > evaluated && every > 0 && s%every == 0 }); i >= 0 && !g.spec.What.Stops() {
 		chosen = append(chosen, steps[i])
+	}
+	for _, step := range steps {
+		if _, isScored := ranking.Scores[step]; !isScored && g.ranksStep(step) && !slices.Contains(chosen, step) {
+			chosen = append(chosen, step)
+		}
 	}
 	return chosen
 }

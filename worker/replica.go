@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,8 @@ type replica struct {
 	reported  atomic.Pointer[rpcpb.Evaluated] // this worker's newest report of one; nil: none
 	// when this worker last began a checkpoint, or else made its first step
 	lastCheckpoint time.Time
+	backlog        saver.Backlog // between generations
+	scored         sync.Map      // the steps whose scores this worker has given to the curves
 }
 
 // openReplica opens the job's source and reserves memory. If every worker would get the same error,

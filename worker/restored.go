@@ -21,7 +21,7 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 	var found []*rpcpb.CheckpointInfo
 	store := saver.Store{URL: g.spec.How.Store, Open: g.agent.cfg.OpenStore, Limit: g.storeLimit()}
 	err := store.Use(ctx, func(ctx context.Context, store checkpoints.Store) (err error) {
-		found, err = g.listOwnCheckpoints(ctx, store)
+		found, err = g.listOwnCheckpoints(ctx, store, -1)
 		return err
 	})
 	switch {
@@ -39,20 +39,22 @@ func (g *generation) seekLaterCheckpoints(ctx context.Context) error {
 	return fmt.Errorf("the store has a checkpoint of step %d, which the backup lacks", found[len(found)-1].Step)
 }
 
-// listOwnCheckpoints returns the job's complete checkpoints by increasing step. It leaves out those
-// that another run has written, which may have other bits and which the job must not delete.
-func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.Store) (own []*rpcpb.CheckpointInfo, _ error) {
-	lists, err := written.Read(ctx, store)
-	if err != nil {
+// listOwnCheckpoints returns the job's complete checkpoints after a step, by increasing step. It
+// leaves out those that another run has written, which may have other bits and which the job must
+// not delete. Only a restored job takes those whose writer is unknown.
+func (g *generation) listOwnCheckpoints(ctx context.Context, store checkpoints.Store, after int64) (own []*rpcpb.CheckpointInfo, _ error) {
+	all, err := checkpoints.List(ctx, store, "")
+	all = slices.DeleteFunc(all, func(f checkpoints.Found) bool { return !f.Committed || int64(f.Step) <= after })
+	if err != nil || len(all) == 0 {
 		return nil, err
 	}
-	all, err := checkpoints.List(ctx, store, "")
+	lists, err := written.Read(ctx, store)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range slices.Backward(all) {
 		writers := lists.Writers(f.Dir, 0)
-		if !f.Committed || path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() || writers != nil && !slices.Contains(writers, g.assign.JobId) {
+		if path.Base(f.Dir) != f.Dir || f.Step > g.lastStep() || (writers != nil || !g.assign.Restored) && !slices.Contains(writers, g.assign.JobId) {
 			continue
 		}
 		m, sum, err := checkpoints.ReadManifest(ctx, store, f.Dir)

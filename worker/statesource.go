@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
+	"github.com/ringleader-dev/ringleader/worker/saver"
 )
 
 // obtainState gives the replica the state at the generation's first step: from the members that the
@@ -23,6 +24,7 @@ func (g *generation) obtainState(ctx context.Context) error {
 	if slices.Contains(g.assign.Holders, int32(g.rank)) && r.StateStep() == step {
 		return nil
 	}
+	r.backlog = saver.Backlog{} // for the same reason
 	if len(g.assign.Holders) > 0 {
 		return g.fetchState(ctx, step)
 	}
@@ -30,6 +32,9 @@ func (g *generation) obtainState(ctx context.Context) error {
 		if err := g.seekLaterCheckpoints(ctx); err != nil {
 			return err
 		}
+	}
+	if g.assign.SeekAfter != nil && g.reportRescued(ctx) {
+		return errFoundLater
 	}
 	if g.assign.ResumeUrl != "" {
 		return g.loadCheckpoint(ctx)

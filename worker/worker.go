@@ -46,9 +46,12 @@ type Config struct {
 	Listener     net.Listener      // for other workers; Run closes it
 	Advertise    string            // address at which other workers reach Listener
 	// DrainLimit bounds how long a draining worker waits until its step has ended, and again until
-	// its state is stored; 0: 30 s. A large state adds the time that a slow store needs for it.
+	// its state is stored; 0: 30 s. A large state adds the time that a slow store needs for it,
+	// and an upload that advances goes on.
 	DrainLimit time.Duration
-	Device     device.Device
+	// Storing is called every second while a worker stays longer for an upload; optional.
+	Storing func()
+	Device  device.Device
 	// HostDevice has the state of jobs whose gradients other processes compute. nil: Device has it,
 	// and these processes must be able to map its memory.
 	HostDevice device.Device
@@ -159,27 +162,28 @@ func Run(ctx context.Context, cfg Config) error {
 	defer lines.close()
 	defer a.peers.close()
 	defer func() { a.closeReplica(a.currentReplica()) }()
-	served, stopServers := a.servePeers(self)
-	defer stopServers()
 
 	cl, err := client.Dial(cfg.Coordinators, self, client.Options{Dialer: cfg.Dial, Intercept: cfg.Intercept})
 	if err != nil {
-		return err
+		return errors.Join(err, cfg.Listener.Close())
 	}
 	defer func() {
 		if err := cl.Close(); err != nil {
 			cfg.Log.Warn("close client", "error", err)
 		}
 	}()
+	served, stopServers := a.servePeers(self, cl)
+	defer stopServers()
 	return a.run(ctx, cl, served)
 }
 
 // servePeers serves other workers. served receives the error that ends the service.
-func (a *agent) servePeers(self *identity.Identity) (served <-chan error, stop func()) {
+func (a *agent) servePeers(self *identity.Identity, cl *client.Client) (served <-chan error, stop func()) {
 	guard := identity.NewGuard(a.cfg.Log, nil)
 	options := append(self.ServerOptions(guard, identity.Worker), grpclink.ServerOptions()...)
 	server := grpc.NewServer(append(options, grpc.WaitForHandlers(true))...)
 	a.links.Register(server)
+	cl.RegisterRelay(server)
 	rpcpb.RegisterPeerServiceServer(server, &stateServer{agent: a})
 	workers := []identity.Role{identity.Worker}
 	roles := map[string][]identity.Role{identity.GRPC: workers, identity.Ring: workers}

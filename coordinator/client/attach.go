@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
@@ -24,12 +26,15 @@ const (
 	closingTime = time.Second // how long Close waits until queued messages are delivered
 )
 
-// Event is a message or a change of an attachment. Exactly one field is set.
+// Event is a message or a change of an attachment. Exactly one of Connected, Lost and Message is
+// set.
 type Event struct {
 	// Connected says that a leader has registered the worker on a new stream. Messages that were
 	// sent before may be lost: the worker must repeat PartsWritten and CheckpointFailed without an
 	// answer. Register has already reported the Holding.
 	Connected *rpcpb.Registered
+	// Relay is set with Connected if the stream leads through the worker at this address.
+	Relay string
 	// Lost says why the stream ended. The attachment looks for another leader.
 	Lost error
 	// Message is any other message from the leader.
@@ -55,6 +60,8 @@ type Attachment struct {
 	wake  chan struct{} // capacity 1
 
 	progressDue time.Time // when the newest queued Progress may leave
+
+	relays relays
 }
 
 // A report costs the worker and the leader a tenth of a small model's step. So after a burst,
@@ -165,19 +172,24 @@ func (a *Attachment) runSessions(ctx context.Context) {
 	defer close(a.done)
 	defer close(a.events)
 	search := a.c.newLeaderSearch()
-	told := time.Now()
+	told, lost := time.Now(), time.Now()
 	for {
 		addr := search.nextAddress()
-		connected, err := a.runSession(ctx, search, addr)
+		connected, err := a.attachDirectly(ctx, search, addr)
 		if a.hasEnded(ctx, err) {
 			return
 		}
 		if connected {
-			told = time.Now()
+			told, lost = time.Now(), time.Now()
 			a.emitEvent(ctx, Event{Lost: err})
 		}
 		if err := search.handleFailure(ctx, addr, err); a.hasEnded(ctx, err) {
 			return
+		}
+		if time.Since(lost) > a.c.o.Attempt {
+			if a.attachByRelay(ctx); a.hasEnded(ctx, nil) {
+				return
+			}
 		}
 		if time.Since(told) > a.c.o.Attempt { // report from time to time that no leader is found
 			told = time.Now()
@@ -213,13 +225,22 @@ func (a *Attachment) emitEvent(ctx context.Context, e Event) {
 
 type attachStream = rpcpb.CoordinatorService_AttachClient
 
-// runSession runs one stream to one coordinator. connected reports whether the leader registered
-// the worker.
-func (a *Attachment) runSession(ctx context.Context, search *leaderSearch, addr string) (connected bool, err error) {
+// attachDirectly is runSession with a coordinator.
+func (a *Attachment) attachDirectly(ctx context.Context, search *leaderSearch, addr string) (connected bool, err error) {
 	conn, err := a.c.connectionTo(addr)
 	if err != nil {
 		return false, err
 	}
+	defer a.c.attached.Store(nil)
+	return a.runSession(ctx, conn, "", func() {
+		search.rememberLeader(addr)
+		a.c.attached.Store(conn)
+	})
+}
+
+// runSession runs one stream. connected reports whether the leader registered the worker: then
+// runSession has called found.
+func (a *Attachment) runSession(ctx context.Context, conn *grpc.ClientConn, relay string, found func()) (connected bool, err error) {
 	ctx, silence, stop := boundSilence(ctx, a.c.o.Attempt)
 	defer stop()
 	stream, err := rpcpb.NewCoordinatorServiceClient(conn).Attach(ctx)
@@ -240,9 +261,9 @@ func (a *Attachment) runSession(ctx context.Context, search *leaderSearch, addr 
 		}
 		if r := m.GetRegistered(); r != nil && !connected {
 			connected = true
-			search.rememberLeader(addr)
+			found()
 			registered <- time.Duration(r.HeartbeatMs) * time.Millisecond
-			a.emitEvent(ctx, Event{Connected: r})
+			a.emitEvent(ctx, Event{Connected: r, Relay: relay})
 		} else if m.GetHeartbeat() == nil {
 			a.emitEvent(ctx, Event{Message: m})
 		}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -58,6 +59,8 @@ type Client struct {
 	who   *identity.Identity
 	o     Options
 	addrs []string
+
+	attached atomic.Pointer[grpc.ClientConn] // on which the leader has registered this worker
 
 	mu     sync.Mutex
 	conns  map[string]*grpc.ClientConn
@@ -274,7 +277,16 @@ func (c *Client) connectionTo(addr string) (*grpc.ClientConn, error) {
 	if conn := c.conns[addr]; conn != nil {
 		return conn, nil
 	}
-	opts := append(c.who.DialOptions(identity.Coordinator),
+	conn, err := c.newConnection(addr, identity.Coordinator)
+	if err != nil {
+		return nil, fmt.Errorf("dial coordinator %s: %w", addr, err)
+	}
+	c.conns[addr] = conn
+	return conn, nil
+}
+
+func (c *Client) newConnection(addr string, server identity.Role) (*grpc.ClientConn, error) {
+	opts := append(c.who.DialOptions(server),
 		grpc.WithNoProxy(),
 		grpc.WithContextDialer(c.o.Dialer),
 		grpc.WithStreamInterceptor(c.o.Intercept),
@@ -286,12 +298,7 @@ func (c *Client) connectionTo(addr string) (*grpc.ClientConn, error) {
 			},
 			MinConnectTimeout: time.Second,
 		}))
-	conn, err := grpc.NewClient(targetScheme+addr, opts...)
-	if err != nil {
-		return nil, fmt.Errorf("dial coordinator %s: %w", addr, err)
-	}
-	c.conns[addr] = conn
-	return conn, nil
+	return grpc.NewClient(targetScheme+addr, opts...)
 }
 
 const (

@@ -118,6 +118,8 @@ func (c *cluster) openSlowly(worker string) func(context.Context, string) (check
 			if worker == c.noData {
 				return nil, errors.New("no such disk")
 			}
+		} else if c.net.IsCut(worker + ":1") {
+			return nil, checkpoints.ErrUnavailable
 		}
 		return c.openStore(ctx, url)
 	}

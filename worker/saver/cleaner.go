@@ -62,7 +62,7 @@ func (c *Cleaner) startCleaning(ctx context.Context, task cleaning) {
 // directories from dirs. The others are deleted after the next commit to the store. A file that
 // cannot be deleted, for instance because somebody reads it on NFS, costs only its own directory.
 func (c *Cleaner) cleanStore(ctx context.Context, task *cleaning, dirs *[]string) error {
-	return task.store.withStore(ctx, func(ctx context.Context, store checkpoints.Store) error {
+	return task.store.UseOnce(ctx, func(ctx context.Context, store checkpoints.Store) error {
 		var errs []error
 		for _, l := range task.leftovers {
 			err := l.removeFiles(ctx, store)

@@ -45,7 +45,7 @@ func (s *Saver) discardFiles(cp *checkpoint) {
 	l := leftover{cp.step, cp.dir, cp.names}
 	cause := context.Cause(cp.ctx)
 	if cp.partsWritten == nil || cause == nil || errors.Is(cause, errAbandoned) {
-		err := s.cfg.Store.withStore(s.ctx, l.removeFiles)
+		err := s.cfg.Store.UseOnce(s.ctx, l.removeFiles)
 		if err == nil {
 			return
 		}

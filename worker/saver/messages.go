@@ -2,6 +2,7 @@ package saver
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -12,6 +13,9 @@ func (s *Saver) Resend() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	messages := []*rpcpb.AttachRequest{s.failed}
+	for _, m := range s.backlog.uncommitted {
+		messages = append(messages, wrapManifest(m))
+	}
 	for _, cp := range s.underWay {
 		messages = append(messages, cp.partsWritten, cp.manifestWritten)
 	}
@@ -40,19 +44,23 @@ func (s *Saver) HandleWriteManifest(m *rpcpb.WriteManifest) {
 }
 
 // HandleCommitted ends a checkpoint, and has everything removed that the checkpoint makes
-// superfluous: files of checkpoints that it has overtaken, and, by rank 0, old checkpoints.
+// superfluous: files of checkpoints that it has overtaken, and, by rank 0 or its stand-in, old
+// checkpoints.
 func (s *Saver) HandleCommitted(m *rpcpb.Committed) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cp := s.findUnderWay(m.Step); cp != nil && !cp.isCommitted() && (m.Final || cp.kind != Final) {
+	s.backlog.uncommitted = slices.DeleteFunc(s.backlog.uncommitted, func(w *rpcpb.ManifestWritten) bool { return w.Checkpoint.Step == m.Step })
+	cp := s.findUnderWay(m.Step)
+	if cp != nil && !cp.isCommitted() && (m.Final || cp.kind != Final) {
 		close(cp.committed)
 	}
 	step := ringleader.Step(m.Step)
 	task := cleaning{store: s.cfg.Store, leftovers: s.takeLeftovers(step)}
-	if s.cfg.Rank == 0 {
+	retires := s.cfg.Rank == 0 && (cp == nil || cp.failure == nil) || s.completed == step
+	if retires {
 		task.retired, task.staleBefore = m.Retire, step
 	}
-	if s.cfg.Rank == 0 || len(task.leftovers) > 0 {
+	if retires || len(task.leftovers) > 0 {
 		// The last checkpoint of a job ends the generation, but not the cleaning.
 		s.cfg.Cleaner.startCleaning(context.WithoutCancel(s.ctx), task)
 	}
@@ -68,7 +76,7 @@ func (s *Saver) HandleAbandoned(m *rpcpb.CheckpointAbandoned) {
 		s.failed = nil
 	}
 	switch cp := s.findUnderWay(m.Step); {
-	case cp == nil:
+	case cp == nil || cp.isAlone || cp.isAdopted:
 	case cp.kind == Periodic:
 		cp.giveUp(errAbandoned)
 	case cp.partsWritten != nil:

@@ -8,9 +8,10 @@
 //	rank 0 -> leader   ManifestWritten  the checkpoint is complete and has been read back
 //	leader -> members  Committed        the checkpoint is in the replicated log
 //
-// If a member cannot write its files, it sends CheckpointFailed, and the leader sends
-// CheckpointAbandoned to all members. A failing store stops the training only at a checkpoint that
-// must be stored.
+// Each member has the whole state, so none is needed. A member that cannot write its files says so
+// in its PartsWritten, and the leader asks the first one that can for these files and the manifest.
+// If none can, the leader sends CheckpointAbandoned. A failing store stops the training only at a
+// checkpoint that must be stored. alone.go has the checkpoints that need no leader.
 package saver
 
 import (
@@ -20,6 +21,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -47,17 +49,28 @@ type Config struct {
 	// Libraries and Volatile.
 	Manifest checkpoints.Manifest
 	Inputs   func() json.RawMessage // returns Manifest.Inputs; may be nil
-	// Complete stores what a checkpoint needs besides its own files. Rank 0 calls it before it
-	// writes these. It may be nil.
+	// Complete stores what a checkpoint needs besides its own files. A member calls it before it
+	// writes the manifest. It may be nil.
 	Complete func(ctx context.Context, store checkpoints.Store) error
-	// AddResults completes rank 0's report of a checkpoint. It returns at once, and may be nil.
+	// AddResults completes the report of a manifest. It returns at once, and may be nil.
 	AddResults func(*rpcpb.ManifestWritten)
 	// Evaluated returns this member's report of the evaluation of a step, or nil. It returns at
 	// once, and may be nil.
 	Evaluated func(ringleader.Step) *rpcpb.Evaluated
-	Cleaner   *Cleaner
-	Log       *slog.Logger
-	Observer  Observer // nil: nothing observes the saver
+	// Asked gets the leader's request before this member reports the manifest. It may be nil.
+	Asked func(*rpcpb.WriteManifest)
+	// Ranked is called when a checkpoint of SaveRanked is complete. It may be nil.
+	Ranked func(step ringleader.Step, dir string)
+	// Missed is called if this member does not see a file that another one has written. It may be
+	// nil.
+	Missed func(rank int)
+	// LacksLeader tells whether the worker has been without a leader for longer than an election,
+	// and IsLeaving whether its process is about to end. nil: never.
+	LacksLeader, IsLeaving func() bool
+
+	Cleaner  *Cleaner
+	Log      *slog.Logger
+	Observer Observer // nil: nothing observes the saver
 }
 
 // Observer follows a saver. Its methods return at once.
@@ -84,13 +97,17 @@ type Saver struct {
 	cancel  context.CancelCauseFunc
 	stopped chan struct{} // closed when run has returned
 	queue   chan *checkpoint
-	before  record // of the checkpoint before the present one; only run uses it
+	before  record                    // of the checkpoint before the present one; only run uses it
+	moved   atomic.Pointer[time.Time] // when an operation last began or moved bytes
 
 	mu        sync.Mutex
 	underWay  []*checkpoint        // the present checkpoint and those in the queue
 	failed    *rpcpb.AttachRequest // the newest CheckpointFailed, until the leader has answered it
 	leftovers []leftover
 	spare     *checkpoints.State // of a finished checkpoint
+	backlog   Backlog
+	completed ringleader.Step // of the last manifest that this member has reported
+	isFailing bool            // the last checkpoint that has ended was not stored
 }
 
 // maxUnderWay counts the present checkpoint, one in the queue that may be skipped, and one that
@@ -111,10 +128,15 @@ func New(ctx context.Context, cfg Config) *Saver {
 	if cfg.Observer == nil {
 		cfg.Observer = ignore{}
 	}
+	if cfg.LacksLeader == nil || cfg.IsLeaving == nil {
+		never := func() bool { return false }
+		cfg.LacksLeader, cfg.IsLeaving = never, never
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &Saver{
-		cfg: cfg, ctx: ctx, cancel: cancel, stopped: make(chan struct{}), queue: make(chan *checkpoint, maxUnderWay),
+		cfg: cfg, ctx: ctx, cancel: cancel, stopped: make(chan struct{}), queue: make(chan *checkpoint, maxRanked+maxUnderWay),
 	}
+	s.markProgress()
 	go s.run()
 	return s
 }
@@ -188,13 +210,16 @@ func (s *Saver) Commit(
 }
 
 // enqueue adds a checkpoint to the queue. The checkpoints before it get the time of one more store
-// operation to be committed. The caller holds mu.
+// operation to be committed, unless they are ranked. The caller holds mu.
 func (s *Saver) enqueue(cp *checkpoint) *checkpoint {
 	for _, older := range s.underWay {
-		time.AfterFunc(s.cfg.Store.Limit, func() { older.giveUp(errOvertaken) })
+		if !older.isRanked {
+			time.AfterFunc(s.cfg.Store.Limit, func() { older.giveUp(errOvertaken) })
+		}
 	}
 	cp.dir = checkpoints.Dir(cp.step, cp.digest)
 	cp.manifest, cp.committed = make(chan *rpcpb.WriteManifest, 1), make(chan struct{})
+	cp.ended = make(chan error, 1)
 	cp.ctx, cp.giveUp = context.WithCancelCause(s.ctx)
 	s.underWay = append(s.underWay, cp)
 	s.queue <- cp
@@ -249,8 +274,13 @@ func (s *Saver) TakeSpare() *checkpoints.State {
 // finishCheckpoint ends the work on the present checkpoint. err is nil if the checkpoint is
 // committed.
 func (s *Saver) finishCheckpoint(cp *checkpoint, err error) {
-	switch cause := context.Cause(cp.ctx); {
-	case err == nil || errors.Is(cause, errAbandoned):
+	cause := context.Cause(cp.ctx)
+	isHandedOn := cp.isRanked && err != nil && s.ctx.Err() != nil && !errors.Is(cause, errAbandoned)
+	isShared := cp.isAlone && s.cfg.Size > 1 // other members may write the same files
+	switch {
+	case err == nil || errors.Is(cause, errAbandoned) || isHandedOn:
+	case isShared && cp.kind == Periodic:
+		s.logFailure(cp.step, cp.kind, err)
 	case cp.kind != Periodic && cause == nil:
 		s.cfg.Gang.Abort(err)
 	case cp.kind != Periodic:
@@ -259,41 +289,23 @@ func (s *Saver) finishCheckpoint(cp *checkpoint, err error) {
 	default:
 		s.ReportSkipped(cp.step, cause)
 	}
-	if err != nil && cp.kind == Periodic {
+	if err != nil && cp.kind == Periodic && !isHandedOn && !isShared {
 		s.discardFiles(cp)
+	}
+	if err == nil && cp.isRanked && !cp.isAdopted && s.cfg.Ranked != nil {
+		s.cfg.Ranked(cp.step, cp.dir)
 	}
 	cp.giveUp(nil)
 	s.before = cp.record
-	s.before.step, s.before.digest, s.before.isCommitted = cp.step, cp.digest, err == nil
+	s.before.step, s.before.digest, s.before.isCommitted = cp.step, cp.digest, cp.isCommitted()
 	s.mu.Lock()
 	s.underWay = s.underWay[1:]
-	if cp.state != nil && cp.state.Own == nil { // a program's state is never written into
-		s.spare = cp.state
+	if isHandedOn {
+		s.backlog.ranked = append(s.backlog.ranked, cp)
+	} else if cp.state != nil && cp.state.Own == nil && !cp.isStuck && !cp.isAdopted {
+		s.spare = cp.state // a program's state is never written into
 	}
+	s.learnFrom(cp, err)
 	s.mu.Unlock()
-}
-
-// ReportSkipped tells the leader that the gang skips a checkpoint. Only rank 0 sends the report.
-func (s *Saver) ReportSkipped(step ringleader.Step, reason error) {
-	if s.cfg.Rank == 0 {
-		s.reportFailure(step, Periodic, reason)
-	}
-}
-
-// reportFailure tells the leader that a checkpoint is skipped, or, if it must be stored, that this
-// member tries again.
-func (s *Saver) reportFailure(step ringleader.Step, kind Kind, err error) {
-	s.cfg.Log.Warn("checkpoint failed", "job", s.cfg.Job, "step", step, "kind", kind, "error", err)
-	if checkpoints.HasKind(err) {
-		s.cfg.Observer.StoreFailed()
-	}
-	m := &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_CheckpointFailed{CheckpointFailed: &rpcpb.CheckpointFailed{
-		JobId: s.cfg.Job, Generation: s.cfg.Generation, Step: int64(step), Error: err.Error(),
-		Final: kind == Final || kind == Last, Awaited: kind != Periodic}}}
-	if kind == Periodic { // the next attempt repeats the other reports
-		s.mu.Lock()
-		s.failed = m
-		s.mu.Unlock()
-	}
-	s.cfg.Gang.Tell(m)
+	cp.ended <- err
 }

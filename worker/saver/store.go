@@ -17,8 +17,13 @@ type Store struct {
 	Limit time.Duration // for which an operation may move no byte
 }
 
-// withStore opens the store for one call of do.
-func (s *Store) withStore(ctx context.Context, do func(ctx context.Context, store checkpoints.Store) error) error {
+// UseOnce opens the store for one call of do.
+func (s *Store) UseOnce(ctx context.Context, do func(ctx context.Context, store checkpoints.Store) error) error {
+	return s.watchStore(ctx, func() {}, do)
+}
+
+// watchStore is UseOnce, and calls moved whenever a file makes progress.
+func (s *Store) watchStore(ctx context.Context, moved func(), do operation) error {
 	opening, cancel := context.WithTimeout(ctx, s.Limit)
 	defer cancel()
 	store, err := s.Open(opening, s.URL)
@@ -26,7 +31,7 @@ func (s *Store) withStore(ctx context.Context, do func(ctx context.Context, stor
 		return fmt.Errorf("open store %s: %w", s.URL, err)
 	}
 	defer store.Close()
-	if err := do(ctx, limitedStore{store, s.Limit}); err != nil {
+	if err := do(ctx, limitedStore{store, s.Limit, moved}); err != nil {
 		return fmt.Errorf("store %s: %w", s.URL, err)
 	}
 	return nil
@@ -37,7 +42,7 @@ func (s *Store) withStore(ctx context.Context, do func(ctx context.Context, stor
 func (s *Store) Use(ctx context.Context, do func(ctx context.Context, store checkpoints.Store) error) error {
 	var first time.Time // of the failures
 	for n := 1; ; n++ {
-		err := s.withStore(ctx, do)
+		err := s.UseOnce(ctx, do)
 		if n == 1 {
 			first = time.Now()
 		}
@@ -63,6 +68,7 @@ func pauseAfter(attempts int) time.Duration {
 type limitedStore struct {
 	checkpoints.Store
 	limit time.Duration
+	moved func()
 }
 
 // Put implements checkpoints.Store.
@@ -98,12 +104,14 @@ type watchedCopy struct {
 	cancel  context.CancelCauseFunc
 	limit   time.Duration
 	silence *time.Timer
+	moved   func()
 }
 
 var errStalled = errors.New("no progress")
 
 func (s limitedStore) watchCopy(ctx context.Context, name string) *watchedCopy {
-	c := &watchedCopy{limit: s.limit}
+	s.moved()
+	c := &watchedCopy{limit: s.limit, moved: s.moved}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	c.silence = time.AfterFunc(s.limit, func() {
 		c.cancel(fmt.Errorf("%s: %w: %w within how.deadlines.store (%v)",
@@ -117,6 +125,7 @@ func (c *watchedCopy) Read(p []byte) (int, error) {
 	n, err := c.from.Read(p)
 	if n > 0 {
 		c.silence.Reset(c.limit)
+		c.moved()
 	}
 	return n, c.explainError(err)
 }

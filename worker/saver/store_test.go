@@ -66,11 +66,11 @@ func TestLimitIsForSilence(t *testing.T) {
 	for name, copyFile := range copies {
 		faketime.Test(t, func(t *testing.T) {
 			const slow = 50 * time.Second
-			steady := limitedStore{slowStore{pauses: []time.Duration{slow, slow, slow}}, time.Minute}
+			steady := limitedStore{slowStore{pauses: []time.Duration{slow, slow, slow}}, time.Minute, func() {}}
 			if err := copyFile(t.Context(), steady); err != nil {
 				t.Errorf("%s at a steady pace: %v", name, err)
 			}
-			stalled := limitedStore{slowStore{pauses: []time.Duration{slow, time.Hour}}, time.Minute}
+			stalled := limitedStore{slowStore{pauses: []time.Duration{slow, time.Hour}}, time.Minute, func() {}}
 			began := time.Now()
 			err := copyFile(t.Context(), stalled)
 			if !errors.Is(err, checkpoints.ErrUnavailable) || time.Since(began) != slow+time.Minute ||

@@ -1,0 +1,161 @@
+package saver
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/proto/rpcpb"
+)
+
+// writeManifest completes the checkpoint, unless this member has done so, and tells the leader.
+func (s *Saver) writeManifest(cp *checkpoint, m *rpcpb.WriteManifest) error {
+	if cp.record.sum == "" {
+		parts, err := s.planFiles(cp)
+		if err != nil {
+			return err
+		}
+		mayYield := m.TakesTurns && s.cfg.Size > 1
+		if err = s.completeFiles(cp, parts, filesFromProto(m.Files), mayYield); err != nil {
+			if !mayYield || cp.ctx.Err() != nil {
+				return err
+			}
+			s.yieldFiles(cp, err)
+			s.reportParts(cp)
+			return nil
+		}
+	}
+	if s.cfg.Asked != nil {
+		s.cfg.Asked(m)
+	}
+	s.reportManifest(cp)
+	return nil
+}
+
+// reportManifest tells the leader that a checkpoint is complete.
+func (s *Saver) reportManifest(cp *checkpoint) {
+	info := &rpcpb.CheckpointInfo{
+		Step: int64(cp.step), Directory: cp.dir, StateDigest: cp.digest.String(), ManifestSha256: cp.record.sum,
+		Generation: s.cfg.Generation, Final: cp.kind == Final && !cp.isAlone,
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	written := &rpcpb.ManifestWritten{JobId: s.cfg.Job, Generation: s.cfg.Generation, Checkpoint: info, Nan: cp.record.nan, Alone: cp.isAlone}
+	if s.cfg.AddResults != nil {
+		s.cfg.AddResults(written)
+	}
+	if b := &s.backlog; cp.isAlone && !cp.isCommitted() {
+		b.uncommitted = append(b.uncommitted[max(0, len(b.uncommitted)+1-maxUncommitted):], written)
+	}
+	cp.manifestWritten, s.completed = wrapManifest(written), cp.step
+	s.cfg.Gang.Tell(cp.manifestWritten)
+}
+
+func wrapManifest(m *rpcpb.ManifestWritten) *rpcpb.AttachRequest {
+	return &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: m}}
+}
+
+// completeFiles writes the manifest, and reads all of the checkpoint back. So every committed
+// checkpoint has been verified, and retention never deletes the last verified one. With mayYield it
+// first adds the files that no member has reported.
+func (s *Saver) completeFiles(cp *checkpoint, parts []*checkpoints.Part, reported []checkpoints.FileInfo, mayYield bool) error {
+	manifest := s.cfg.Manifest
+	if s.cfg.Inputs != nil {
+		manifest.Inputs = s.cfg.Inputs()
+	}
+	manifest.Job, manifest.Step, manifest.State, manifest.Files = cp.state.Job, cp.step, cp.digest, slices.Clone(reported)
+	manifest.Volatile.Time = time.Now().UTC()
+	return s.retryOperation(cp.ctx, cp, mayYield, func(ctx context.Context, store checkpoints.Store) (err error) {
+		if s.cfg.Complete != nil {
+			err = s.cfg.Complete(ctx, store)
+		}
+		if err == nil && mayYield && len(manifest.Files) < len(parts) {
+			err = s.addMissing(ctx, store, cp, parts, &manifest)
+		}
+		if err != nil {
+			return err
+		}
+		sum, err := checkpoints.WriteManifest(ctx, store, cp.dir, &manifest)
+		if err == nil {
+			err = errors.Join(checkpoints.Verify(ctx, store, cp.dir)...)
+		}
+		if err == nil {
+			cp.record.sum, cp.record.nan, cp.record.failed = sum, cp.state.FindOptimizerNaN(), nil
+		} else if checkpoints.IsDamage(err) {
+			s.findUnshared(ctx, store, cp, parts, reported)
+			err = errors.Join(fmt.Errorf("read back: %w", err), s.rewriteFiles(ctx, store, cp, parts, &manifest))
+		}
+		return err
+	})
+}
+
+// addMissing adds the files that a manifest lacks, and writes those that the store lacks too.
+// Members that do so at the same time begin with different files.
+func (s *Saver) addMissing(
+	ctx context.Context, store checkpoints.Store, cp *checkpoint, parts []*checkpoints.Part, manifest *checkpoints.Manifest,
+) error {
+	if stored, err := s.findStored(ctx, store, cp); err != nil {
+		return err
+	} else if stored != nil {
+		manifest.Files = stored
+		return nil
+	}
+	first := s.cfg.Rank * len(parts) / s.cfg.Size
+	for _, p := range slices.Concat(parts[first:], parts[:first]) {
+		if findFile(manifest.Files, p) >= 0 {
+			continue
+		}
+		if info, err := store.Stat(ctx, path.Join(cp.dir, p.Name)); err == nil && info.Size == p.Size {
+			hash := sha256.New() // reading back compares the file with it
+			if _, err := io.Copy(hash, p.Reader()); err != nil {
+				return err
+			}
+			manifest.Files = append(manifest.Files, checkpoints.FileInfo{Name: p.Name, Size: p.Size, SHA256: hex.EncodeToString(hash.Sum(nil))})
+			continue
+		}
+		cp.names = append(slices.DeleteFunc(cp.names, func(name string) bool { return slices.Contains(p.Names(), name) }), p.Names()...)
+		files, err := checkpoints.WriteParts(ctx, store, cp.dir, []*checkpoints.Part{p})
+		if manifest.Files = append(manifest.Files, files...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findUnshared calls Config.Missed for the first member with a reported file that does not exist
+// here.
+func (s *Saver) findUnshared(
+	ctx context.Context, store checkpoints.Store, cp *checkpoint, parts []*checkpoints.Part, reported []checkpoints.FileInfo,
+) {
+	for i, p := range parts {
+		if rank := i % s.cfg.Size; rank != s.cfg.Rank && s.cfg.Missed != nil && findFile(reported, p) >= 0 {
+			if _, err := store.Stat(ctx, path.Join(cp.dir, p.Name)); errors.Is(err, checkpoints.ErrNotExist) {
+				s.cfg.Missed(rank)
+				return
+			}
+		}
+	}
+}
+
+// rewriteFiles removes the manifest of a damaged checkpoint and writes all members' files again,
+// for the next attempt: this member has the whole state. The manifest then lists these files,
+// because the report of another member may have been wrong.
+func (s *Saver) rewriteFiles(
+	ctx context.Context, store checkpoints.Store, cp *checkpoint, parts []*checkpoints.Part, manifest *checkpoints.Manifest,
+) error {
+	if err := store.Delete(ctx, path.Join(cp.dir, checkpoints.ManifestName)); err != nil {
+		return err
+	}
+	files, err := checkpoints.WriteParts(ctx, store, cp.dir, parts)
+	if err == nil {
+		manifest.Files = files
+	}
+	return err
+}
