@@ -13,13 +13,13 @@ import (
 // BackUp returns a consistent copy of the replicated state, from which a new cluster can be made.
 // The copy may be large, so it may take any time, unless the leader is silent for Options.Attempt.
 func (c *Client) BackUp(ctx context.Context) ([]byte, error) {
-	cluster, err := c.Cluster(ctx)
+	leader, err := c.reachLeader(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("back up the state: %w", err)
 	}
-	copied, err := c.backUpAt(ctx, cluster.LeaderAddress)
+	copied, err := c.backUpAt(ctx, leader)
 	if err != nil {
-		return nil, fmt.Errorf("back up the state from %s: %w", cluster.LeaderAddress, err)
+		return nil, fmt.Errorf("back up the state from %s: %w", leader, err)
 	}
 	return copied, nil
 }

@@ -24,8 +24,25 @@ func (c *Client) DescribeAll(ctx context.Context) []Description {
 		all = append(all, c.describeAt(ctx, addrs)...)
 		addrs = unaskedCoordinators(all)
 	}
+	c.describeHiddenLeader(ctx, all)
 	slices.SortFunc(all, func(a, b Description) int { return strings.Compare(a.Address, b.Address) })
 	return all
+}
+
+// describeHiddenLeader replaces the answer of a follower by the leader's, if the follower has
+// answered at an address that stands for all coordinators, and the leader not at its own.
+func (c *Client) describeHiddenLeader(ctx context.Context, all []Description) {
+	leads := func(d Description) bool { return d.Err == nil && d.Cluster.LeaderId == d.Cluster.SelfId }
+	i := slices.IndexFunc(all, func(d Description) bool {
+		return d.Cluster.GetLeaderId() != "" &&
+			!slices.ContainsFunc(d.Cluster.Coordinators, func(n *rpcpb.CoordinatorInfo) bool { return n.Address == d.Address })
+	})
+	if i < 0 || slices.ContainsFunc(all, leads) {
+		return
+	}
+	if leader, err := c.Cluster(ctx); err == nil {
+		all[i].Cluster = leader
+	}
 }
 
 // describeAt asks some coordinators at the same time, because each may need the whole timeout.

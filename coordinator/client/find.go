@@ -85,6 +85,10 @@ func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error
 	if to != "" || s.c.leader == addr {
 		s.c.leader = to
 	}
+	if conn := s.c.conns[addr]; conn != nil && ctx.Err() == nil && s.c.mayLeadElsewhere(err) {
+		_ = conn.Close() // a call that still uses the connection is repeated
+		delete(s.c.conns, addr)
+	}
 	s.c.mu.Unlock()
 	// An attempt that the end of the search cuts short says less than the answer before.
 	if known := s.answers[addr] != nil; known && ctx.Err() == nil || !known && len(s.answers) < 16 {
@@ -111,6 +115,26 @@ func (s *leaderSearch) handleFailure(ctx context.Context, addr string, err error
 	case <-time.After(d):
 		return nil
 	}
+}
+
+// mayLeadElsewhere tells whether an address is worth a new connection after an error. It may be
+// that of a load balancer, which gives each connection to another coordinator, and the leader's own
+// address may be out of reach. A firewall may also have forgotten a connection that is silent.
+func (c *Client) mayLeadElsewhere(err error) bool {
+	r, isRedirect := errors.AsType[*redirect](err)
+	if isRedirect && r.to != "" {
+		return !slices.Contains(c.addrs, r.to)
+	}
+	return errors.Is(err, errSilent) || len(c.addrs) == 1 && (isRedirect || status.Code(err) == codes.DeadlineExceeded)
+}
+
+// reachLeader returns the address at which this client reaches the leader.
+func (c *Client) reachLeader(ctx context.Context) (addr string, err error) {
+	_, err = callService(ctx, c, "describe cluster", func(ctx context.Context, conn *grpc.ClientConn, o grpc.CallOption) (*rpcpb.ClusterResponse, error) {
+		addr = strings.TrimPrefix(conn.Target(), targetScheme)
+		return describeAsLeader(rpcpb.NewCoordinatorServiceClient(conn), ctx, &rpcpb.ClusterRequest{}, o)
+	})
+	return addr, err
 }
 
 // isRefusedByAll reports whether each configured coordinator has another key than this client. One

@@ -21,11 +21,11 @@ const uploadAttempts = 3
 // as a zip file; it is called only if they are not stored yet.
 func (c *Client) StoreProject(ctx context.Context, digest string, pack func() ([]byte, error)) (url string, err error) {
 	for range uploadAttempts {
-		var cluster *rpcpb.ClusterResponse
-		if cluster, err = c.Cluster(ctx); err != nil {
+		var leader string
+		if leader, err = c.reachLeader(ctx); err != nil {
 			break
 		}
-		if url, err = c.storeProjectAt(ctx, cluster.LeaderAddress, digest, pack); status.Code(err) != codes.Unavailable {
+		if url, err = c.storeProjectAt(ctx, leader, digest, pack); status.Code(err) != codes.Unavailable {
 			break
 		}
 	}
@@ -70,11 +70,11 @@ func (c *Client) storeProjectAt(ctx context.Context, addr, digest string, pack f
 // ReadProject writes the zip file at a job's what.program.archive. The coordinators read it for the
 // person who has uploaded it, and for administrators.
 func (c *Client) ReadProject(ctx context.Context, url string, to io.Writer) error {
-	cluster, err := c.Cluster(ctx)
+	leader, err := c.reachLeader(ctx)
 	if err != nil {
 		return err
 	}
-	conn, err := c.connectionTo(cluster.LeaderAddress)
+	conn, err := c.connectionTo(leader)
 	if err != nil {
 		return err
 	}
