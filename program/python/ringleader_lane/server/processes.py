@@ -59,6 +59,13 @@ def main() -> None:
     control, crashes = Channel(int(sys.argv[1])), int(sys.argv[2])
     faulthandler.enable(crashes, all_threads=False)
     trace_exits(crashes)
+    outlive_sigterm()
+    # A fork would miss a signal that comes before obey_sigterm.
+    os.register_at_fork(
+        before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]),
+        after_in_parent=admit_sigterm,
+        after_in_child=obey_sigterm,
+    )
     sys.path.pop(0)  # the place of this package
     os.dup2(2, 1)  # what the program prints goes to the worker's log
     opener = Opener(control)
@@ -168,6 +175,7 @@ def run_lane(
     program: Program, heritage: Heritage, socket: int, crashes: int, parent: int
 ) -> NoReturn:
     """Computes for the worker in a copy of the process that has opened the program."""
+    outlive_sigterm()
     os.setsid()  # a group for the processes that the program starts
     end_with_parent(parent)
     prefer_in_shortage()
@@ -201,6 +209,27 @@ def trace_exits(crashes: int) -> None:
         plain_exit(status)
 
     os._exit = trace_and_exit
+
+
+def pass_signal(*_: object) -> None:
+    """Does nothing. Unlike SIG_IGN, a handler does not reach the commands that a program starts."""
+
+
+def outlive_sigterm() -> None:
+    """Slurm and systemd signal all processes, and the worker needs this one to store the state."""
+    signal.signal(signal.SIGTERM, pass_signal)
+    signal.siginterrupt(signal.SIGTERM, False)
+
+
+def obey_sigterm() -> None:
+    """Ends the effect of outlive_sigterm in a fork: multiprocessing ends its processes so."""
+    if signal.getsignal(signal.SIGTERM) is pass_signal:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    admit_sigterm()
+
+
+def admit_sigterm() -> None:
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
 
 
 def end_with_parent(parent: int) -> None:
