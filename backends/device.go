@@ -22,7 +22,7 @@ type DeviceOptions struct {
 	OwnProducts bool   // a GPU multiplies with this program's kernels, not with cuBLASLt
 	Lanes       int    // shards computed at the same time; 0: the device's default
 	// GPUs is how many GPUs the machine has for programs. If it is not 0, a GPU on which the
-	// kernels cannot run is opened for programs alone.
+	// kernels cannot run is opened for programs alone, unless its driver does not start.
 	GPUs int
 	// OnlyPrograms leaves a GPU to programs, even if the kernels could run there.
 	OnlyPrograms bool
@@ -66,7 +66,7 @@ func openGPU(o DeviceOptions, ordinal int) (device.Device, error) {
 		return openProgramDevice(o, ordinal, errors.New("it was started with --only-programs"))
 	}
 	dev, err := cuda.Open(ordinal, cuda.Options{Lanes: o.Lanes, OwnProducts: o.OwnProducts, WarmUp: true, Shared: o.GPUs > 0})
-	if errors.Is(err, cuda.ErrUnsupported) && o.GPUs > 0 {
+	if errors.Is(err, cuda.ErrUnsupported) && !errors.Is(err, cuda.ErrDriver) && o.GPUs > 0 {
 		return openProgramDevice(o, ordinal, err)
 	}
 	return dev, err

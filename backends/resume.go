@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -149,4 +152,17 @@ func (o Opener) FindEarlier(ctx context.Context, spec job.Spec, resumed Resume) 
 		}
 	}
 	return earlier
+}
+
+// HasCheckpoint tells whether a store exists, and has a complete checkpoint.
+func (o Opener) HasCheckpoint(ctx context.Context, storeURL string) (bool, error) {
+	store, err := o.OpenStore(ctx, storeURL)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer store.Close()
+	found, err := checkpoints.List(ctx, store, "")
+	return slices.ContainsFunc(found, func(f checkpoints.Found) bool { return f.Committed }), err
 }

@@ -60,6 +60,9 @@ func (p *Plan) addLastCheckpoint(ctx context.Context, report *Report, cause erro
 			err = fmt.Errorf("%w; %w", err, unread)
 		} else {
 			err = fmt.Errorf("%w, at step %d", err, m.Step)
+			if report.Steps > m.Step {
+				p.Show.Note(fmt.Sprintf("steps %d to %d are not stored; the workers' logs say why", m.Step+1, report.Steps))
+			}
 			report.Steps = max(report.Steps, m.Step)
 			report.StateDigest, report.Checkpoint = m.State.String(), backends.JoinURL(p.Job.How.Store, dir)
 		}

@@ -11,10 +11,12 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
+const lockFile = ".lock"
+
 // lockDir keeps other runs out of a directory until release is called or this process ends. A run
 // that resumed there would remove the files of this one's cluster.
 func lockDir(dir string) (release func(), err error) {
-	f, err := os.OpenFile(filepath.Join(dir, ".lock"), os.O_RDWR|os.O_CREATE, 0o666)
+	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--dir: %w", err))
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
@@ -39,6 +40,8 @@ type Options struct {
 	RaftHeartbeat time.Duration // see Config
 	RingClear     bool          // see Config
 	Environment   []string      // see Config
+
+	earlier ringleader.Digest // of the job that ContinueRun has found in Dir; 0: none
 }
 
 // Plan is a run that NewPlan has checked before any process starts.
@@ -69,6 +72,10 @@ func NewPlan(ctx context.Context, opener backends.Opener, o Options, show *progr
 		return nil, err
 	}
 	o.Dir = dir
+	if now := o.Job.What.Digest(); o.earlier != 0 && o.earlier != now {
+		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--dir %s: not empty: its run has the job digest %s, and this job %s; "+
+			"allowed: an empty or new directory, or the same job", dir, o.earlier, now))
+	}
 	resumed, err := opener.FindResume(ctx, o.Job, o.Resume, o.Fork, noteWriter{show})
 	if err != nil {
 		return nil, err
@@ -97,7 +104,7 @@ func (p *Plan) claimDir() error {
 		err = fmt.Errorf("--dir: %w", err)
 	case len(entries) == 0 || p.OwnsDir:
 	case !containsRun(p.Dir, p.Resume):
-		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, or the directory that --resume names",
+		err = fmt.Errorf("--dir %s: not empty; allowed: an empty or new directory, that of the same command, or the directory that --resume names",
 			p.Dir)
 	case p.Resumed.Forked:
 		err = fmt.Errorf("--dir %s: has the checkpoints of another job or of an earlier version; allowed: an empty or new directory", p.Dir)

@@ -18,7 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StopLimit bounds how long a process may take to end after Stop has told it to.
+// StopLimit bounds how long a process may take to end after Stop has told it to, or after it has
+// last reported that its upload advances.
 const StopLimit = 30 * time.Second
 
 // DrainLimit is worker.Config.DrainLimit of child processes. A worker may wait twice, so the sum is
@@ -34,6 +35,7 @@ type Process struct {
 	Killed bool
 
 	done     chan struct{} // closed when the process has ended
+	storing  chan struct{} // receives for eventStoring; capacity 1
 	cmd      *exec.Cmd
 	stdin    io.WriteCloser
 	log      string           // path
@@ -58,7 +60,7 @@ func (c *Cluster) startProcess(name string, args []string) (*Process, error) {
 			return nil, err
 		}
 	}
-	p := &Process{Name: name, done: make(chan struct{}), log: filepath.Join(c.config.Logs, name+".log")}
+	p := &Process{Name: name, done: make(chan struct{}), storing: make(chan struct{}, 1), log: filepath.Join(c.config.Logs, name+".log")}
 	logFile, err := os.OpenFile(p.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o666)
 	if err != nil {
 		return nil, err
@@ -94,8 +96,12 @@ func (c *Cluster) startProcess(name string, args []string) (*Process, error) {
 func (c *Cluster) receiveEvents(p *Process, stdout io.Reader) {
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
 		m := Message{From: p, At: time.Now()}
-		if json.Unmarshal(lines.Bytes(), &m.Event) == nil {
+		switch {
+		case json.Unmarshal(lines.Bytes(), &m.Event) != nil:
+		case m.Name != eventStoring:
 			c.sendMessage(m)
+		case len(p.storing) == 0:
+			p.storing <- struct{}{}
 		}
 	}
 	_ = p.cmd.Wait() // the state and the log say why the process ended
@@ -154,12 +160,15 @@ func (p *Process) stop() {
 		_ = p.Signal(syscall.SIGCONT) // the process may be paused
 	}
 	p.Send(orderStop)
-	select {
-	case <-p.done:
-	case <-time.After(StopLimit):
-		p.Killed = true
-		_ = p.Signal(syscall.SIGKILL)
-		<-p.done
+	for p.Alive() {
+		select {
+		case <-p.done:
+		case <-p.storing:
+		case <-time.After(StopLimit):
+			p.Killed = true
+			_ = p.Signal(syscall.SIGKILL)
+			<-p.done
+		}
 	}
 }
 

@@ -60,6 +60,9 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 		return r.report, err
 	}
 	submission.Key, submission.Local, submission.Fork = "local", true, p.Fork
+	if err := p.recordOrigin(); err != nil {
+		return r.report, err
+	}
 	text := slices.Concat(submission.Spec, []byte("\n"))
 	if err := atomicfile.WriteFile(filepath.Join(p.Dir, backends.RunJob), text, 0o666); err != nil {
 		return r.report, err

@@ -18,8 +18,8 @@ import (
 
 // Event is a line of JSON that a supervised process writes on its standard output.
 type Event struct {
-	// Name is attached, asked, assigned, joined, left or step. A lab process also repeats the name
-	// of each order that it has executed.
+	// Name is attached, asked, assigned, joined, left, step or storing. A lab process also repeats
+	// the name of each order that it has executed.
 	Name       string                `json:"event"`
 	Generation ringleader.Generation `json:"generation"`
 	Rank       ringleader.Rank       `json:"rank"`
@@ -39,7 +39,9 @@ type Event struct {
 // Orders that every supervised process knows.
 const (
 	orderStop = "stop" // leave the cluster and end
-	// Its argument is the quoted directory of a run, which has failed if the parent dies.
+	// Its argument is the quoted directory of a run, which has failed if the parent dies. From then
+	// on only the parent stops the process: a scheduler signals all processes at once, and the
+	// coordinators must outlive the workers.
 	orderWatch = "watch"
 )
 
@@ -47,11 +49,12 @@ const (
 // ends when the parent does, so that no child is left however the parent ended. A worker reports
 // its steps to the parent, which writes the losses and the speed of the run.
 type Supervised struct {
-	ctx     context.Context
-	stop    context.CancelFunc
-	mu      sync.Mutex // guards out
-	out     io.Writer
-	execute func(order, argument string) (known bool)
+	ctx           context.Context
+	stop          context.CancelFunc
+	ignoreSignals func() bool
+	mu            sync.Mutex // guards out
+	out           io.Writer
+	execute       func(order, argument string) (known bool)
 }
 
 // Supervise reads the parent's orders from in and writes events to out. The returned context is
@@ -61,7 +64,8 @@ func Supervise(
 	ctx context.Context, in io.Reader, out io.Writer, execute func(order, argument string) bool,
 ) (*Supervised, context.Context) {
 	s := &Supervised{out: out, execute: execute}
-	s.ctx, s.stop = context.WithCancel(ctx)
+	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.ignoreSignals = context.AfterFunc(ctx, s.stop)
 	go s.readOrders(in)
 	return s, s.ctx
 }
@@ -79,6 +83,7 @@ func (s *Supervised) readOrders(in io.Reader) {
 			s.stop()
 		} else if order == orderWatch {
 			run, _ = strconv.Unquote(argument) // empty after an error
+			s.ignoreSignals()
 		} else if s.execute != nil && s.execute(order, argument) {
 			s.Report(Event{Name: order})
 		}
@@ -103,6 +108,11 @@ func (s *Supervised) Report(e Event) {
 		s.stop()
 	}
 }
+
+const eventStoring = "storing"
+
+// Storing implements worker.Config.Storing.
+func (s *Supervised) Storing() { s.Report(Event{Name: eventStoring}) }
 
 // Attached implements worker.Observer.
 func (s *Supervised) Attached() { s.Report(Event{Name: "attached"}) }

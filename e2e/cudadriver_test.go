@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	runner "github.com/ringleader-dev/ringleader/cluster"
 )
 
 // TestCUDAUnsupported: on a machine where the kernels cannot run, a worker for the GPU ends with
@@ -83,4 +87,21 @@ func findGPUClass(t *testing.T, flag string) string {
 	d.awaitAttachment(d.startDaemon([]string{"CUDA_VISIBLE_DEVICES=0"}, args...))
 	_, class, _ := strings.Cut(mustRun(t, append([]string{"worker", "list", "--json"}, d.flags...)...), `"numerics_class": "`)
 	return class
+}
+
+// TestCUDALateDriver: a worker for programs ends if the driver does not start. If the driver is
+// installed only later, the worker loads its kernels then.
+func TestCUDALateDriver(t *testing.T) {
+	requireCUDA(t)
+	broken, d := requireEmulation(t, "not=understood"), startCoordinator(t)
+	args := append([]string{"worker", "--device", "cuda:0", "--dir", filepath.Join(d.dir, "w"), "--sandbox", "off", "--allow-programs"}, d.flags...)
+	if last, code := d.startDaemon([]string{"CUDA_VISIBLE_DEVICES=0", broken}, args...).waitExit(); code == 0 || !strings.Contains(last, "driver does not start") {
+		t.Errorf("exit code %d: %s", code, last)
+	}
+	late := filepath.Join(t.TempDir(), "driver")
+	d.awaitAttachment(d.startDaemon([]string{"CUDA_VISIBLE_DEVICES=0", "LD_LIBRARY_PATH=" + late}, args...))
+	noError(t, os.Symlink(filepath.SplitList(os.Getenv("LD_LIBRARY_PATH"))[0], late))
+	noError(t, runner.Poll(t.Context(), limit, "a worker with kernels", func(context.Context) (bool, error) {
+		return strings.Contains(mustRun(t, append([]string{"worker", "list", "--json"}, d.flags...)...), "cuda/sm_90/"), nil
+	}))
 }

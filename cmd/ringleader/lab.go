@@ -28,7 +28,7 @@ func labWorker() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "worker", Short: "Run one worker that can inject faults into itself", Example: "  ringleader lab worker --dir worker-0 --hold 20,40",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := w.openConfig()
+			cfg, err := w.openConfig(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -36,7 +36,7 @@ func labWorker() *cobra.Command {
 			supervised, ctx := cluster.Supervise(cmd.Context(), os.Stdin, os.Stdout, injector.Execute)
 			defer supervised.Close()
 			cfg.Observer, cfg.DrainLimit, cfg.MachineSize = supervised, cluster.DrainLimit, machineSize
-			cfg.OnePass = onePass
+			cfg.OnePass, cfg.Storing = onePass, supervised.Storing
 			injector.WrapWorker(ctx, &cfg)
 			return w.runWorker(ctx, cfg)
 		},

@@ -41,7 +41,8 @@ then has:
   state         running, succeeded, failed or cancelled
 
 If a worker dies, the others go on. If none is left, the workers restart from the
-newest checkpoint.
+newest checkpoint. SIGTERM stores the last step. The same command again continues
+the run, however it has ended.
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.
@@ -61,7 +62,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&l.Dir, "dir", "", "DIR: directory of the run (required): a new or empty one, or the one that --resume names")
+	f.StringVar(&l.Dir, "dir", "", "DIR: directory of the run (required): a new or empty one, that of the same command, or the one that --resume names")
 	f.IntVar(&l.Workers, "workers", 1, "N: workers to start")
 	f.IntVar(&l.Coordinators, "coordinators", 1, "N: coordinators to start: 1, 3 or 5")
 	f.IntVar(&l.Lanes, "lanes", 0, "N: shards that each worker computes at the same time (default: that of a worker)")
@@ -88,6 +89,9 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 			return cluster.NewReport(), exitcode.With(exitcode.Usage, fmt.Errorf("--start-from: %w", err))
 		}
 	}
+	if err := l.ContinueRun(ctx, opener); err != nil {
+		return cluster.NewReport(), err
+	}
 	resuming := opener
 	resuming.Resumed, resuming.Forks = l.Resume, l.Fork
 	spec, m, err := resuming.LoadJob(ctx, l.jobFile, l.set)
@@ -97,7 +101,7 @@ func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*clust
 	if l.stopAt > 0 {
 		spec.How.StopAt = l.stopAt
 	}
-	l.Job, l.Program, l.Notes = spec, backends.DescribeProgram(m), m.Notes()
+	l.Job, l.Program, l.Notes = spec, backends.DescribeProgram(m), append(l.Notes, m.Notes()...)
 	return l.runLoaded(ctx, show)
 }
 

@@ -119,6 +119,7 @@ func (r *runFlags) findRun(ctx context.Context, outline job.Spec) error {
 	l := &r.local
 	l.jobFile = filepath.Join(l.Dir, scriptJob)
 	entries, err := os.ReadDir(l.Dir)
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), atomicfile.TempPrefix) })
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return nil
 	}
@@ -134,7 +135,7 @@ func (r *runFlags) findRun(ctx context.Context, outline job.Spec) error {
 		return err
 	}
 	storeURL := cmp.Or(before.How.Store, filepath.Join(l.Dir, backends.RunStore))
-	if has, err := hasCheckpoint(ctx, storeURL); !has {
+	if has, err := opener.HasCheckpoint(ctx, storeURL); !has {
 		return err
 	}
 	was, now := &before.What.Program, &outline.What.Program
@@ -144,18 +145,6 @@ func (r *runFlags) findRun(ctx context.Context, outline job.Spec) error {
 	}
 	l.Resume = storeURL
 	return nil
-}
-
-func hasCheckpoint(ctx context.Context, storeURL string) (bool, error) {
-	store, err := opener.OpenStore(ctx, storeURL)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	defer store.Close()
-	found, err := checkpoints.List(ctx, store, "")
-	return slices.ContainsFunc(found, func(f checkpoints.Found) bool { return f.Committed }), err
 }
 
 // openJob opens the derived job as a worker will. It writes the job file only if the job can run.

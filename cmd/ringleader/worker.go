@@ -80,8 +80,10 @@ After "ringleader worker drain", a worker that is started again with the same
 			if ctx.Err() != nil {
 				return nil // stopped while it was drained
 			}
-			cfg, err := w.openConfig()
-			if err != nil {
+			cfg, err := w.openConfig(ctx)
+			if errors.Is(err, context.Canceled) {
+				return nil // stopped while it waited for the network
+			} else if err != nil {
 				return err
 			}
 			cfg.Drained = rememberDrain(w.dir, cfg.Log)
@@ -95,6 +97,9 @@ After "ringleader worker drain", a worker that is started again with the same
 				supervised, stopped := cluster.Supervise(ctx, os.Stdin, os.Stdout, nil)
 				defer supervised.Close()
 				cfg.Observer, ctx, cfg.DrainLimit = supervised, stopped, cluster.DrainLimit
+				cfg.Storing = supervised.Storing
+			} else if errors.Is(cfg.NoKernels, cuda.ErrNoGPU) {
+				return w.runUntilDriver(ctx, cfg)
 			}
 			return w.runWorker(ctx, cfg)
 		},
@@ -133,7 +138,7 @@ const maxCacheGiB = 1 << 30 // an exbibyte
 
 // openConfig checks the flags, opens the device and the listener, and returns the configuration of
 // the worker. runWorker closes both.
-func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
+func (w *workerFlags) openConfig(ctx context.Context) (cfg worker.Config, err error) {
 	w.programs = w.programs || w.device.OnlyPrograms
 	confined := opener
 	confined.Allowed, confined.Programs, confined.ProgramUser, confined.ProgramDevice = w.allow, w.programs, w.programUser(), w.device.Name
@@ -200,7 +205,7 @@ func (w *workerFlags) openConfig() (cfg worker.Config, err error) {
 	if cfg.HostDevice, err = backends.OpenProgramHost(cfg.Device, w.device); err != nil {
 		return cfg, errors.Join(err, cfg.Device.Close())
 	}
-	if err := w.openListener(&cfg); err != nil {
+	if err := w.openListener(ctx, &cfg); err != nil {
 		return cfg, errors.Join(err, cfg.Device.Close())
 	}
 	return cfg, nil
@@ -217,7 +222,12 @@ func (w *workerFlags) programUser() string {
 	return w.runAs
 }
 
-func (w *workerFlags) openListener(cfg *worker.Config) (err error) {
+func (w *workerFlags) openListener(ctx context.Context, cfg *worker.Config) (err error) {
+	if w.bind == "" {
+		if err := awaitRoute(ctx, cfg.Coordinators, net.Dial, cfg.Log); err != nil {
+			return err
+		}
+	}
 	outward := findOutwardAddress(cfg.Coordinators)
 	if w.bind == "" {
 		w.bind = net.JoinHostPort(cmp.Or(outward, "127.0.0.1"), "0")

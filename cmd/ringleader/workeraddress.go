@@ -1,8 +1,12 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/internal/loopback"
 )
@@ -21,6 +25,27 @@ func chooseAdvertised(advertise string, bound net.Addr) (string, error) {
 		return "", fmt.Errorf("--bind %s is every address of this machine: --advertise must say HOST:PORT at which others reach it", bound)
 	}
 	return bound.String(), nil
+}
+
+// awaitRoute waits until a coordinator has an address, and this machine a route to it. Before that
+// a worker cannot know at which address other machines reach it.
+func awaitRoute(ctx context.Context, coordinators []string, dial func(network, address string) (net.Conn, error), log *slog.Logger) error {
+	for {
+		var errs []error
+		for _, address := range coordinators {
+			c, err := dial("udp", address) // chooses a route and sends nothing
+			if err == nil {
+				return c.Close()
+			}
+			errs = append(errs, err)
+		}
+		log.Warn("looking for a leader: waiting for the name server or the network", "error", errors.Join(errs...))
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // findOutwardAddress returns the address of this machine on the interface towards the coordinators.

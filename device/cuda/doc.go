@@ -28,6 +28,14 @@ func (u unsupported) Error() string { return string(u) }
 
 func (unsupported) Is(target error) bool { return target == ErrUnsupported }
 
+// Two kinds of ErrUnsupported may pass, for example later in a boot.
+var (
+	// ErrNoGPU matches the errors of a driver that is missing, does not fit, or finds no GPU.
+	ErrNoGPU = errors.New("no GPU is found")
+	// ErrDriver matches the errors of a driver that does not start, for any program.
+	ErrDriver = errors.New("the driver does not start")
+)
+
 // Options configure a device.
 type Options struct {
 	// Lanes is the number of shards that the device computes concurrently. 0 means one, because a

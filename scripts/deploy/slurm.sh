@@ -94,6 +94,22 @@ until_is COMPLETED scontrol show job "$id"
 ringleader local --job regression.yaml "${program[@]}" --dir "$dir/program" --workers 1 >/dev/null 2>&1
 cmp <(ringleader checkpoint digest run/store) <(ringleader checkpoint digest "$dir/program") || die "the program has other bits than an undisturbed run"
 
+# scancel signals every process of `local`. The same command again makes no step twice.
+command=(ringleader local regression.yaml "${program[@]}" --dir "$dir/cancelled" --workers 2)
+id=$(sbatch --parsable --cpus-per-task=2 --wrap "exec ${command[*]@Q}")
+until_is 20 grep -s '^20,' "$dir/cancelled/loss.csv"
+scancel "$id"
+until_is JobState=CANCELLED scontrol show job "$id"
+[ "$(cat "$dir/cancelled/state")" = cancelled ] || die "local is $(cat "$dir/cancelled/state") after scancel"
+made=$(tail -n 1 "$dir/cancelled/loss.csv" | cut -d, -f1)
+stored=$(ringleader checkpoint show "$dir/cancelled" | awk '$1 == "step" {print $2}')
+[ "$stored" -ge "$made" ] || die "local has made $made steps before scancel, and stored $stored"
+id=$(sbatch --parsable --cpus-per-task=2 --wrap "exec ${command[*]@Q}")
+until_is COMPLETED scontrol show job "$id"
+[ -z "$(cut -d, -f1 "$dir/cancelled/loss.csv" | sort | uniq -d)" ] || die "the same command has made steps again"
+cmp <(ringleader checkpoint digest "$dir/cancelled") <(ringleader checkpoint digest "$dir/program") || die "the cancelled run has other bits than an undisturbed one"
+echo "scancel of local after step $made: step $stored is stored, and the same command ends with the undisturbed digest"
+
 # A project gets its environment, and cannot read the cluster's key. The second batch job resumes from the checkpoint of the first.
 mv run run-program
 "$PYTHON" -m http.server --bind 127.0.0.1 --directory "$INDEX" 8000 2>"$dir/index.log" &
