@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringleader-dev/ringleader/coordinator/schedule"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -94,7 +95,7 @@ func (l *leadership) finishAttach(a attaching) error {
 	}
 	w := schedule.Worker{
 		Incarnation: a.reg.Incarnation, Attached: true, AttachedAt: now, Heard: now, Draining: h.GetDraining(),
-		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg),
+		OtherVersion: a.reg.Version != l.c.cfg.Version, NoPrograms: a.reg.NoPrograms, Limits: readLimits(a.reg), Probes: a.reg.Probes,
 	}
 	if h != nil {
 		w.Holding = scheduledHolding(h, now)
@@ -113,16 +114,20 @@ func (l *leadership) finishAttach(a attaching) error {
 }
 
 // detachWorker records the end of a worker's stream.
-func (l *leadership) detachWorker(sess *session) {
+func (l *leadership) detachWorker(sess *session) error {
 	if l.attaching[sess.id].sess == sess {
 		delete(l.attaching, sess.id)
 	}
 	if l.sessions[sess.id] != sess {
-		return
+		return nil
 	}
 	l.due, l.attachedChanged = true, true
 	delete(l.sessions, sess.id)
 	w := l.workers[sess.id]
 	w.Attached, w.DetachedAt = false, l.c.cfg.Now()
 	l.workers[sess.id] = w
+	if v := l.c.fsm.View(); !w.Draining && !l.isOver(w.Asked) && v.GangOf(sess.id) == nil {
+		return l.noteOnce(w.Asked, history.JoinerLost(sess.id, schedule.DescribeMachine(v.Worker(sess.id))))
+	}
+	return nil
 }

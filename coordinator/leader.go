@@ -55,6 +55,7 @@ type leadership struct {
 	// by job: the last progress that was written to the log
 	marked     map[string]mark
 	paces      map[slowMember]pace
+	links      map[string]gangLinks            // by job
 	gathering  map[string]*partsOfGeneration   // by job: checkpoints that are being written
 	asks       map[string]schedule.Ask         // by job: what the scheduler asks of the gang
 	prepares   map[string]schedule.Preparation // by worker that should prepare for a job
@@ -63,6 +64,7 @@ type leadership struct {
 	waits      map[string]schedule.Wait
 	plans      map[string]schedule.Plan
 	exclusions schedule.Exclusions
+	paths      schedule.Paths
 	unstored   map[string]time.Time  // as schedule.View.Unstored
 	trained    map[string]*stopwatch // by job that has not ended
 }
@@ -128,7 +130,7 @@ func (c *Coordinator) leadTerm() (again bool) {
 		done: make(chan struct{}), unconfirmed: make(chan chan error, maxUnconfirmed), deletions: make(chan struct{}, 1),
 		attaching: map[string]attaching{}, sessions: map[string]*session{},
 		workers: map[string]schedule.Worker{}, progress: map[string]*rpcpb.Progress{}, halts: map[string]*rpcpb.Waiting{},
-		marked: map[string]mark{}, gathering: map[string]*partsOfGeneration{},
+		marked: map[string]mark{}, links: map[string]gangLinks{}, gathering: map[string]*partsOfGeneration{},
 		paces: map[slowMember]pace{}, unstored: map[string]time.Time{}, trained: map[string]*stopwatch{},
 	}
 	l.public.Store(&knowledge{})
@@ -173,6 +175,7 @@ func (l *leadership) runTerm() (again bool, err error) {
 			}
 		case <-tick.C:
 			l.exclusions.ForgetOld(l.c.cfg.Now(), l.isOver, l.isGone)
+			l.paths.ForgetOld(l.c.cfg.Now(), l.c.fsm.View(), l.workers, l.c.cfg.Policy)
 			l.due = true
 		}
 	}
@@ -250,6 +253,7 @@ func (l *leadership) scheduleJobs() error {
 		l.withdrawPauses(d.Asks)
 		l.asks, l.notes, l.prepares, l.dismissed = d.Asks, d.Notes, d.Prepares, d.Dismissed
 		l.waits, l.plans = d.Waits, d.Plans
+		l.sendProbes(d.Probes)
 		for _, warning := range d.Warnings {
 			l.c.cfg.Log.Warn(warning)
 		}
@@ -269,6 +273,9 @@ func (l *leadership) scheduleJobs() error {
 			}
 			if g := d.Commands[i].GetGenerationCreated(); g != nil {
 				l.observeWait(g)
+				if f, failed := d.FailedJoins[g.JobId]; failed {
+					l.paths.RecordFailedJoin(l.c.cfg.Now(), l.c.fsm.View(), g.JobId, f)
+				}
 				for _, culprit := range d.Blamed[g.JobId] {
 					l.exclusions.RecordFault(l.c.cfg.Now(), g.JobId, culprit)
 				}
@@ -310,7 +317,7 @@ func (l *leadership) scheduleView() schedule.View {
 	v := schedule.View{
 		State: l.c.fsm.View(), Since: l.since, Workers: l.workers, Steps: map[string]schedule.Progress{},
 		Unstored: l.unstored, Excluded: l.exclusions.Excluded(), Trained: l.measureTraining(), Plans: l.plans,
-		Halted: map[string]uint64{},
+		Halted: map[string]uint64{}, Paths: &l.paths,
 	}
 	for job, p := range l.progress {
 		if v.Steps[job] = (schedule.Progress{Generation: p.Generation, Step: p.Step}); p.Evaluates {
@@ -344,6 +351,7 @@ func (l *leadership) forgetPast() {
 		return 0
 	}
 	maps.DeleteFunc(l.gathering, func(job string, g *partsOfGeneration) bool { return g.generation != current(job) })
+	maps.DeleteFunc(l.links, func(job string, g gangLinks) bool { return g.generation != current(job) })
 	maps.DeleteFunc(l.halts, func(job string, w *rpcpb.Waiting) bool { return w.Generation != current(job) })
 	maps.DeleteFunc(l.progress, func(job string, _ *rpcpb.Progress) bool { return v.Job(job) == nil })
 	l.curves.forget(func(job string) bool { return v.Job(job) == nil })
@@ -400,11 +408,14 @@ const noteWindow = 64
 // noteOnce adds a line to a job's history, unless its text is among the newest events. The history
 // is bounded, and repeated reports of a lasting fault would displace all other events.
 func (l *leadership) noteOnce(job string, line history.Line) error {
-	text := state.BoundText(line.Text)
-	if state.HasRecentEvent(l.c.fsm.View().Job(job), noteWindow, text) {
+	if state.HasRecentEvent(l.c.fsm.View().Job(job), noteWindow, state.BoundText(line.Text)) {
 		return nil
 	}
+	return l.addNote(job, line)
+}
+
+func (l *leadership) addNote(job string, line history.Line) error {
 	return l.recordCommand(&logpb.Command{Command: &logpb.Command_JobNoted{JobNoted: &logpb.JobNoted{
-		JobId: job, Text: text, Detail: line.ToLog(),
+		JobId: job, Text: state.BoundText(line.Text), Detail: line.ToLog(),
 	}}})
 }

@@ -114,7 +114,7 @@ func (l *leadership) onPrepared(sess *session, m *rpcpb.Prepared) error {
 		if m.Refused && j.State == logpb.JobState_JOB_STATE_QUEUED {
 			return l.failJob(j.Id, 0, history.FailedOnWorker(sess.id, m.Error))
 		}
-		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), false)
+		l.exclusions.RecordInability(l.c.cfg.Now(), m.JobId, sess.id, state.BoundText(m.Error), m.OwnFault)
 		return l.noteOnce(m.JobId, history.WorkerUnable(sess.id, m.Error))
 	}
 	return nil

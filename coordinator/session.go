@@ -108,7 +108,7 @@ func (s *service) Attach(stream rpcpb.CoordinatorService_AttachServer) error {
 	go s.receiveMessages(stream, l, sess)
 	err = l.sendMessages(stream, sess)
 	// also if the stream's own context has ended
-	l.postEvent(context.Background(), func() error { l.detachWorker(sess); return nil })
+	l.postEvent(context.Background(), func() error { return l.detachWorker(sess) })
 	if errors.Is(err, errNotLeader) {
 		return s.notLeader(ctx)
 	}
@@ -173,6 +173,8 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		return nil
 	case *rpcpb.AttachRequest_Progress:
 		return l.onProgress(sess, m.Progress)
+	case *rpcpb.AttachRequest_LinkLoad:
+		return l.onLinkLoad(sess, m.LinkLoad)
 	}
 	l.due = true
 	switch m := m.Message.(type) {
@@ -180,6 +182,8 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		return l.onLeft(sess, m.Holding)
 	case *rpcpb.AttachRequest_Prepared:
 		return l.onPrepared(sess, m.Prepared)
+	case *rpcpb.AttachRequest_Probed:
+		return l.onProbed(sess, m.Probed)
 	case *rpcpb.AttachRequest_PartsWritten:
 		return l.onParts(sess, m.PartsWritten)
 	case *rpcpb.AttachRequest_ManifestWritten:

@@ -30,6 +30,20 @@ type pace struct {
 	opposite time.Time // zero: the history is right
 }
 
+// update takes an observation, and reports whether slow has changed with it.
+func (p *pace) update(now time.Time, looksSlow, looksFast bool) bool {
+	switch {
+	case p.slow && !looksFast || !p.slow && !looksSlow:
+		p.opposite = time.Time{}
+	case p.opposite.IsZero():
+		p.opposite = now
+	case now.Sub(p.opposite) >= slowTime:
+		*p = pace{slow: !p.slow}
+		return true
+	}
+	return false
+}
+
 // onPace notes in the job's history when a member becomes slow and when it has recovered, because
 // all other members wait for it in every step. The scheduler does not use this.
 func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
@@ -43,13 +57,7 @@ func (l *leadership) onPace(j *logpb.Job, p *rpcpb.Progress) error {
 		usual := medianOfOthers(sorted, own)
 		key := slowMember{j.Id, m.WorkerId}
 		is := l.paces[key]
-		switch changed := !is.slow && own > slowBegins*usual && usual > 0 || is.slow && own < slowEnds*usual; {
-		case !changed:
-			is.opposite = time.Time{}
-		case is.opposite.IsZero():
-			is.opposite = now
-		case now.Sub(is.opposite) >= slowTime:
-			is = pace{slow: !is.slow}
+		if is.update(now, own > slowBegins*usual && usual > 0, own < slowEnds*usual) {
 			line := history.WorkerFast(m.WorkerId, p.Step)
 			if is.slow {
 				line = history.WorkerSlow(m.WorkerId, l.c.fsm.View().Worker(m.WorkerId).GetHost(), p.Step, own, usual)

@@ -32,6 +32,7 @@ type agent struct {
 	stores      *jobStores
 	lines       *jobLog
 	heartbeat   heartbeat
+	probes      sync.WaitGroup
 	attachment  *client.Attachment
 	draining    atomic.Bool               // the process ends and wants no new generation
 	leaderLost  atomic.Pointer[time.Time] // nil while the worker is attached
@@ -72,7 +73,7 @@ const (
 func (a *agent) run(ctx context.Context, cl *client.Client, served <-chan error) (err error) {
 	// The stream and the generation outlive ctx, since draining needs both.
 	live, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
+	defer func() { stop(); a.probes.Wait() }()
 	a.attachment = cl.Attach(live, a.registration, a.heartbeat.Load)
 	if a.cfg.MeasureUsage != nil {
 		var reporter sync.WaitGroup
@@ -183,6 +184,8 @@ func (a *agent) handleMessage(ctx context.Context, msg *rpcpb.AttachResponse) {
 		if !draining && a.running == nil {
 			a.prepareJob(ctx, m.Prepare)
 		}
+	case *rpcpb.AttachResponse_Probe:
+		a.probes.Go(func() { a.probePaths(ctx, m.Probe) })
 	case *rpcpb.AttachResponse_Drain:
 		a.cfg.Log.Info("a coordinator tells this worker to leave")
 		if a.cfg.Drained != nil {
@@ -250,7 +253,7 @@ func (a *agent) acceptAssignment(ctx context.Context, as *rpcpb.Assign) {
 	}
 	a.newest, a.verdict = as, nil
 	a.attachment.SetRelays(listRelays(as.Members, rank))
-	a.peers.closeOthers(as.Members)
+	a.peers.close()
 	if r := a.replicaOf(as.JobId); r != nil && slices.Contains(as.Discards, int32(rank)) {
 		r.DropState()
 	}
@@ -285,7 +288,6 @@ func (a *agent) reportLeaving(out outcome) {
 		left.Info("left generation as planned")
 	} else {
 		left.Warn("left generation after a fault", "culprit", h.Culprit, "how", h.How)
-		a.peers.closeCulprit(g.assign.Members, h.Culprit)
 	}
 	a.setHolding(h)
 	a.sendToLeader(&rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_Holding{Holding: a.currentHolding()}})
@@ -328,6 +330,7 @@ func (a *agent) registration() *rpcpb.Register {
 		Device:         a.cfg.Device.Name(),
 		NumericsClass:  a.cfg.Device.Class(),
 		SplitsSegments: true,
+		Probes:         true,
 		Forks:          true,
 		Version:        a.cfg.Program,
 		NoPrograms:     a.cfg.NoPrograms,

@@ -140,9 +140,11 @@ func (m *Metrics) countLink(l allreduce.Link) *countedLink {
 
 type countedLink struct {
 	allreduce.Link
-	bytes   *prometheus.CounterVec
-	out, in prometheus.Counter // in is nil until the first frame, which decides the path
-	sent    int64              // bytes of payloads
+	bytes    *prometheus.CounterVec
+	out, in  prometheus.Counter // in is nil until the first frame, which decides the path
+	sent     int64              // bytes of payloads
+	to       string             // the worker that receives them
+	reported linkReport
 }
 
 // Send implements allreduce.Link.

@@ -37,8 +37,7 @@ func (g *generation) explainEnd(err error) outcome {
 		return o
 	}
 	o.How = rpcPrefix.ReplaceAllString(err.Error(), "")
-	if errors.As(err, new(*training.MachineError)) || errors.Is(err, checkpoints.ErrUnavailable) {
-		// The disk of this machine is full, for example, or a store does not answer.
+	if isOwnFault(err) {
 		o.Reason = rpcpb.LeftReason_LEFT_REASON_OWN_FAULT
 	}
 	switch fault, isFault := errors.AsType[*allreduce.Fault](err); {
@@ -57,6 +56,12 @@ func (g *generation) explainEnd(err error) outcome {
 		}
 	}
 	return o
+}
+
+// isOwnFault reports whether an error says nothing about the job: the disk of this machine is full,
+// for example, or a store does not answer.
+func isOwnFault(err error) bool {
+	return errors.As(err, new(*training.MachineError)) || errors.Is(err, checkpoints.ErrUnavailable)
 }
 
 // checkDevice looks after an error whether the device has failed. It returns the error that

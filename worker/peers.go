@@ -4,33 +4,35 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
 	"github.com/ringleader-dev/ringleader/internal/identity"
-	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
 
 // peers has one connection to each other worker.
 type peers struct {
-	who     *identity.Identity
-	dial    func(context.Context, string) (net.Conn, error) // to other machines
-	options []grpc.DialOption
-	mu      sync.Mutex
-	conns   map[string]*grpc.ClientConn
+	who      *identity.Identity
+	dial     func(context.Context, string) (net.Conn, error) // to other machines
+	dialNear func(context.Context, string) (net.Conn, error) // tries this machine first
+	options  []grpc.DialOption
+	mu       sync.Mutex
+	conns    map[string]*grpc.ClientConn
 }
 
 func newPeers(who *identity.Identity, dial func(context.Context, string) (net.Conn, error)) *peers {
 	options := append(who.DialOptions(identity.Worker), grpclink.DialOptions()...)
-	p := &peers{who: who, dial: dial, conns: map[string]*grpc.ClientConn{}}
+	p := &peers{who: who, dial: dial, dialNear: dial, conns: map[string]*grpc.ClientConn{}}
 	if dial == nil {
-		p.dial, dial = grpclink.DialTCP, grpclink.DialContext
+		p.dial, p.dialNear = grpclink.DialTCP, grpclink.DialContext
 	}
-	p.options = append(options, grpc.WithContextDialer(dial))
+	p.options = append(options, grpc.WithContextDialer(p.dialNear))
 	return p
 }
 
@@ -69,23 +71,27 @@ func (p *peers) conn(address string) (*grpc.ClientConn, error) {
 	return c, nil
 }
 
-// closeOthers closes the connections to workers that are not members.
-func (p *peers) closeOthers(members []*rpcpb.Member) {
+// openProbe returns a connection that nothing else uses, and may take longer than limit to open.
+// dialled gets the result of connecting, before the handshake.
+func (p *peers) openProbe(address string, limit time.Duration) (c *grpc.ClientConn, dialled *atomic.Pointer[error], err error) {
+	dialled = new(atomic.Pointer[error])
+	c, err = grpc.NewClient("passthrough:///"+address, append(p.who.DialOptions(identity.Worker),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 2 * limit}),
+		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			raw, err := p.dialNear(ctx, address)
+			dialled.Store(&err)
+			return raw, err
+		}))...)
+	return c, dialled, err
+}
+
+// close closes all connections. Each generation connects anew: a firewall may have forgotten an old
+// connection, and after lost packets TCP waits longer and longer before it sends them again.
+func (p *peers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for address, c := range p.conns {
-		if !slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.Address == address }) {
-			_ = c.Close() // no call uses the connection any more
-			delete(p.conns, address)
-		}
+		_ = c.Close() // no call uses the connection any more
+		delete(p.conns, address)
 	}
 }
-
-// closeCulprit closes the connection to the member that a fault is blamed on. If packets were lost,
-// TCP would wait longer and longer before it sends them again, so the next generation connects
-// anew.
-func (p *peers) closeCulprit(members []*rpcpb.Member, id string) {
-	p.closeOthers(slices.DeleteFunc(slices.Clone(members), func(m *rpcpb.Member) bool { return m.WorkerId == id }))
-}
-
-func (p *peers) close() { p.closeOthers(nil) }

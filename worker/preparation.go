@@ -63,7 +63,7 @@ func (a *agent) prepareJob(ctx context.Context, m *rpcpb.Prepare) {
 			return // the leader does not want it any more
 		}
 		if err != nil {
-			answer.Error = err.Error()
+			answer.Error, answer.OwnFault = err.Error(), !m.Pin && isOwnFault(err)
 			a.cfg.Log.Warn("cannot join the job", "job", m.JobId, "error", err)
 		} else {
 			a.cfg.Log.Info("prepared to join", "job", m.JobId)

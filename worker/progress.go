@@ -16,6 +16,7 @@ import (
 func (g *generation) reportProgress(s StepReport) {
 	g.agent.setHeldStep(s.Step)
 	g.speed.addStep(s, g.trailer)
+	g.reportLink()
 	if g.rank != 0 {
 		return
 	}

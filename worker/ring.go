@@ -121,6 +121,7 @@ func (g *generation) openLinks(
 			"job", g.assign.JobId, "address", g.assign.Members[to].Address)
 	}
 	g.outgoing[level] = g.agent.cfg.Metrics.countLink(next)
+	g.outgoing[level].to = g.assign.Members[to].WorkerId
 	return g.outgoing[level], g.agent.cfg.Metrics.countLink(prev), nil
 }
 

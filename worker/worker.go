@@ -185,6 +185,7 @@ func (a *agent) servePeers(self *identity.Identity, cl *client.Client) (served <
 	a.links.Register(server)
 	cl.RegisterRelay(server)
 	rpcpb.RegisterPeerServiceServer(server, &stateServer{agent: a})
+	rpcpb.RegisterPathServiceServer(server, pathServer{id: string(a.cfg.ID)})
 	workers := []identity.Role{identity.Worker}
 	roles := map[string][]identity.Role{identity.GRPC: workers, identity.Ring: workers}
 	port := gate.New(grpclink.UseCubic(a.cfg.Listener), a.cfg.Listener.Addr(), self, roles, guard)

@@ -18,16 +18,17 @@ import (
 
 // grant is the allocation of one job.
 type grant struct {
-	size    int      // how many workers the job should have: the members that stay, and the joiners
-	joiners []string // the best first
-	group   []*pool  // of the joiners
-	gives   []gift   // members that do not stay
-	ends    bool     // no member stays: the gang stores its state, and the job is queued again
-	plan    Plan     // has a time if a gang is asked to change for the job
-	takes   bool     // the job may take members of other gangs to grow
-	retries bool     // the job tries workers again that have refused it
-	offers  []offer  // free workers, in the order in which the job wants them
-	wait    *wait    // set if the job lacks min workers
+	size    int              // how many workers the job should have: the members that stay, and the joiners
+	joiners []string         // the best first
+	loose   map[string]*pool // joiners that any other free worker could replace (pack.go)
+	group   []*pool          // of the joiners
+	gives   []gift           // members that do not stay
+	ends    bool             // no member stays: the gang stores its state, and the job is queued again
+	plan    Plan             // has a time if a gang is asked to change for the job
+	takes   bool             // the job may take members of other gangs to grow
+	retries bool             // the job tries workers again that have refused it
+	offers  []offer          // free workers, in the order in which the job wants them
+	wait    *wait            // set if the job lacks min workers
 }
 
 // gift is a member that a gang gives up for a job. to is nil if the gang is too large.
@@ -69,6 +70,7 @@ func allocate(k *cluster) allocation {
 	}
 	for shares := slices.Clone(k.shares); ; {
 		if shares = slices.DeleteFunc(shares, func(x *share) bool { return len(x.turns) == 0 }); len(shares) == 0 {
+			a.packJobs()
 			return a.to
 		}
 		x, step := slices.MinFunc(shares, compareShares), 1
@@ -137,7 +139,7 @@ func (k *cluster) isLeaving(c *claim) bool {
 // that each generation makes progress.
 func (k *cluster) wantsWorkers(c *claim) bool {
 	switch {
-	case c.size >= c.maxSize() || k.isLeaving(c) || k.isAtTimeLimit(c):
+	case c.size >= c.maxSize() || k.isLeaving(c) || k.isAtTimeLimit(c) || c.hasFailedJoin():
 		return false
 	case c.isQueued() || c.hasEnded():
 		return true
@@ -252,6 +254,7 @@ func (a *allocator) takeFree(c *claim, n int) {
 		}
 		if !own {
 			o.left--
+			a.markIfLoose(c, o)
 		}
 		a.giveWorker(c, o.id)
 		n--
@@ -259,20 +262,25 @@ func (a *allocator) takeFree(c *claim, n int) {
 }
 
 // listOffers returns the free workers that a job could use, the best first: those with the newest
-// state of the job, those that are ready or prepare for it, and the others by id. Last come those
+// state of the job, those that are ready or prepare for it, and the others (pack.go). Last come those
 // that it may have killed, and those that have refused it. A gang that can go on, and is about to,
 // gets only workers that are ready.
 func (a *allocator) listOffers(c *claim) []offer {
 	onlyReady := c.gang != nil && c.countMembers() >= c.minSize()
 	type ranked struct {
 		offer
-		step int64
-		rank int
+		step       int64
+		rank       int
+		neighbours int // members on its machine
 	}
 	var list []ranked
+	var has map[machine]int
 	for _, o := range slices.Concat(a.knowing[c.Id], c.listIdle()) {
 		w, access := a.v.Workers[o.id], a.accessOf(c, o.pool)
-		r := ranked{o, a.heldStep(c, o.id), 2}
+		if has == nil {
+			has = a.countByMachine(c)
+		}
+		r := ranked{o, a.heldStep(c, o.id), 2, has[a.findMachine(o.id)]}
 		switch {
 		case access == barred || onlyReady && !c.isReady(w) || !slices.Contains(c.group, o.pool):
 			continue
@@ -297,12 +305,12 @@ func (a *allocator) listOffers(c *claim) []offer {
 		}
 		for i := 0; i < len(p.free) && room > 0; i++ {
 			if a.looks++; a.to[p.free[i]] == nil {
-				list, room = append(list, ranked{offer{p.free[i], p}, -1, 2 + 2*int(usable-access)}), room-1
+				list, room = append(list, ranked{offer{p.free[i], p}, -1, 2 + 2*int(usable-access), 0}), room-1
 			}
 		}
 	}
 	slices.SortFunc(list, func(x, y ranked) int {
-		return cmp.Or(cmp.Compare(y.step, x.step), cmp.Compare(x.rank, y.rank), cmp.Compare(x.id, y.id))
+		return cmp.Or(cmp.Compare(y.step, x.step), cmp.Compare(x.rank, y.rank), y.neighbours-x.neighbours, cmp.Compare(x.id, y.id))
 	})
 	offers := make([]offer, len(list))
 	for i, r := range list {

@@ -58,6 +58,9 @@ func (r *reconciler) describeWorkers(c *claim, s *history.Shortage) {
 	s.Labels, s.NoLabels, s.Class = c.zone.text, len(c.zone.pools) == 0, c.kind.class
 	s.NewClass, s.MayMove, s.HasMoved = c.findNewClass(), c.MayMove, c.MovedAfter > 0
 	s.Refusal, _, _ = r.findRefusals(c)
+	if broken := r.listBroken(c); len(broken) > 0 {
+		s.Path = c.paths.broken[broken[0]]
+	}
 	for _, p := range c.zone.pools {
 		switch {
 		case p.present == 0 || p.device != c.Demand.Device:
@@ -81,7 +84,7 @@ func (k *cluster) findRefusals(c *claim) (first history.Refusal, all, own bool) 
 		return first, false, false
 	}
 	all = true
-	for _, group := range c.listGroups() {
+	for _, group := range k.listPossibleGroups(c) {
 		for _, p := range group {
 			x := c.excluded[p.sample]
 			if why := c.findObstacle(p.ability); why != "" {
@@ -129,7 +132,7 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 	for _, m := range g.members {
 		id := m.WorkerId
 		switch stays[id] = m.goesOn || !m.dead && r.to[id] == c; {
-		case stays[id]:
+		case stays[id], m.left && c.cutOff[id], slices.Contains(g.rejected, id):
 		case m.late:
 			causes = append(causes, history.NotReady(id, r.describeLoss(g, m)))
 		case m.draining && m.holding.Culprit != id && r.v.Workers[id].Draining:
@@ -144,8 +147,16 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 			causes = append(causes, history.Lost(id, r.describeLoss(g, m)))
 		}
 	}
-	if i := slices.IndexFunc(g.members, func(m member) bool { return m.left && !m.holding.Requested }); i >= 0 && len(causes) == 0 {
-		causes = append(causes, history.Reported(g.members[i].WorkerId, g.members[i].holding.Culprit, g.members[i].holding.How))
+	cutOff := c.listCutOff()
+	causes = append(causes, history.CutOff(cutOff, r.describeMachines(cutOff))...)
+	if i := slices.IndexFunc(g.members, func(m member) bool { return m.left && !m.holding.Requested }); i >= 0 {
+		report := history.Reported(g.members[i].WorkerId, g.members[i].holding.Culprit, g.members[i].holding.How)
+		if causes = append(causes, history.JoinFailed(g.rejected, r.describeMachines(g.rejected), report.Text)...); len(causes) == 0 {
+			causes = append(causes, report)
+		}
+		if len(cutOff)+len(g.rejected) == 0 && c.hasLinkFault(g) {
+			causes[0].Text += r.describeLinks(g, report.Worker)
+		}
 	}
 	causes = append(causes, r.describeDoubts(c)...)
 	var joined, all []string
@@ -155,6 +166,24 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 		}
 	}
 	return append(append(causes, history.Joined(joined)...), history.Regrouped(describeStart(c, next, all)))
+}
+
+// describeMachines names the machines of workers, which are in the order of ranks.
+func (k *cluster) describeMachines(ids []string) (names []string) {
+	for _, id := range ids {
+		names = append(names, k.findMachine(id).String())
+	}
+	return slices.Compact(names)
+}
+
+// describeLinks names the machine of a culprit and its neighbours in the ring, if there are any.
+func (k *cluster) describeLinks(g *gang, culprit string) string {
+	ring := k.describeMachines(listIDs(g.Generation))
+	i, n := slices.Index(ring, k.findMachine(culprit).String()), len(ring)
+	if i < 0 || n < 2 {
+		return ""
+	}
+	return history.LinksOf(culprit, ring[i], slices.Compact([]string{ring[(i+n-1)%n], ring[(i+1)%n]}))
 }
 
 // describeOwnFault returns why the first member that blames itself has left, such as an outage of

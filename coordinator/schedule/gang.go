@@ -30,6 +30,7 @@ type gang struct {
 	members   []member
 	left      int
 	gone      int
+	absent    int               // of gone: members that the leader itself does not hear
 	fault     bool              // a member left because of a fault
 	firstLeft time.Time         // when the first member left
 	blames    map[string]*blame // by the worker that is blamed
@@ -39,6 +40,7 @@ type gang struct {
 	ended     bool
 	survivors []string // members that go on
 	idle      []offer  // other workers in its seats, such as new processes of members
+	rejected  []string // newcomers whose join has failed
 	stranded  []string // of idle: workers that are of no use to the job
 }
 
@@ -58,6 +60,9 @@ func (k *cluster) inspectGang(c *claim) *gang {
 	}
 	for i := range g.members {
 		m := &g.members[i]
+		if m.gone {
+			g.absent++
+		}
 		if b := g.blames[m.WorkerId]; b != nil && b.hang != nil && !m.left && !m.gone {
 			m.gone, m.goneSince, m.why = true, b.hang.holding.LeftAt, b.hang.holding.How
 		}
@@ -135,7 +140,7 @@ func (k *cluster) findSurvivors(c *claim, g *gang) {
 	var able, trusted []string
 	for _, m := range g.members {
 		refuses := c.excluded[m.WorkerId].Unable != "" && (m.holding.Culprit == m.WorkerId || k.isExcluded(c, m.WorkerId))
-		if m.left && !m.draining && !refuses {
+		if m.left && !m.draining && !refuses && !c.cutOff[m.WorkerId] {
 			if able = append(able, m.WorkerId); !k.isExcluded(c, m.WorkerId) {
 				trusted = append(trusted, m.WorkerId)
 			}
@@ -144,6 +149,7 @@ func (k *cluster) findSurvivors(c *claim, g *gang) {
 	if g.survivors = trusted; len(trusted) < c.minSize() || k.newestStep(c, trusted) != k.newestStep(c, able) {
 		g.survivors = able
 	}
+	k.rejectNewcomers(c, g)
 	rest, early := g.survivors, !c.madeStep
 	for i := range g.members {
 		m := &g.members[i]

@@ -1,9 +1,11 @@
 package schedule
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -63,4 +65,36 @@ func (r *reconciler) moveJob(c *claim) bool {
 		r.addCommand(&logpb.Command{Command: &logpb.Command_JobMoved{JobMoved: &logpb.JobMoved{JobId: c.Id, NumericsClass: class}}})
 	}
 	return class != ""
+}
+
+// mayChangeClass reports whether a job has had gangs, none of which has fixed its class by a step.
+func (k *cluster) mayChangeClass(c *claim) bool {
+	return len(c.Generations) > 0 && !c.Demand.Mixed && !c.madeStep && !k.hasTrained(c) && k.v.State.MayChangeClass(c.Job)
+}
+
+// listPossibleGroups returns the group of a job's class, and the others in which it could begin
+// again, since enough of their workers have not refused it.
+func (k *cluster) listPossibleGroups(c *claim) [][]*pool {
+	if !k.mayChangeClass(c) {
+		return c.listGroups()
+	}
+	return slices.DeleteFunc(slices.Clone(c.zone.groups[kind{c.kind.device, "", c.kind.ofProgram}]), func(group []*pool) bool {
+		able := 0
+		for _, p := range group {
+			if c.findObstacle(p.ability) == "" && c.excluded[p.sample].Unable == "" {
+				able += p.present
+			}
+		}
+		return able < c.minSize() && k.v.State.ClassFor(c.Job, group[0].class) != k.v.State.ClassFor(c.Job, c.NumericsClass)
+	})
+}
+
+// requeueForOtherClass queues a job again whose gang lacks workers before the first step, if
+// another class has enough. It reports whether it did.
+func (r *reconciler) requeueForOtherClass(c *claim) bool {
+	if c.size >= c.minSize() || r.awaitsMembers(c) || len(r.listPossibleGroups(c)) <= len(c.listGroups()) {
+		return false
+	}
+	r.finishJob(c, logpb.JobState_JOB_STATE_QUEUED, history.QueuedForOtherClass())
+	return true
 }

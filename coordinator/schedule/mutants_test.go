@@ -37,6 +37,18 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"no queue takes what it would owe", comesToRest, "take.go", "keeps*c.share.weight >= has*from.share.weight", "true", 32},
 		{"a gang rests", comesToRest, "take.go", "!stalled && a.now.Before(a.restsUntil(from))", "false", 8},
 		{"a job fails when all workers have refused it", hopelessFail, "regroup.go", "case !own && !r.hasTrained(c):", "case !own && false:", 0},
+		{"a first gang proves its paths", makesProgress, "reconcile.go", "case !r.provePaths(c, members):", "case false:", 0},
+		{"a later gang proves its paths", makesProgress, "regroup.go", "if !r.provePaths(c, members) {", "if false {", 0},
+		{"a fault voids earlier proofs", makesProgress, "prove.go", "since = g.firstLeft", "_ = g", 0},
+		{"a broken path is probed again", makesProgress, "reconcile.go", "r.probeBroken(c)", "", 0},
+		{"a job takes the side that can train", makesProgress, "cutoff.go", "if sum.ready >= lacking {", "if true {", 0},
+		{"members that are cut off store their state", makesProgress, "regroup.go", "newest <= r.newestStep(c, others)+1", "true", 0},
+		{"after two refusals workers prepare first", makesProgress, "reconcile.go", "refusals >= 2 &&", "false &&", 0},
+		{"only a step fixes the class", makesProgress, "move.go", "return len(c.Generations) > 0 &&", "return false &&", 0},
+		{"no gang stops for an unproved newcomer", joinsAreCheap, "reconcile.go", "due && proved &&", "due && (proved || true) &&", 0},
+		{"a failed join returns to the last gang", joinsAreCheap, "gang.go", "k.rejectNewcomers(c, g)", "", 0},
+		{"a failed join counts against the machine", joinsAreCheap, "cutoff.go", "k.shunMachines(c)", "", 0},
+		{"jobs are packed", gangsArePacked, "allocate.go", "a.packJobs()", "", 0},
 	} {
 		t.Run(m.rule, func(t *testing.T) {
 			source, err := os.ReadFile(m.file)

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,19 +10,14 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// newGeneration returns the job's next generation. Its ranks are in the order of racks, then of
-// hosts, so that most hops of the ring stay inside a machine. On a host, they are in the order of
-// ids.
+// newGeneration returns the job's next generation. On a machine, the ranks are in the order of ids.
 func (k *cluster) newGeneration(c *claim, ids []string) *logpb.Generation {
 	before, shards := state.Current(c.Job), k.assignShards(c.Job, ids)
 	workers, order := make([]*logpb.Worker, len(ids)), make([]int, len(ids))
 	for i, id := range ids {
 		workers[i], order[i] = k.v.State.Worker(id), i
 	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		x, y := workers[a], workers[b]
-		return cmp.Or(cmp.Compare(x.Label["rack"], y.Label["rack"]), cmp.Compare(x.Host, y.Host))
-	})
+	slices.SortStableFunc(order, func(a, b int) int { return compareRanks(workers[a], workers[b]) })
 	class := k.v.State.ClassFor(c.Job, workers[0].NumericsClass)
 	g := &logpb.Generation{
 		Number: before.GetNumber() + 1, NumericsClass: class, ResizedMs: before.GetResizedMs(), SplitSegments: true,
@@ -105,4 +99,11 @@ func (k *cluster) resumeFromHolders(c *claim, g *logpb.Generation) (current bool
 		g.Holders = nil
 	}
 	return current
+}
+
+func listIDs(g *logpb.Generation) (ids []string) {
+	for _, m := range g.GetMembers() {
+		ids = append(ids, m.WorkerId)
+	}
+	return ids
 }

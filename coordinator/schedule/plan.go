@@ -12,7 +12,7 @@ import (
 // nothing.
 func (a *allocator) resumePlan(c *claim) {
 	plan, found := a.v.Plans[c.Id]
-	if !found || a.now.Sub(plan.Since) >= a.policy.RestTime || c.hasWish() || a.isLeaving(c) || len(c.gives) > 0 {
+	if !found || a.now.Sub(plan.Since) >= a.policy.RestTime || c.hasWish() || a.isLeaving(c) || len(c.gives) > 0 || c.hasFailedJoin() {
 		return
 	}
 	a.undo = a.undo[:0]

@@ -23,10 +23,11 @@ type pool struct {
 	present  int    // workers that want to train, also those in gangs
 	expected int    // present, or away since a moment ago
 
-	free   []string // by id; those at the front are removed when they are given away
-	left   int      // of free: not given away
-	first  *claim   // the waiting job that keeps these workers from later jobs
-	chosen int      // see allocator.choosePools
+	free    []string // by id; those at the front are removed when they are given away
+	allFree []string // free, before any was removed
+	left    int      // of free: not given away
+	first   *claim   // the waiting job that keeps these workers from later jobs
+	chosen  int      // see allocator.choosePools
 }
 
 // kind is the device and the numerics class. Workers of one kind compute the same bits.
@@ -102,6 +103,11 @@ func (k *cluster) markExclusions() {
 			if active := k.now.Before(x.Until); active || x.Unable != "" {
 				k.marks[id] += fmt.Sprint(i, active, x.Unable != "", x.OwnFault)
 			}
+		}
+	}
+	for _, c := range k.claims {
+		for id := range c.cutOff {
+			k.marks[id] += " " + c.Id
 		}
 	}
 }
@@ -182,7 +188,7 @@ func (z *zone) addGroups(ofProgram bool) {
 }
 
 // listGroups returns the lists of pools from which a gang of the job may have its members. The
-// first gang fixes the numerics class, unless the job allows several.
+// first step fixes the numerics class, unless the job allows several.
 func (c *claim) listGroups() [][]*pool { return c.zone.groups[c.kind] }
 
 // findGroup returns the job's group that has a pool, or nil.
@@ -208,7 +214,7 @@ const (
 func (k *cluster) accessOf(c *claim, p *pool) access {
 	x := c.excluded[p.sample]
 	switch {
-	case p.sick || c.findObstacle(p.ability) != "" || k.now.Before(x.Until):
+	case p.sick || c.cutOff[p.sample] || c.findObstacle(p.ability) != "" || k.now.Before(x.Until):
 		return barred
 	case x.Unable != "":
 		return doubtful

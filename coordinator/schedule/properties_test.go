@@ -29,6 +29,9 @@ const (
 	sharesHold        = "guarantees, limits and priorities hold"
 	comesToRest       = "without new input, the cluster comes to rest"
 	hopelessFail      = "a new job that no worker can train fails"
+	makesProgress     = "with enough able workers that reach each other, a step comes within three generations"
+	joinsAreCheap     = "a join that fails costs a gang at most one deadline"
+	gangsArePacked    = "a gang has the fewest machines"
 	decisionsAreValid = "the state accepts every command"
 )
 
@@ -64,7 +67,8 @@ func TestProperties(t *testing.T) {
 		playSeed(t, seed, &total)
 	}
 	t.Logf("%d clusters: %+v", n, total)
-	if n >= 100 && (total.Disturbed < int(n)/2 || total.Rewarded < total.Disturbed/4 || total.Refusals < int(n)) {
+	if n >= 100 && (total.Disturbed < int(n)/2 || total.Rewarded < total.Disturbed/4 || total.Refusals < int(n) ||
+		total.Progressed < int(n) || total.FailedJoins < int(n)/50) {
 		t.Errorf("hardly anything was checked in %d clusters: %+v", n, total)
 	}
 }
@@ -75,6 +79,8 @@ type tally struct {
 	Disturbed                   int // gangs that were asked to give up members
 	Rewarded                    int // of these: the other job has trained before any news
 	CheckedAtRest               int // jobs that lack workers, of which none is due to them
+	Progressed                  int // checks of makesProgress
+	FailedJoins                 int
 }
 
 // watch is what the checks remember.
@@ -102,8 +108,8 @@ func (m *simulation) violate(property, format string, args ...any) {
 	}
 }
 
-// play has three phases. First, input comes in bursts. Then none comes, while some jobs go on for
-// ever. At last all jobs end, beside an endless stream of small ones.
+// play has four phases. First, input comes in bursts. Then none comes, while some jobs go on for
+// ever. Then all jobs end, beside an endless stream of small ones. At last paths break under one job.
 func (m *simulation) play() {
 	for range 3 + m.IntN(8) {
 		for range 1 + m.IntN(3) {
@@ -116,12 +122,15 @@ func (m *simulation) play() {
 			m.checkDebts()
 		}
 	}
-	if m.oneIn(3) {
+	if m.faults = nil; m.oneIn(3) {
 		m.killWorker(m.workers[0], 1000*time.Hour)
 	}
 	if m.awaitRest(); m.broken == nil {
 		m.checkShares()
 		m.awaitEnd()
+	}
+	if m.broken == nil && m.machines > 0 {
+		m.playAlone()
 	}
 	m.Jobs += len(m.jobs)
 }

@@ -25,6 +25,7 @@ func reconcile(k *cluster, to allocation) Decision {
 		Notes: make(map[string]string, queued), Waits: make(map[string]Wait, queued),
 		Asks: map[string]Ask{}, Plans: map[string]Plan{},
 		Blamed: map[string][]Culprit{}, Prepares: map[string]Preparation{}, Dismissed: map[string]bool{},
+		Probes: map[string][]Path{}, FailedJoins: map[string]FailedJoin{},
 	}}
 	for _, c := range k.claims {
 		for _, g := range c.gives {
@@ -45,6 +46,7 @@ func reconcile(k *cluster, to allocation) Decision {
 		default:
 			r.tendGang(c)
 		}
+		r.probeBroken(c)
 		if !c.plan.Since.IsZero() {
 			c.plan.Joiners = c.joiners
 			r.out.Plans[c.Id] = c.plan
@@ -81,9 +83,11 @@ func (r *reconciler) startJob(c *claim) {
 		r.noteWaiting(c, len(members))
 	case r.settling && len(members) < min(c.maxSize(), c.share.limit-c.share.used):
 		r.noteReason(c, history.WaitsForNewLeader())
+	case !r.provePaths(c, members):
+		r.noteReason(c, history.WaitsForProbes())
 	default:
 		slices.Sort(members)
-		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g, members) {
+		if g := r.newGeneration(c, members); !r.askToBuild(c, g, members) && !r.askOtherVersions(c, g, members) && !r.askAfterRefusals(c, g, members) {
 			resumeFromStore(c, g)
 			g.Restarts = r.carryRestarts(c)
 			r.createGeneration(c, g, history.Started(describeStart(c, g, members)))
@@ -93,7 +97,7 @@ func (r *reconciler) startJob(c *claim) {
 
 // askOtherVersions has the workers of other versions prepare before a gang begins with them, and
 // reports whether the job waits for that. They may not know all fields of the job, or the rules of
-// a fork, and the first gang binds the job to its numerics class.
+// a fork.
 func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation, newcomers []string) bool {
 	return r.askFirst(c, g, history.WaitsForVersions, func(id string) bool {
 		return r.v.Workers[id].OtherVersion && slices.Contains(newcomers, id)
@@ -105,6 +109,20 @@ func (r *reconciler) askOtherVersions(c *claim, g *logpb.Generation, newcomers [
 // another.
 func (r *reconciler) askToBuild(c *claim, g *logpb.Generation, newcomers []string) bool {
 	return c.Demand.Builds && r.askFirst(c, g, history.WaitsForBuilds, func(id string) bool { return slices.Contains(newcomers, id) })
+}
+
+// askAfterRefusals has newcomers prepare before a gang begins if two workers have refused the job,
+// and reports whether it waits for that. Each further refusal would cost a generation.
+func (r *reconciler) askAfterRefusals(c *claim, g *logpb.Generation, newcomers []string) bool {
+	refusals := 0
+	for _, x := range c.excluded {
+		if x.Unable != "" {
+			refusals++
+		}
+	}
+	return refusals >= 2 && r.askFirst(c, g, history.WaitsForTrials, func(id string) bool {
+		return c.excluded[id].Unable == "" && !c.isReady(r.v.Workers[id]) && slices.Contains(newcomers, id)
+	})
 }
 
 // askFirst has the members that need it prepare for a job, unless they have done so. It reports
@@ -172,7 +190,8 @@ func (r *reconciler) prepareJoiners(c *claim) (due bool) {
 		}
 	}
 	r.prepareWorkers(c.Job, ready, unready, r.pickSpares(c))
-	return due && complete && (len(unready) == 0 || !c.plan.Takes)
+	proved := len(joiners) > 0 && r.provePaths(c, slices.Concat(listIDs(state.Current(c.Job)), joiners))
+	return due && proved && complete && (len(unready) == 0 || !c.plan.Takes)
 }
 
 // prepareWorkers tells the joiners that are not ready to open the shards of their places in the
@@ -181,18 +200,19 @@ func (r *reconciler) prepareWorkers(j *logpb.Job, ready, unready, spares []strin
 	if len(unready)+len(spares) == 0 {
 		return
 	}
-	var ids []string
-	for _, m := range state.Current(j).Members {
-		ids = append(ids, m.WorkerId)
-	}
+	ids := listIDs(state.Current(j))
 	shards := r.assignShards(j, slices.Concat(ids, ready, unready))
 	for i, id := range slices.Concat(unready, spares) {
 		r.out.Prepares[id] = Preparation{j.Id, shards[(len(ids)+len(ready)+i)%len(shards)]}
 	}
 }
 
-// pickSpares returns workers that the allocation has left over, for a gang that lacks spares.
+// pickSpares returns workers that the allocation has left over, for a gang that lacks spares. A
+// gang that grows gets none yet: a spare that is ready first would replace a better placed joiner.
 func (r *reconciler) pickSpares(c *claim) (spares []string) {
+	if len(c.joiners) > 0 {
+		return nil
+	}
 	lacking := c.countMembers()
 	for _, o := range r.knowing[c.Id] {
 		if w := r.v.Workers[o.id]; r.to[o.id] == nil && cmp.Or(w.Asked, w.Prepared) == c.Id {
@@ -201,14 +221,27 @@ func (r *reconciler) pickSpares(c *claim) (spares []string) {
 	}
 	for _, group := range c.listGroups() {
 		for _, p := range group {
-			for ; len(p.free) > 0 && len(spares) < lacking && p.first == nil && r.accessOf(c, p) != barred; p.free = p.free[1:] {
-				if w := r.v.Workers[p.free[0]]; r.to[p.free[0]] == nil && w.Prepared == "" && w.Asked == "" {
+			for ; len(p.free) > 0 && len(spares) < lacking && r.maySpare(c, p); p.free = p.free[1:] {
+				if r.isUnclaimed(p.free[0]) {
 					spares = append(spares, p.free[0])
 				}
 			}
 		}
 	}
-	return spares
+	if len(spares) == 0 {
+		return nil
+	}
+	return r.preferNeighbours(c, spares)
+}
+
+func (r *reconciler) maySpare(c *claim, p *pool) bool {
+	return p.first == nil && r.accessOf(c, p) != barred
+}
+
+// isUnclaimed reports whether a free worker is neither a joiner nor a spare.
+func (r *reconciler) isUnclaimed(id string) bool {
+	w := r.v.Workers[id]
+	return r.to[id] == nil && w.Prepared == "" && w.Asked == "" && r.out.Prepares[id].Job == ""
 }
 
 func (r *reconciler) addCommand(c *logpb.Command) {

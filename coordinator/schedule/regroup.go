@@ -27,7 +27,7 @@ func (r *reconciler) replaceGang(c *claim) {
 	}
 	slices.Sort(joiners)
 	members, pause := slices.Concat(staying, joiners), c.Wish == logpb.JobAction_JOB_ACTION_PAUSE
-	holdsSteps := pause && r.newestStep(c, slices.Concat(r.listDraining(c), g.survivors)) > c.storedStep()
+	holdsSteps := pause && r.newestStep(c, slices.Concat(r.listDraining(c), c.listCutOff(), g.survivors)) > c.storedStep()
 	switch {
 	case c.Wish == logpb.JobAction_JOB_ACTION_CANCEL:
 		r.finishJob(c, logpb.JobState_JOB_STATE_CANCELLED, history.Cancelled())
@@ -37,16 +37,18 @@ func (r *reconciler) replaceGang(c *claim) {
 	case c.Demand.MaxRestarts > 0 && restarts >= c.Demand.MaxRestarts:
 		r.failJob(c, r.describeFailures(c, restarts))
 	case r.storeDrainingState(c, slices.Concat(g.survivors, joiners)):
+	case r.storeCutOffState(c, slices.Concat(g.survivors, joiners)):
 	case c.ends:
 		r.yieldGang(c)
 	case holdsSteps:
-		newest, holders := r.findHolders(c, g.survivors)
+		newest, holders := r.findHolders(c, slices.Concat(g.survivors, c.listCutOff()))
 		r.retryStoring(c, newest, holders, func(on []string) history.Line { return history.StoringForPause(newest, on) })
 	case len(members) >= c.minSize() && complete:
 		r.resumeGang(c, members, failed, restarts)
 	case pause:
 		r.pauseUnstored(c)
 	case r.endIfUnable(c):
+	case r.requeueForOtherClass(c):
 	case len(g.stranded) > 0 && (len(staying) == 0 || !r.hasTrained(c) && !c.madeStep && c.size < c.minSize() && !r.awaitsMembers(c)):
 		// It keeps no state, so it need not keep its seats.
 		refusal, _, _ := r.findRefusals(c)
@@ -60,7 +62,11 @@ func (r *reconciler) replaceGang(c *claim) {
 func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restarts int32) {
 	g, next := c.gang, r.newGeneration(c, members)
 	newcomers := slices.DeleteFunc(slices.Clone(members), func(id string) bool { return slices.Contains(g.survivors, id) })
-	if r.askToBuild(c, next, newcomers) || state.AwaitsFork(c.Job) && r.askOtherVersions(c, next, newcomers) {
+	if r.askToBuild(c, next, newcomers) || r.askAfterRefusals(c, next, newcomers) || state.AwaitsFork(c.Job) && r.askOtherVersions(c, next, newcomers) {
+		return
+	}
+	if !r.provePaths(c, members) {
+		r.noteReason(c, history.WaitsForProbes())
 		return
 	}
 	next.Restarts = restarts
@@ -83,7 +89,12 @@ func (r *reconciler) resumeGang(c *claim, members []string, failed bool, restart
 		r.noteReason(c, history.WaitsAfterFailures(pause, cmp.Or(loopbackWarning(next), describeOwnFault(g))))
 		return
 	}
-	r.out.Blamed[c.Id] = slices.DeleteFunc(g.findCulprits(failed), func(x Culprit) bool { return c.excluded[x.Worker].Unable != "" })
+	switch {
+	case len(g.rejected) > 0:
+		r.out.FailedJoins[c.Id] = FailedJoin{g.rejected, g.firstLeft.Sub(r.loggedTime(g.CreatedMs))}
+	case len(c.listCutOff()) == 0: // otherwise the probes have found the cause
+		r.out.Blamed[c.Id] = slices.DeleteFunc(g.findCulprits(failed), func(x Culprit) bool { return c.excluded[x.Worker].Unable != "" })
+	}
 	r.createGeneration(c, next, r.describeRegroup(c, next)...)
 }
 
@@ -118,6 +129,27 @@ func (r *reconciler) storeState(c *claim, holders []string, why history.Line) *l
 	return next
 }
 
+// chooseStorers returns the holders that store their state together. If the network may have ended
+// their gang, they are those of one machine: a draining worker has no time for probes.
+func (r *reconciler) chooseStorers(c *claim, holders []string) []string {
+	if g := c.gang; g.fault && g.absent == 0 && len(g.blames) > 0 || len(c.listCutOff()) > 0 {
+		first := r.findMachine(holders[0])
+		holders = slices.DeleteFunc(holders, func(id string) bool { return r.findMachine(id) != first })
+	}
+	return holders[:min(len(holders), c.maxSize())]
+}
+
+// storeCutOffState lets members that are cut off store their state, and reports whether it did.
+// That is needless if the others, which go on with the job, have to repeat at most one step.
+func (r *reconciler) storeCutOffState(c *claim, others []string) bool {
+	newest, holders := r.findHolders(c, c.listCutOff())
+	if newest <= c.storedStep() || newest <= r.newestStep(c, others)+1 {
+		return false
+	}
+	r.retryStoring(c, newest, holders, func(on []string) history.Line { return history.StoringCutOff(newest, on) })
+	return true
+}
+
 // yieldGang lets a gang whose workers go to other jobs store its state. If there is nothing to
 // store, the job is queued at once.
 func (r *reconciler) yieldGang(c *claim) {
@@ -132,7 +164,7 @@ func (r *reconciler) yieldGang(c *claim) {
 		r.finishJob(c, logpb.JobState_JOB_STATE_QUEUED, history.QueuedForTaker(taker, given, stalled))
 		return
 	}
-	next := r.storeState(c, holders[:min(len(holders), c.maxSize())], history.StoringForTaker(taker, given, stalled))
+	next := r.storeState(c, r.chooseStorers(c, holders), history.StoringForTaker(taker, given, stalled))
 	if next.YieldsTo = taker; !stalled {
 		next.ResizedMs = r.now.UnixMilli()
 	}
@@ -185,7 +217,7 @@ func (r *reconciler) retryStoring(c *claim, step int64, holders []string, why fu
 		r.noteReason(c, history.WaitsForStore(pause))
 		return
 	}
-	holders = holders[:min(len(holders), c.maxSize())]
+	holders = r.chooseStorers(c, holders)
 	r.storeState(c, holders, why(holders))
 }
 

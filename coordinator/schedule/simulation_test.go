@@ -25,6 +25,7 @@ type simulation struct {
 	last       Decision
 	busy       bool // something is under way, so time passes slowly
 	watch           // see properties_test.go
+	network         // see network_test.go
 	trace      []string
 	people     []string // submit the jobs in turn
 }
@@ -32,18 +33,20 @@ type simulation struct {
 type simWorker struct {
 	*logpb.Worker
 	noPrograms bool
+	machine    string
 	backAt     time.Time // when a dead worker starts again; zero: it lives
 	readyAt    time.Time // when its preparation ends
 }
 
 // simJob is the truth about a job, which the scheduler does not know.
 type simJob struct {
-	steps    int64           // 0: the job does not end
-	refusers map[string]bool // workers that cannot train it
-	kills    bool            // it kills its workers before the first step
-	answerAt time.Time       // when its gang next does something other than a step
-	asked    Ask             // what the members have been told; they cannot be told otherwise
-	hurt     bool            // a member of its generation has died or refused
+	steps     int64           // 0: the job does not end
+	refusers  map[string]bool // workers that cannot train it
+	kills     bool            // it kills its workers before the first step
+	answerAt  time.Time       // when its gang next does something other than a step
+	asked     Ask             // what the members have been told; they cannot be told otherwise
+	hurt      bool            // a member of its generation has died or refused
+	deadlines int             // generations that have waited for a link in vain
 }
 
 func newSimulation(seed uint64) *simulation {
@@ -54,6 +57,10 @@ func newSimulation(seed uint64) *simulation {
 	}
 	if m.people = []string{""}; seed%10 == 7 {
 		m.people = []string{"ada", "ada", "ada", "bo", "cy"}
+	}
+	if m.v.Paths = &m.paths; seed%3 != 2 {
+		m.machines = 2 + m.IntN(4)
+		m.apply(&logpb.Command{Command: &logpb.Command_VersionAgreed{VersionAgreed: &logpb.VersionAgreed{LogVersion: state.ClassesVersion}}})
 	}
 	for i := range m.IntN(4) {
 		m.queues = append(m.queues, fmt.Sprint("q", i))
@@ -91,8 +98,16 @@ func (m *simulation) setQueue(name string) {
 }
 
 func (m *simulation) addWorker() {
-	w := &simWorker{noPrograms: m.oneIn(6), Worker: &logpb.Worker{
-		Id: fmt.Sprintf("w%02d", len(m.workers)), Device: "cpu", NumericsClass: "k",
+	if m.machines == 0 {
+		m.addWorkerOn("")
+	} else {
+		m.addWorkerOn(fmt.Sprint("m", m.IntN(m.machines)))
+	}
+}
+
+func (m *simulation) addWorkerOn(machine string) {
+	w := &simWorker{machine: machine, noPrograms: m.oneIn(6), Worker: &logpb.Worker{
+		Id: fmt.Sprintf("w%02d", len(m.workers)), Device: "cpu", NumericsClass: "k", Address: machine + ":1",
 		Label: map[string]string{"rack": fmt.Sprint(m.IntN(2))},
 	}}
 	if m.oneIn(10) {
@@ -107,7 +122,7 @@ func (m *simulation) startWorker(w *simWorker) {
 	m.note("worker %v, no programs: %t", w.Worker, w.noPrograms)
 	m.apply(&logpb.Command{Command: &logpb.Command_WorkerRegistered{WorkerRegistered: &logpb.WorkerRegistered{Worker: w.Worker}}})
 	m.exclusions.RecordRestart(m.now, w.Id)
-	m.v.Workers[w.Id] = Worker{Incarnation: w.Incarnation, Attached: true, AttachedAt: m.now, Heard: m.now, NoPrograms: w.noPrograms}
+	m.v.Workers[w.Id] = Worker{Incarnation: w.Incarnation, Attached: true, AttachedAt: m.now, Heard: m.now, NoPrograms: w.noPrograms, Probes: true}
 	m.sawRestart(w.Id)
 }
 
@@ -155,7 +170,9 @@ func (m *simulation) submitRandomJob() {
 
 // injectInput lets people or faults change something.
 func (m *simulation) injectInput() {
-	m.sawInput()
+	if m.sawInput(); m.machines > 0 && m.oneIn(10) {
+		m.changePaths()
+	}
 	switch j := m.s.View().Job(fmt.Sprintf("j%02d", m.IntN(len(m.jobs)+1))); m.IntN(14) {
 	case 0, 1, 2:
 		m.killWorker(m.workers[m.IntN(len(m.workers))], time.Duration(1+m.IntN(40))*time.Second)
@@ -163,8 +180,7 @@ func (m *simulation) injectInput() {
 		m.addWorker()
 	case 4:
 		if j != nil && !state.Ended(j) {
-			m.note("cancel %s", j.Id)
-			m.apply(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: j.Id, Action: logpb.JobAction_JOB_ACTION_CANCEL}}})
+			m.cancel(j.Id)
 		}
 	case 5:
 		if name := m.queues[m.IntN(len(m.queues))]; name != "" {
@@ -173,9 +189,15 @@ func (m *simulation) injectInput() {
 	case 6:
 		m.note("new leader")
 		m.v.Since, m.v.Plans, m.exclusions, m.refusedAt = m.now, nil, Exclusions{}, nil
+		m.paths, m.answers = Paths{}, nil
 	default:
 		m.submitRandomJob()
 	}
+}
+
+func (m *simulation) cancel(id string) {
+	m.note("cancel %s", id)
+	m.apply(&logpb.Command{Command: &logpb.Command_JobControlled{JobControlled: &logpb.JobControlled{JobId: id, Action: logpb.JobAction_JOB_ACTION_CANCEL}}})
 }
 
 // tick lets a second pass, or half a minute if nothing is under way and quiet is set.
@@ -195,6 +217,7 @@ func (m *simulation) tick(quiet bool) {
 		}
 	}
 	m.exclusions.ForgetOld(m.now, func(id string) bool { return state.Ended(m.s.View().Job(id)) }, func(string) bool { return false })
+	m.paths.ForgetOld(m.now, m.s.View(), m.v.Workers, DefaultPolicy())
 	m.schedule()
 }
 
@@ -239,7 +262,7 @@ func (m *simulation) advanceGang(j *logpb.Job) {
 	for _, member := range g.Members {
 		k := m.v.Workers[member.WorkerId]
 		if k.Attached && k.Incarnation == member.Incarnation && k.Holding.Job == j.Id && !k.Holding.Left {
-			here = append(here, m.workers[slices.IndexFunc(m.workers, func(w *simWorker) bool { return w.Id == member.WorkerId })])
+			here = append(here, m.findWorker(member.WorkerId))
 		} else {
 			missing, truth.hurt = member.WorkerId, true
 		}
@@ -254,12 +277,17 @@ func (m *simulation) advanceGang(j *logpb.Job) {
 		held = step.Step
 	}
 	refuser := slices.IndexFunc(here, func(w *simWorker) bool { return m.refuses(w, j) })
-	switch {
+	switch unreached := m.findUnreached(here); {
 	case refuser >= 0:
 		truth.hurt = true
 		m.leave(j, here, held, false, here[refuser].Id)
 	case missing != "":
 		m.leave(j, here, held, false, missing)
+	case unreached != "":
+		if truth.hurt, m.debts = true, nil; stepped || m.now.Sub(time.UnixMilli(g.CreatedMs)) >= assembleDeadline {
+			truth.deadlines++
+			m.leave(j, here, held, false, unreached)
+		}
 	case truth.kills:
 		truth.hurt = true
 		m.killWorker(here[0], 2*time.Second)
@@ -280,19 +308,15 @@ func (m *simulation) advanceGang(j *logpb.Job) {
 	}
 }
 
-func listIDs(g *logpb.Generation) (ids []string) {
-	for _, member := range g.GetMembers() {
-		ids = append(ids, member.WorkerId)
-	}
-	return ids
-}
-
 // leave lets members report one after the other. The leader may decide in between.
 func (m *simulation) leave(j *logpb.Job, members []*simWorker, step int64, requested bool, culprit string) {
 	m.busy = true
 	for i, w := range members {
 		k := m.v.Workers[w.Id]
 		k.Holding = Holding{Job: j.Id, Generation: state.Current(j).Number, Step: step, Left: true, LeftAt: m.now, Requested: requested, Culprit: culprit}
+		if culprit == w.Id {
+			k.Holding.Culprit = members[(i+1)%len(members)].Id
+		}
 		if m.refuses(w, j) {
 			k.Holding.Step, k.Holding.Culprit, k.Prepared = -1, w.Id, ""
 			m.recordRefusal(w.Id, j.Id)
@@ -339,7 +363,7 @@ func (m *simulation) schedule() {
 		for _, c := range d.Commands {
 			m.deliverCommand(c)
 		}
-		if len(d.Commands) == 0 {
+		if !m.probePaths(d.Probes) && len(d.Commands) == 0 {
 			return
 		}
 		m.releaseWorkers()
@@ -364,6 +388,9 @@ func (m *simulation) deliverCommand(c *logpb.Command) {
 	m.sawGeneration(m.s.View().Job(id), g)
 	m.apply(c)
 	m.jobs[id].answerAt, m.jobs[id].hurt = m.soon(), false
+	if f, failed := m.last.FailedJoins[id]; failed {
+		m.paths.RecordFailedJoin(m.now, m.s.View(), id, f)
+	}
 	for _, culprit := range m.last.Blamed[id] {
 		m.exclusions.RecordFault(m.now, id, culprit)
 	}

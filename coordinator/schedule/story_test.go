@@ -426,7 +426,7 @@ func (w *world) recordStep(job string) {
 
 func (w *world) attachWorker(id string, set map[string]string) {
 	old := w.s.View().Worker(id)
-	worker := &logpb.Worker{Id: id, Incarnation: "1", Address: cmp.Or(set["address"], id+":1"), Device: "cpu", NumericsClass: "k"}
+	worker := &logpb.Worker{Id: id, Incarnation: "1", Address: cmp.Or(set["address"], "machine:"+id), Device: "cpu", NumericsClass: "k"}
 	if old != nil {
 		worker.Incarnation = old.Incarnation + "+"
 	}

@@ -21,10 +21,11 @@ type cluster struct {
 	shares  []*share
 	pools
 	// by job: free workers that are ready for it, prepare for it, or hold its state
-	knowing  map[string][]offer
-	lost     []string // workers in no gang that have been detached for long
-	settling bool     // workers of the previous leader may still attach to this leader
-	looks    int      // how often the decision looked at a worker, which tests bound
+	knowing   map[string][]offer
+	lost      []string             // workers in no gang that have been detached for long
+	settling  bool                 // workers of the previous leader may still attach to this leader
+	vacancies map[machine]*vacancy // see listVacancies
+	looks     int                  // how often the decision looked at a worker, which tests bound
 }
 
 // claim is a job that has workers or wants some.
@@ -35,10 +36,12 @@ type claim struct {
 	kind      kind                 // of the workers that it asks for
 	precision string               // see readPrecision
 	excluded  map[string]Exclusion // by worker
-	steady    int                  // members that need no attention
-	madeStep  bool                 // its newest gang has made a step
-	gang      *gang                // nil if the job is queued, or all members are steady
-	members   []offer              // see listMembers
+	paths     *pathRecord
+	cutOff    map[string]bool // workers that the network keeps from the job
+	steady    int             // members that need no attention
+	madeStep  bool            // its newest gang has made a step
+	gang      *gang           // nil if the job is queued, or all members are steady
+	members   []offer         // see listMembers
 	grant
 }
 
@@ -124,6 +127,11 @@ func (k *cluster) listClaims() {
 			c.madeStep = c.isAfterFirstStep(done.Generation, done.Step) || c.isAfterFirstStep(j.Mark.GetGeneration(), j.Mark.GetStep())
 			k.claimAt[j.SubmittedIndex] = c
 		}
+		if c.isQueued() && k.mayChangeClass(c) {
+			c.kind.class = ""
+		}
+		c.paths = k.v.Paths.read(j.Id)
+		k.findCutOff(c)
 	}
 }
 
@@ -144,6 +152,7 @@ func (k *cluster) addFree(p *pool, id string, known *Worker) {
 		p.free = make([]string, 0, k.v.State.WorkerCount())
 	}
 	p.free, p.left = append(p.free, id), p.left+1
+	p.allFree = p.free
 	prepares := cmp.Or(known.Asked, known.Prepared)
 	if prepares != "" {
 		k.knowing[prepares] = append(k.knowing[prepares], offer{id, p})

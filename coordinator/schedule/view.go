@@ -83,6 +83,7 @@ type View struct {
 	// by job (or AllJobs), then worker (Exclusions.Excluded)
 	Excluded map[string]map[string]Exclusion
 	Plans    map[string]Plan // of the decision before this one
+	Paths    *Paths          // may be nil
 }
 
 // Worker is the leader's knowledge of a worker, besides the registration.
@@ -102,6 +103,7 @@ type Worker struct {
 
 	NoPrograms   bool   // the worker refuses jobs with a what.program
 	Limits       Limits // the built-in jobs that it cannot train
+	Probes       bool   // it can probe paths, as versions from 0.8 on can
 	OtherVersion bool   // than the leader's
 	Accepted     string // the last job for which the worker has prepared without an error
 }
@@ -154,6 +156,9 @@ type Decision struct {
 	Prepares map[string]Preparation // by worker that should prepare for a job
 	// by job with a new generation: the workers that caused the fault (Exclusions.RecordFault)
 	Blamed map[string][]Culprit
+	Probes map[string][]Path // by job: paths to probe now (Paths.BeginProbes)
+	// by job with a new generation (Paths.RecordFailedJoin)
+	FailedJoins map[string]FailedJoin
 	// Draining workers whose state is stored, or held by others. They may end.
 	Dismissed map[string]bool
 }

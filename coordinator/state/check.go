@@ -8,7 +8,7 @@ import (
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
-// Check returns every violated invariant. proto/logpb/log.proto states the invariants beside the
+// Check returns every violated invariant. proto/logpb states the invariants beside the
 // fields.
 func (v View) Check() error {
 	var errs []error
@@ -116,7 +116,7 @@ func checkGenerations(j *logpb.Job) (errs []error) {
 			errs = append(errs, fmt.Errorf("generation %d: %w", g.Number, err))
 		}
 		isProgram := j.Demand.GetProgram()
-		if !j.Demand.GetMixed() && g.Number > j.MovedAfter && numerics.OfJob(g.NumericsClass, isProgram) != numerics.OfJob(j.NumericsClass, isProgram) {
+		if !j.Demand.GetMixed() && g.Number > max(j.MovedAfter, j.BeganAfter) && numerics.OfJob(g.NumericsClass, isProgram) != numerics.OfJob(j.NumericsClass, isProgram) {
 			errs = append(errs, fmt.Errorf("generation %d is of numerics class %q, the job of %q",
 				g.Number, g.NumericsClass, j.NumericsClass))
 		}

@@ -25,6 +25,13 @@ func (v View) ClassFor(j *logpb.Job, class string) string {
 	return numerics.OfJob(class, v.IgnoresKernels(j))
 }
 
+// MayChangeClass reports whether the log knows of no step of a job. Once it is queued, it may then
+// begin again in any class: no worker's state outlives the queue.
+func (v View) MayChangeClass(j *logpb.Job) bool {
+	return v.logVersion >= ClassesVersion && len(j.Checkpoints) == 0 && !j.Restored &&
+		max(j.Mark.GetStep(), Current(j).GetResumeStep()) <= j.ResumeStep
+}
+
 // IsMovable reports whether a job is bound to one version of a GPU's kernels and cuBLASLt.
 func IsMovable(j *logpb.Job) bool {
 	return !j.Demand.GetProgram() && numerics.Architecture(j.NumericsClass) != ""

@@ -17,6 +17,9 @@ func (s *State) createGeneration(j *logpb.Job, index uint64, at stamp, g *logpb.
 	g = proto.CloneOf(g)
 	g.Index, g.CreatedMs, g.Reason = index, at.ms, BoundText(g.Reason)
 	if !j.Demand.Mixed {
+		if s.view.ClassFor(j, j.NumericsClass) != s.view.ClassFor(j, g.NumericsClass) {
+			j.BeganAfter = g.Number - 1
+		}
 		j.NumericsClass = g.NumericsClass
 	}
 	j.MayMove = j.MayMove && g.StoreOnly
@@ -74,7 +77,7 @@ func (s *State) checkMembers(j *logpb.Job, g *logpb.Generation) error {
 		}
 		seen[m.WorkerId] = true
 	}
-	if !j.Demand.Mixed && Current(j) != nil && class != s.view.ClassFor(j, j.NumericsClass) {
+	if !j.Demand.Mixed && Current(j) != nil && (Live(j) || !s.view.MayChangeClass(j)) && class != s.view.ClassFor(j, j.NumericsClass) {
 		return fmt.Errorf("%w: numerics class %q, the job began on %q", ErrInvalid, g.NumericsClass, j.NumericsClass)
 	}
 	return nil

@@ -98,7 +98,7 @@ func (c *cluster) startObservedWorker(by worker.Observer, dev *device, name stri
 
 func (c *cluster) workerConfig(name string, dev *device, l net.Listener) worker.Config {
 	host := name + ":1"
-	opener := &sources.Opener{CacheDir: filepath.Join(home, "cache", "data"), Log: slog.New(slog.DiscardHandler)}
+	opener := &sources.Opener{Device: dev, CacheDir: filepath.Join(home, "cache", "data"), Log: slog.New(slog.DiscardHandler)}
 	return worker.Config{
 		ID: ringleader.WorkerID(name), Host: name, Coordinators: c.peers, Keys: c.keys, Listener: l, Advertise: host,
 		Device: dev, OpenStore: c.openSlowly(name), OpenSource: opener.Open, Log: opener.Log, Dial: c.net.Dialer(host),

@@ -244,6 +244,14 @@ func QueuedStranded(workers []string, r Refusal) Line {
 		prefixed("; ", r.describe())}
 }
 
+// QueuedForOtherClass says that a job without a step lacks workers of its first gang's class.
+func QueuedForOtherClass() Line {
+	return Line{
+		Detail{Kind: KindQueued, Cause: CauseTooFewWorkers},
+		"too few workers are left before the first step, so the job is queued again for any numerics class",
+	}
+}
+
 // FailedByRestarts says that too many gangs have failed. last is why the last one did.
 func FailedByRestarts(gangs int32, killed []string, last Refusal) Line {
 	text := fmt.Sprintf("%d gangs in a row have ended without a step", gangs)

@@ -24,6 +24,8 @@ const (
 	KindWorkerSlow        = "worker_slow"
 	KindWorkerFast        = "worker_fast"
 	KindWorkerUnable      = "worker_unable"
+	KindPathBroken        = "path_broken"
+	KindPathMended        = "path_mended"
 	KindDispute           = "dispute"
 	KindPauseRequested    = "pause_requested"
 	KindPauseWithdrawn    = "pause_withdrawn"
@@ -55,6 +57,9 @@ const (
 	CauseNotReady      = "not_ready"
 	CauseUnable        = "unable"
 	CauseExcluded      = "excluded"
+	CauseCutOff        = "cut_off"
+	CausePaths         = "paths"
+	CauseLink          = "link"
 	CauseReported      = "reported"
 	CauseDoubted       = "doubted"
 	CauseUnstored      = "unstored"
@@ -173,11 +178,11 @@ func OfReason(j *logpb.Job) Detail {
 // IsFault reports whether the line tells of something that went wrong.
 func (d Detail) IsFault() bool {
 	switch d.Kind {
-	case KindFailed, KindCheckpointFailed, KindCheckpointRefused, KindWorkerUnable, KindDispute:
+	case KindFailed, KindCheckpointFailed, KindCheckpointRefused, KindWorkerUnable, KindPathBroken, KindDispute:
 		return true
 	}
 	switch d.Cause {
-	case CauseLost, CauseNotReady, CauseUnable, CauseExcluded, CauseReported, CauseDoubted, CauseUnstored:
+	case CauseLost, CauseNotReady, CauseUnable, CauseExcluded, CauseCutOff, CauseReported, CauseDoubted, CauseUnstored:
 		return true
 	}
 	return false

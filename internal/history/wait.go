@@ -30,6 +30,11 @@ func WaitsForVersions(workers []string) Line {
 	return waiting(CauseVersions, "workers of another version check whether they can train it: "+joinNames(workers))
 }
 
+// WaitsForTrials says that workers prepare before a gang begins, because others have refused.
+func WaitsForTrials(workers []string) Line {
+	return waiting(CauseNotReady, "some workers cannot train it, so the next ones check first: "+joinNames(workers))
+}
+
 // WaitsForBuilds says that workers build the environment of a job before its gang begins.
 func WaitsForBuilds(workers []string) Line {
 	return waiting(CauseBuilds, "workers build its environment: "+joinNames(workers))
@@ -91,6 +96,7 @@ type Shortage struct {
 	OtherClasses         []string
 	OtherIdle            int // free workers of the other classes
 	Refusal              Refusal
+	Path                 BrokenPath
 	Sick                 Refusal // a worker that gets no job
 
 	Givers     []string // jobs that give up workers for this one
@@ -173,7 +179,7 @@ func (s *Shortage) describeWorkers() string {
 	if s.Refusal.Worker == "" && s.Sick.Worker != "" {
 		text += fmt.Sprintf("; worker %s gets no job for a while: %s", s.Sick.Worker, s.Sick.Why)
 	}
-	return text + prefixed("; ", s.Refusal.describe())
+	return text + prefixed("; ", s.Refusal.describe()) + prefixed("; ", s.Path.describe())
 }
 
 // ordinal returns "1st", "2nd", "3rd", "4th".

@@ -2798,7 +2798,7 @@ type Job struct {
 	// Pause or cancel, if requested and not yet done. Invariant: only while running or finishing.
 	Wish          JobAction     `protobuf:"varint,11,opt,name=wish,proto3,enum=ringleader.log.v1.JobAction" json:"wish,omitempty"`
 	Reason        string        `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`                                    // of the last change of state
-	NumericsClass string        `protobuf:"bytes,13,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"` // Invariant: fixed by the first generation or a JobMoved, unless mixed
+	NumericsClass string        `protobuf:"bytes,13,opt,name=numerics_class,json=numericsClass,proto3" json:"numerics_class,omitempty"` // Invariant: fixed by the first step or a JobMoved, unless mixed
 	Mark          *Mark         `protobuf:"bytes,14,opt,name=mark,proto3" json:"mark,omitempty"`
 	Generations   []*Generation `protobuf:"bytes,15,rep,name=generations,proto3" json:"generations,omitempty"` // newest last, bounded. Invariant: numbers are consecutive
 	Checkpoints   []*Checkpoint `protobuf:"bytes,16,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // Invariant: by increasing step, one for each step
@@ -2831,6 +2831,7 @@ type Job struct {
 	Inherited     []*Checkpoint `protobuf:"bytes,71,rep,name=inherited,proto3" json:"inherited,omitempty"`                      // of the resumed run, in the store at the first commit; by step
 	MayMove       bool          `protobuf:"varint,80,opt,name=may_move,json=mayMove,proto3" json:"may_move,omitempty"`          // a person allows a JobMoved, until the job trains, pauses or ends
 	MovedAfter    uint64        `protobuf:"varint,81,opt,name=moved_after,json=movedAfter,proto3" json:"moved_after,omitempty"` // the last generation before the newest JobMoved
+	BeganAfter    uint64        `protobuf:"varint,90,opt,name=began_after,json=beganAfter,proto3" json:"began_after,omitempty"` // the last generation before the job, without a step, began in another class
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3113,6 +3114,13 @@ func (x *Job) GetMayMove() bool {
 func (x *Job) GetMovedAfter() uint64 {
 	if x != nil {
 		return x.MovedAfter
+	}
+	return 0
+}
+
+func (x *Job) GetBeganAfter() uint64 {
+	if x != nil {
+		return x.BeganAfter
 	}
 	return 0
 }
@@ -3479,7 +3487,7 @@ const file_logpb_log_proto_rawDesc = "" +
 	"counted_ms\x18\x15 \x01(\x03R\tcountedMs\x123\n" +
 	"\asecrets\x18\x1e \x03(\v2\x19.ringleader.log.v1.SecretR\asecrets\x12\x1f\n" +
 	"\vlog_version\x18P \x01(\x05R\n" +
-	"logVersion\"\xa5\v\n" +
+	"logVersion\"\xc6\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3522,7 +3530,9 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\tinherited\x18G \x03(\v2\x1d.ringleader.log.v1.CheckpointR\tinherited\x12\x19\n" +
 	"\bmay_move\x18P \x01(\bR\amayMove\x12\x1f\n" +
 	"\vmoved_after\x18Q \x01(\x04R\n" +
-	"movedAfter\"\x8d\x01\n" +
+	"movedAfter\x12\x1f\n" +
+	"\vbegan_after\x18Z \x01(\x04R\n" +
+	"beganAfter\"\x8d\x01\n" +
 	"\aOutcome\x125\n" +
 	"\x06newest\x18\x01 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x06newest\x121\n" +
 	"\x04best\x18\x02 \x01(\v2\x1d.ringleader.log.v1.CheckpointR\x04best\x12\x18\n" +

@@ -1988,6 +1988,7 @@ type Prepared struct {
 	StartFrom       string `protobuf:"bytes,20,opt,name=start_from,json=startFrom,proto3" json:"start_from,omitempty"`                    // what.start.from
 	StartState      string `protobuf:"bytes,21,opt,name=start_state,json=startState,proto3" json:"start_state,omitempty"`                 // what.start.state
 	Refused         bool   `protobuf:"varint,50,opt,name=refused,proto3" json:"refused,omitempty"`                                        // with error: the job may not use its places, on any worker
+	OwnFault        bool   `protobuf:"varint,80,opt,name=own_fault,json=ownFault,proto3" json:"own_fault,omitempty"`                      // with error: as LEFT_REASON_OWN_FAULT
 	Fork            bool   `protobuf:"varint,40,opt,name=fork,proto3" json:"fork,omitempty"`                                              // as in Prepare; earlier versions ignore it there, and do not set it here
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2145,6 +2146,13 @@ func (x *Prepared) GetStartState() string {
 func (x *Prepared) GetRefused() bool {
 	if x != nil {
 		return x.Refused
+	}
+	return false
+}
+
+func (x *Prepared) GetOwnFault() bool {
+	if x != nil {
+		return x.OwnFault
 	}
 	return false
 }
@@ -3698,7 +3706,7 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xb4\x04\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xd1\x04\n" +
 	"\bPrepared\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1f\n" +
@@ -3725,7 +3733,8 @@ const file_rpcpb_rpc_proto_rawDesc = "" +
 	"start_from\x18\x14 \x01(\tR\tstartFrom\x12\x1f\n" +
 	"\vstart_state\x18\x15 \x01(\tR\n" +
 	"startState\x12\x18\n" +
-	"\arefused\x182 \x01(\bR\arefused\x12\x12\n" +
+	"\arefused\x182 \x01(\bR\arefused\x12\x1b\n" +
+	"\town_fault\x18P \x01(\bR\bownFault\x12\x12\n" +
 	"\x04fork\x18( \x01(\bR\x04fork\"\xbe\x05\n" +
 	"\x0eAttachResponse\x12?\n" +
 	"\n" +
