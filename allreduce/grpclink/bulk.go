@@ -3,6 +3,7 @@ package grpclink
 import (
 	"bufio"
 	"context"
+	"io"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -35,6 +36,7 @@ var ringOrder atomic.Uint32
 type bulkSender struct {
 	*bulkConn
 	splicer *splicer // for lent payloads in clear, or nil
+	bursts  bool     // pieces go through a burstWriter
 	header  [bulkHeader]byte
 	vector  [3][]byte // room for the parts of a frame
 	sealed  []byte    // the encrypted frame
@@ -84,7 +86,11 @@ func (b *bulkSender) sendPiece(ctx context.Context, f *allreduce.Frame, p piece)
 		ringOrder.Add(1) // sealing has read the payload
 		parts = append(parts, sealed)
 	}
-	_, err := parts.WriteTo(b.raw)
+	to := io.Writer(b.raw)
+	if tcp, ok := b.raw.(*net.TCPConn); ok && b.bursts && p.count > 0 {
+		to = burstWriter{tcp}
+	}
+	_, err := parts.WriteTo(to)
 	b.unsent = nil
 	if err != nil && ctx.Err() != nil {
 		b.unsent = slices.Concat(parts...)

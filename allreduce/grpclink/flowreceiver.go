@@ -26,7 +26,8 @@ type flowReceiver struct {
 	cutFrames uint32 // received in pieces
 	first     piece  // of the frame whose pieces are arriving; zero between frames
 	arrived   [maxFlows]bool
-	joined    []byte // room for a payload
+	lengths   [maxFlows]int // of the pieces, as their headers say
+	joined    []byte        // room for a payload
 	frame     allreduce.Frame
 }
 
@@ -93,11 +94,7 @@ func (r *flowReceiver) joinPieces(ctx context.Context, into []byte) (*allreduce.
 		payload = into
 	}
 	pieces, ctx := errgroup.WithContext(ctx)
-	for i, flow := range r.openFlows()[:r.first.count] {
-		if !r.arrived[i] {
-			pieces.Go(func() error { return r.receivePiece(ctx, flow, r.first.sibling(i), payload) })
-		}
-	}
+	pieces.Go(func() error { return r.beginPieces(ctx, pieces, payload) })
 	if err := pieces.Wait(); err != nil {
 		copy(r.joined, payload) // the next call may have other memory
 		return nil, err
@@ -108,10 +105,31 @@ func (r *flowReceiver) joinPieces(ctx context.Context, into []byte) (*allreduce.
 	return &r.frame, nil
 }
 
+// beginPieces reads the headers in order, since a piece begins where the one before it ends.
+func (r *flowReceiver) beginPieces(ctx context.Context, pieces *errgroup.Group, rest []byte) (err error) {
+	for i, flow := range r.openFlows()[:r.first.count] {
+		if !r.arrived[i] {
+			if err := flow.awaitHeader(ctx); err != nil {
+				return err
+			}
+			if r.lengths[i], err = parseHeader(&flow.frame, flow.header[:]); err != nil {
+				return err
+			}
+			n := r.lengths[i]
+			if n > len(rest) || i == r.first.count-1 && n < len(rest) {
+				return fmt.Errorf("frame %w: piece %d of %d has %d bytes, and %d are left", allreduce.ErrCorrupted, i, r.first.count, n, len(rest))
+			}
+			part := rest[:n]
+			pieces.Go(func() error { return r.receivePiece(ctx, flow, r.first.sibling(i), part) })
+		}
+		rest = rest[r.lengths[i]:]
+	}
+	return nil
+}
+
 // receivePiece receives a piece into its part of the payload. A flow proves that a piece is
 // unchanged, but in clear not that it is the one that is due.
-func (r *flowReceiver) receivePiece(ctx context.Context, flow *bulkReceiver, due piece, payload []byte) error {
-	part := due.cutFrom(payload)
+func (r *flowReceiver) receivePiece(ctx context.Context, flow *bulkReceiver, due piece, part []byte) error {
 	f, err := flow.receive(ctx, part)
 	if err != nil {
 		return err

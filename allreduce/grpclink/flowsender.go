@@ -18,8 +18,10 @@ import (
 
 const (
 	// calmFrames is the number of large frames without a backlog after which a link sends whole
-	// frames again.
-	calmFrames = 16
+	// frames again. If the backlog then returns, only the pieces had removed it, and the link waits
+	// longer the next time.
+	calmFrames      = 16
+	longestPatience = 4096
 	// idleCutDelay is how long the sending end waits for the peer's reason after an idle flow has
 	// ended. No frame is late yet, so a slow stream gets more time than linger.
 	idleCutDelay = 3 * linger
@@ -38,15 +40,19 @@ type flowSender struct {
 	closed bool
 
 	// The goroutine that sends owns the other fields.
-	calm      int    // large frames since the first flow had a backlog
-	cutFrames uint32 // frames sent in pieces
+	adapts    bool // the peer takes unequal pieces
+	shares    shares
+	measured  time.Time // when the shares were last adapted
+	calm      int       // large frames since the first flow had a backlog
+	patience  int       // the value of calm from which on frames are whole
+	cutFrames uint32    // frames sent in pieces
 	// unfinished is the number of pieces of an interrupted frame. Each of these flows sends its
 	// rest with its next piece.
 	unfinished int
 }
 
 func newFlowSender(first *bulkSender) *flowSender {
-	return &flowSender{flows: []*bulkSender{first}, wanted: make(chan struct{}, 1), calm: calmFrames}
+	return &flowSender{flows: []*bulkSender{first}, wanted: make(chan struct{}, 1), calm: calmFrames, patience: calmFrames, shares: newShares()}
 }
 
 func (s *flowSender) openFlows() []*bulkSender {
@@ -66,11 +72,12 @@ func (s *flowSender) send(ctx context.Context, f *allreduce.Frame) error {
 	first := piece{count: count, frameBytes: len(payload), frame: s.cutFrames}
 	s.cutFrames++
 	s.cutBytes.Add(int64(len(payload)))
+	s.adaptShares(flows)
+	parts := s.shares.cut(payload, count)
 	pieces, ctx := errgroup.WithContext(ctx)
 	for i, flow := range flows[:count] {
 		pieces.Go(func() error {
-			p := first.sibling(i)
-			return flow.sendPiece(ctx, &allreduce.Frame{Tag: f.Tag, Payload: allreduce.Payload{p.cutFrom(payload)}}, p)
+			return flow.sendPiece(ctx, &allreduce.Frame{Tag: f.Tag, Payload: allreduce.Payload{parts[i]}}, first.sibling(i))
 		})
 	}
 	err := pieces.Wait()
@@ -80,16 +87,38 @@ func (s *flowSender) send(ctx context.Context, f *allreduce.Frame) error {
 	return err
 }
 
+// adaptShares measures the flows now and then, and adapts shares and bursts to them.
+func (s *flowSender) adaptShares(flows []*bulkSender) {
+	if !s.adapts || time.Since(s.measured) < sharePeriod/4 {
+		return
+	}
+	s.measured = time.Now()
+	busy, bytes := make([]time.Duration, len(flows)), 0.0
+	for i, flow := range flows {
+		load := measureFlow(flow.raw)
+		busy[i], bytes = load.Busy, bytes+float64(load.Bytes)
+	}
+	s.shares.adapt(busy)
+	for _, flow := range flows {
+		flow.bursts = bytes < slowLink*busy[0].Seconds()
+	}
+}
+
 // countPieces returns into how many pieces a payload should be cut. Pieces cost CPU time, so they
 // are used only if the network is slower than this sender, or if there is a core for each.
 func (s *flowSender) countPieces(flows []*bulkSender, bytes int) int {
 	if s.openFlow == nil || bytes < 2*minPiece {
 		return 1
 	}
-	if s.calm++; runtime.GOMAXPROCS(0) >= maxFlows || hasBacklog(flows[0].raw) {
+	if s.calm++; runtime.GOMAXPROCS(0) >= maxFlows || s.shares.isSlow(0) || hasBacklog(flows[0].raw) {
+		if whole := s.calm - s.patience; whole > calmFrames {
+			s.patience = calmFrames
+		} else if whole > 0 && len(flows) > 1 {
+			s.patience = min(calmFrames*s.patience, longestPatience)
+		}
 		s.calm = 0
 	}
-	if s.calm >= calmFrames {
+	if s.calm >= s.patience {
 		return 1
 	}
 	select {

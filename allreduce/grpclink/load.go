@@ -24,30 +24,26 @@ func MeasureLoad(l allreduce.Link) (load Load) {
 		return load
 	}
 	for number, flow := range own.bulkOut.openFlows() {
-		info := readTCPInfo(flow.raw)
-		if info == nil {
-			return Load{}
-		}
-		if load.Bytes += info.Bytes_acked; number == 0 {
-			load.Busy = time.Duration(info.Busy_time-info.Rwnd_limited) * time.Microsecond
+		own := measureFlow(flow.raw)
+		if load.Bytes += own.Bytes; number == 0 {
+			load.Busy = own.Busy
 		}
 	}
 	return load
 }
 
-// readTCPInfo returns nil for a connection that is closed, or no TCP socket.
-func readTCPInfo(c net.Conn) (info *unix.TCPInfo) {
+// measureFlow returns zero for a connection that is closed, or no TCP socket.
+func measureFlow(c net.Conn) (load Load) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
-		return nil
+		return load
 	}
-	socket, err := tcp.SyscallConn()
-	if err != nil {
-		return nil
+	if socket, err := tcp.SyscallConn(); err == nil {
+		_ = socket.Control(func(fd uintptr) { // the next write reports a closed socket
+			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				load = Load{info.Bytes_acked, time.Duration(info.Busy_time-info.Rwnd_limited) * time.Microsecond}
+			}
+		})
 	}
-	closed := socket.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
-	if closed != nil || err != nil {
-		return nil
-	}
-	return info
+	return load
 }

@@ -31,6 +31,8 @@ const (
 	// in a request: the dialling end can cut frames into pieces; in a response: the names of the
 	// further flows, in order
 	keyFlows = "ringleader-flows"
+	// in a response: the acceptor takes pieces of any length
+	keyShares = "ringleader-shares"
 
 	bulkNameBytes = 16
 	// pairingLimit bounds the time from a handshake to the confirmation.
@@ -88,6 +90,7 @@ func (s *Server) inviteBulk(ctx context.Context, l *link, header metadata.MD) {
 	header.Set(keyCipher, l.cipher)
 	header.Set(keyBulk, s.invited.invite(l, 0))
 	if len(metadata.ValueFromIncomingContext(ctx, keyFlows)) == 1 {
+		header.Set(keyShares, "yes")
 		for flow := 1; flow < maxFlows; flow++ {
 			header.Append(keyFlows, s.invited.invite(l, flow))
 		}
@@ -182,7 +185,7 @@ func openBulk(ctx context.Context, header metadata.MD, dial DialBulk, clear bool
 	}
 	sender := newFlowSender(first)
 	if len(names) > 1 && first.proves {
-		sender.openFlow = openFlow
+		sender.openFlow, sender.adapts = openFlow, len(header.Get(keyShares)) == 1
 	}
 	return sender
 }

@@ -10,7 +10,8 @@ import (
 // Networks limit each TCP flow to a part of the card's speed, and one core encrypts less than a
 // card carries. So a link may have several bulk connections, its flows, and cut a frame into one
 // piece for each. A piece travels like a frame, with the keys and nonces of its flow. Every frame
-// begins on the first flow, whose header says how many pieces there are.
+// begins on the first flow, whose header says how many pieces there are. They follow one another
+// in the order of the flows, and may have any lengths (shares.go).
 
 const (
 	maxFlows = 8
@@ -47,12 +48,6 @@ func parsePiece(header []byte) piece {
 func (p piece) sibling(index int) piece {
 	p.index = index
 	return p
-}
-
-// cutFrom returns the piece's part of the frame's payload.
-func (p piece) cutFrom(payload []byte) []byte {
-	size := (p.frameBytes/p.count + pieceAlign) &^ (pieceAlign - 1)
-	return payload[min(p.index*size, p.frameBytes):min((p.index+1)*size, p.frameBytes)]
 }
 
 // checkFirst refuses a first piece that is not due, or whose frame needs more than a link has.

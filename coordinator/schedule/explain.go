@@ -154,7 +154,7 @@ func (r *reconciler) describeRegroup(c *claim, next *logpb.Generation) []history
 		if causes = append(causes, history.JoinFailed(g.rejected, r.describeMachines(g.rejected), report.Text)...); len(causes) == 0 {
 			causes = append(causes, report)
 		}
-		if len(cutOff)+len(g.rejected) == 0 && c.hasLinkFault(g) {
+		if len(cutOff)+len(g.rejected) == 0 && (c.hasLinkFault(g) || g.members[i].holding.Hung) {
 			causes[0].Text += r.describeLinks(g, report.Worker)
 		}
 	}

@@ -77,7 +77,7 @@ func StoringCutOff(step int64, workers []string) Line {
 	return cause(CauseCutOff, "", "all workers with the state at step %d are cut off; storing it on %s", step, joinNames(workers))
 }
 
-// LinksOf names the paths of a member that others blame although it lives. It ends a cause.
+// LinksOf names the paths of a member that others blame without a known cause. It ends a cause.
 func LinksOf(worker, machine string, neighbours []string) string {
 	return fmt.Sprintf(" (worker %s is on %s, with paths to %s)", worker, machine, joinNames(neighbours))
 }

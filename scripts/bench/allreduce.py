@@ -36,6 +36,7 @@ def arguments():
     p.add_argument("--out", default=str(ROOT / "docs" / "records" / "sums.md"))
     # run the Gloo side, or one member of it, and print its results as JSON
     p.add_argument("--gloo", action="store_true", help=argparse.SUPPRESS)
+    p.add_argument("--gloo-flows", type=int, default=1, help=argparse.SUPPRESS)
     p.add_argument("--gloo-rank", type=int, help=argparse.SUPPRESS)
     p.add_argument("--gloo-folder", help=argparse.SUPPRESS)
     p.add_argument("--namespaces", type=lambda text: text.split(","), default=[], help=argparse.SUPPRESS)
@@ -57,7 +58,7 @@ def gloo_member(rank, o, folder):
     import torch
     import torch.distributed as dist
 
-    os.environ["GLOO_SOCKET_IFNAME"] = "port" if o.namespaces else "lo"
+    os.environ["GLOO_SOCKET_IFNAME"] = ",".join(["port" if o.namespaces else "lo"] * o.gloo_flows)
     torch.set_num_threads(1)
     size = o.workers[0]
     dist.init_process_group("gloo", init_method=f"file://{folder}/rendezvous", rank=rank, world_size=size)
@@ -69,7 +70,9 @@ def gloo_member(rank, o, folder):
             x = start.clone()
             dist.barrier()
             before, began = cpu_seconds(), time.perf_counter()
-            dist.all_reduce(x)
+            # Gloo has a connection for each name above, and gives them to its sums in turn.
+            for part in [dist.all_reduce(c, async_op=True) for c in x.chunk(o.gloo_flows)]:
+                part.wait()
             took = torch.tensor([time.perf_counter() - began]), torch.tensor([cpu_seconds() - before])
             dist.barrier()  # the check would take a processor from members that are still summing
             assert torch.equal(x, wanted), "Gloo's sum is wrong"

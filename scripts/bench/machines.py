@@ -3,8 +3,10 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -12,22 +14,30 @@ CARD = "port"  # the interface of each machine
 FLOW_CLASSES = 256
 
 
+def limit(rate: int) -> str:
+    """Returns a rate for tc. A burst is what the rate carries in a millisecond."""
+    return f"{rate}mbit burst {max(rate // 8, 128)}kb"
+
+
+def describe_class(name: str, rate: int) -> str:
+    ceiling = limit(rate).replace("burst", "cburst")
+    return f"dev {CARD} parent 1:1 classid {name} htb quantum 65536 rate 100kbit ceil {ceiling}"
+
+
 class Limits(NamedTuple):
     """What a machine may send, in Mbit/s: in all, and on each TCP flow. 0 is no limit."""
 
     card: int = 0
     flow: int = 0
+    slow_flow: int = 0  # of one flow of the first machine: see slow_one_flow
 
     def describe(self) -> str:
         flow = f", each flow {self.flow:,}" if self.flow else ""
+        flow += f", one flow {self.slow_flow}" if self.slow_flow else ""
         return f"card {self.card:,}{flow}" if self.card else "no limit"
 
     def list_rules(self) -> list[str]:
-        """Returns the commands of tc. A burst is what the rate carries in a millisecond."""
-
-        def limit(rate: int) -> str:
-            return f"{rate}mbit burst {max(rate // 8, 128)}kb"
-
+        """Returns the commands of tc."""
         if not self.flow:
             return [f"qdisc add dev {CARD} root tbf rate {limit(self.card)} latency 100ms"]
         # htb gives each flow a class, by bits 1 to 8 of its source port: connect() takes even ports.
@@ -41,8 +51,7 @@ class Limits(NamedTuple):
         ]
         for key in range(FLOW_CLASSES):
             name = f"1:{key + 2:x}"
-            ceiling = limit(self.flow).replace("burst", "cburst")
-            rules.append(f"{htb} 1:1 classid {name} htb quantum 65536 rate 100kbit ceil {ceiling}")
+            rules.append(f"class add {describe_class(name, self.flow)}")
             rules.append(f"{u32} u32 ht 2:{key:x}: match u32 0 0 flowid {name}")
         return rules
 
@@ -76,10 +85,33 @@ def make(count: int, limits: Limits) -> Iterator[list[str]]:
             configure("ip", name, ["link set lo up", f"link set {CARD} up", address, route])
             if limits.card:
                 configure("tc", name, limits.list_rules())
-        yield names
+        with slow_one_flow(names[0], limits.slow_flow):
+            yield names
     finally:
         for name in (switch, *names):
             subprocess.run(["ip", "netns", "del", name], stderr=subprocess.DEVNULL, check=False)
+
+
+@contextlib.contextmanager
+def slow_one_flow(namespace: str, rate: int) -> Iterator[None]:
+    """Lowers the rate of the first flow that has sent a megabyte, unless the rate is 0."""
+    ended, tc = threading.Event(), ["tc", "-n", namespace]
+
+    def watch() -> None:
+        while rate and not ended.wait(0.1):
+            text = subprocess.check_output([*tc, "-s", "class", "show", "dev", CARD], text=True)
+            if found := re.search(r"htb (\S+) parent.*\n Sent \d{7,}", text):
+                change = describe_class(found[1], rate).split()
+                subprocess.run([*tc, "class", "change", *change], check=True)
+                return
+
+    watcher = threading.Thread(target=watch)
+    watcher.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        watcher.join()
 
 
 def count_sent(namespace: str) -> int:

@@ -29,8 +29,19 @@ ROOT = HERE.parents[1]
 SLEEPING = HERE / "race" / "sleeping.py"
 MIB, ROUNDS, STEPS, WARM_STEPS = 32, 5, 12, 4
 
-# the workers of each of two machines, and the limits
-SUMS = [(1, Limits(2500, 500)), (4, Limits(500)), (1, Limits(1000)), (1, Limits())]
+GLOO_FLOWS = (1, 8)  # its default, and as many connections as Ringleader opens
+
+# the machines, the workers of each, and the limits
+SUMS = [
+    (2, 1, Limits(500, 100)),
+    (3, 1, Limits(500, 100)),
+    (2, 1, Limits(500, 100, 10)),
+    (3, 1, Limits(500, 100, 10)),
+    (2, 1, Limits(2500, 500)),
+    (2, 4, Limits(500)),
+    (2, 1, Limits(1000)),
+    (2, 1, Limits()),
+]
 # the limits, the seconds of a backward pass, the job's shards, and whether the first layer is last
 PROGRAMS = [
     (Limits(2500, 500), 0.15, 2, False),
@@ -64,22 +75,41 @@ def time_sum(command: list[str], places: list[str]) -> tuple[float, float]:
     return json.loads(text[text.index("{") :])["rows"][0]["median_s"], sent / sums / 2**20 / MIB
 
 
+def list_gloo_flows(limits: Limits) -> tuple[int, ...]:
+    """One connection cannot be the better setting where each flow has a fifth of the card."""
+    return GLOO_FLOWS[1:] if limits.flow else GLOO_FLOWS
+
+
+def measure_sum(
+    command: list[str], laps: int, count: int, each: int, limits: Limits
+) -> tuple[float, float]:
+    """Returns the medians of time_sum. Where the link sets the pace, all laps are alike."""
+    with machines.make(count, limits) as names:
+        results = [
+            time_sum(command, sorted(names * each)) for _ in range(1 if limits.card else laps)
+        ]
+    seconds, sent = map(statistics.median, zip(*results, strict=True))
+    return seconds, sent
+
+
 def measure_sums(binaries: Binaries, laps: int) -> str:
     ours = ["bench", "allreduce", "--json=-", "--codec=exact32"]
-    commands = {"Gloo": [sys.executable, str(HERE / "allreduce.py"), "--gloo"]}
-    commands |= {title: [binary, *ours] for title, binary in binaries.items()}
+    peer = [sys.executable, str(HERE / "allreduce.py"), "--gloo"]
     rows = []
-    for each, limits in SUMS:
-        results: dict[str, list[tuple[float, float]]] = {title: [] for title in commands}
-        with machines.make(2, limits) as names:
-            # Where the link sets the pace, all laps are alike.
-            for _, title in itertools.product(range(1 if limits.card else laps), commands):
-                results[title].append(time_sum(commands[title], sorted(names * each)))
-        medians = [[*map(statistics.median, zip(*r, strict=True))] for r in results.values()]
-        (gloo, gloo_sent), *others = medians
-        cells = [f"{gloo / seconds:.2f} ({sent:.2f})" for seconds, sent in others]
-        rows.append([str(each), limits.describe(), f"{gloo:.3f} s ({gloo_sent:.2f})", *cells])
-    return format_table(["workers of a machine", "Mbit/s", *commands], rows)
+    for setup in SUMS:
+        count, each, limits = setup
+        (gloo, gloo_sent), flows = min(
+            (measure_sum([*peer, f"--gloo-flows={n}"], laps, *setup), n)
+            for n in list_gloo_flows(limits)
+        )
+        results = [measure_sum([binary, *ours], laps, *setup) for binary in binaries.values()]
+        megabits = MIB * 2**20 * 8e-6 * 2 * (count - 1) / count
+        used = f"{100 * megabits / results[-1][0] / limits.card:.0f} %" if limits.card else ""
+        cells = [f"{gloo / seconds:.2f} ({sent:.2f})" for seconds, sent in results]
+        theirs = [f"{gloo:.3f} s ({gloo_sent:.2f})", str(flows)]
+        rows.append([f"{count} x {each}", limits.describe(), *theirs, *cells, used])
+    titles = ["machines x workers", "Mbit/s", "Gloo", "its connections"]
+    return format_table([*titles, *binaries, "of the card"], rows)
 
 
 @contextlib.contextmanager
@@ -142,7 +172,7 @@ def read_step_seconds(folder: Path) -> float:
 
 
 def time_step(
-    binary: str | None, places: list[str], shards: int, config: dict[str, Any]
+    binary: str | None, places: list[str], shards: int, config: dict[str, Any], flows: int = 1
 ) -> tuple[float, str]:
     """Returns the seconds of a step and the digest. Without a binary, PyTorch trains."""
     with tempfile.TemporaryDirectory() as name:
@@ -162,7 +192,7 @@ def time_step(
         else:
             command = [
                 "env",
-                f"GLOO_SOCKET_IFNAME={machines.CARD}",
+                f"GLOO_SOCKET_IFNAME={','.join([machines.CARD] * flows)}",
                 sys.executable,
                 SLEEPING,
                 json.dumps(config),
@@ -181,9 +211,10 @@ def measure_steps(binaries: Binaries, _: int) -> str:
     for limits, backward, shards, first_is_last in PROGRAMS:
         config = {"backward": backward, "first_is_last": first_is_last}
         with machines.make(2, limits) as names:
-            ddp, *ours = (
-                time_step(b, names, shards, config)[0] for b in [None, *binaries.values()]
+            ddp, flows = min(
+                (time_step(None, names, shards, config, n)[0], n) for n in list_gloo_flows(limits)
             )
+            ours = [time_step(b, names, shards, config)[0] for b in binaries.values()]
         model = f"{backward} s" + (", first layer declared last" if first_is_last else "")
         rows.append(
             [
@@ -191,10 +222,12 @@ def measure_steps(binaries: Binaries, _: int) -> str:
                 model,
                 str(shards),
                 f"{ddp:.3f} s",
+                str(flows),
                 *(f"{ddp / s:.2f}" for s in ours),
             ]
         )
-    return format_table(["Mbit/s", "backward pass", "shards", "DDP", *binaries], rows)
+    titles = ["Mbit/s", "backward pass", "shards", "DDP", "its connections"]
+    return format_table([*titles, *binaries], rows)
 
 
 def measure_pinnerformer(binaries: Binaries, _: int) -> str:
