@@ -157,7 +157,7 @@ func (c *partialCell) connect(cfg *worker.Config) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	cfg.Listener, cfg.Dial = tcpListener{l}, c.lossy.Dialer(cfg.Advertise)
+	cfg.MachineSize, cfg.Listener, cfg.Dial = 2, tcpListener{l}, c.lossy.Dialer(cfg.Advertise)
 	cfg.OpenStore = func(ctx context.Context, url string) (checkpoints.Store, error) {
 		store, err := open(ctx, url)
 		if c.fault.loses == nil && c.isVictim(name) && filepath.Base(url) != "data" {

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/cluster"
@@ -34,6 +35,8 @@ const noiseJob = `what: {program: {file: noise.py}, shards: 4, examples_per_shar
 how: {workers: {max: 4}, deadlines: {hang: 1m, assemble: 2m}}
 `
 
+var machineCount atomic.Int32
+
 // addMachines makes two network namespaces with a link between them, at 10.7.0.1 and 10.7.0.2.
 func addMachines(t *testing.T) (names [2]string) {
 	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
@@ -44,8 +47,9 @@ func addMachines(t *testing.T) (names [2]string) {
 			t.Fatalf("ip %s: %v\n%s", format, err, out)
 		}
 	}
+	first := machineCount.Add(2)
 	for i := range names {
-		names[i] = fmt.Sprintf("ringleader-%d-%d", os.Getpid(), i)
+		names[i] = fmt.Sprintf("ringleader-%d-%d", os.Getpid(), first+int32(i))
 		ip("netns add %s", names[i])
 		t.Cleanup(func() { ip("netns del %s", names[i]) })
 	}
@@ -66,6 +70,44 @@ func (s site) moveTo(machine string) *site {
 	return &s
 }
 
+// watchedJob is what `job show` has last said about the job with the key "gang".
+type watchedJob struct {
+	head        *site
+	State       string
+	Step        int
+	Generations []struct {
+		Members   []string
+		FirstStep int `json:"first_step"`
+	}
+	Checkpoints []struct{ Step int }
+	Events      []struct{ Text string }
+	Spec        struct{ How struct{ Store string } }
+}
+
+func (j *watchedJob) await(what string, ok func() bool) {
+	j.head.Helper()
+	polls := 0
+	err := cluster.Poll(j.head.Context(), limit, what, func(context.Context) (bool, error) {
+		if polls++; polls%10 != 1 { // each look starts a process
+			return false, nil
+		}
+		return json.Unmarshal([]byte(j.head.runCommand("job show gang --json")), j) == nil && ok(), nil
+	})
+	if err != nil {
+		j.head.Fatalf("%v\n%s", err, j.head.runCommand("job show gang"))
+	}
+}
+
+// awaitSteps waits until these members have made some steps, and the history has a note.
+func (j *watchedJob) awaitSteps(members, note string) {
+	j.head.Helper()
+	j.await(members+" train", func() bool {
+		n := len(j.Generations)
+		return n > 0 && strings.Join(j.Generations[n-1].Members, " ") == members &&
+			j.Step > j.Generations[n-1].FirstStep+2 && strings.Contains(fmt.Sprint(j.Events), note)
+	})
+}
+
 // TestGangOnMachines: workers of version 0.6 and of today share a gang on two machines,
 // through a join. When today's replace the old ones, the gang has two levels, and then loses a
 // machine. The bits are those of the release on one worker.
@@ -83,51 +125,25 @@ func TestGangOnMachines(t *testing.T) {
 	start := func(s *site, machine int, id string) (kill func()) {
 		return s.moveTo(machines[machine]).startWorker("--id "+id+" --dir "+id, "PAUSE=0.2")
 	}
-	var job struct {
-		State       string
-		Step        int
-		Generations []struct {
-			Members   []string
-			FirstStep int `json:"first_step"`
-		}
-		Events []struct{ Text string }
-		Spec   struct{ How struct{ Store string } }
-	}
-	await := func(what string, ok func() bool) {
-		t.Helper()
-		err := cluster.Poll(t.Context(), limit, what, func(context.Context) (bool, error) {
-			return json.Unmarshal([]byte(head.runCommand("job show gang --json")), &job) == nil && ok(), nil
-		})
-		if err != nil {
-			t.Fatalf("%v\n%s", err, head.runCommand("job show gang"))
-		}
-	}
-	awaitSteps := func(members, note string) {
-		t.Helper()
-		await(members+" train", func() bool {
-			n := len(job.Generations)
-			return n > 0 && strings.Join(job.Generations[n-1].Members, " ") == members &&
-				job.Step > job.Generations[n-1].FirstStep+2 && strings.Contains(fmt.Sprint(job.Events), note)
-		})
-	}
+	job := &watchedJob{head: head}
 
 	start(today, 0, "a0")
 	killOld := start(old, 0, "a1")
 	killB0 := start(today, 1, "b0")
 	head.runCommand("job submit job.yaml --key gang")
-	awaitSteps("a0 a1 b0", "")
+	job.awaitSteps("a0 a1 b0", "")
 	killOtherOld := start(old, 1, "b1")
-	awaitSteps("a0 a1 b0 b1", "a gang of 4 workers sums gradients in one ring, because a member is of version 0.6")
+	job.awaitSteps("a0 a1 b0 b1", "a gang of 4 workers sums gradients in one ring, because a member is of version 0.6")
 	killOld()
 	killOtherOld()
 	start(today, 0, "a2")
 	killB2 := start(today, 1, "b2")
-	awaitSteps("a0 a2 b0 b2", "a gang of 4 workers on 2 machines sums gradients in two levels")
+	job.awaitSteps("a0 a2 b0 b2", "a gang of 4 workers on 2 machines sums gradients in two levels")
 	killB0()
 	killB2()
-	awaitSteps("a0 a2", "")
+	job.awaitSteps("a0 a2", "")
 	head.runCommand("job pause gang")
-	await("the job is paused", func() bool { return job.State == "paused" })
+	job.await("the job is paused", func() bool { return job.State == "paused" })
 
 	old.runCommand("local job.yaml --dir alone --workers 1 --stop-at", fmt.Sprint(job.Step))
 	today.checkDigest(job.Spec.How.Store, old.runCommand("checkpoint digest alone"))
