@@ -81,13 +81,9 @@ func TestRefusedConnection(t *testing.T) {
 	if again, err := g.agent.peers.conn(address); err != nil || again != before {
 		t.Errorf("a connection that has not failed is not used again: %v", err)
 	}
-	g.agent.peers.closeCulprit(g.assign.Members, "a")
-	if again, err := g.agent.peers.conn(address); err != nil || again != before {
-		t.Errorf("a fault of another member has closed the connection: %v", err)
-	}
-	g.agent.peers.closeCulprit(g.assign.Members, "b")
+	g.agent.peers.close()
 	if again, err := g.agent.peers.conn(address); err != nil || again == before {
-		t.Errorf("the connection to the culprit of a fault is used again: %v", err)
+		t.Errorf("the connection of an earlier generation is used again: %v", err)
 	}
 }
 

@@ -18,17 +18,18 @@ import (
 
 // grant is the allocation of one job.
 type grant struct {
-	size    int              // how many workers the job should have: the members that stay, and the joiners
-	joiners []string         // the best first
-	loose   map[string]*pool // joiners that any other free worker could replace (pack.go)
-	group   []*pool          // of the joiners
-	gives   []gift           // members that do not stay
-	ends    bool             // no member stays: the gang stores its state, and the job is queued again
-	plan    Plan             // has a time if a gang is asked to change for the job
-	takes   bool             // the job may take members of other gangs to grow
-	retries bool             // the job tries workers again that have refused it
-	offers  []offer          // free workers, in the order in which the job wants them
-	wait    *wait            // set if the job lacks min workers
+	size    int      // how many workers the job should have: the members that stay, and the joiners
+	joiners []string // the best first
+	group   []*pool  // of the joiners
+	gives   []gift   // members that do not stay
+	ends    bool     // no member stays: the gang stores its state, and the job is queued again
+	plan    Plan     // has a time if a gang is asked to change for the job
+	takes   bool     // the job may take members of other gangs to grow
+	retries bool     // the job tries workers again that have refused it
+	offers  []offer  // free workers, in the order in which the job wants them
+	wait    *wait    // set if the job lacks min workers
+
+	loose map[string]*pool // joiners that any other free worker could replace (pack.go)
 }
 
 // gift is a member that a gang gives up for a job. to is nil if the gang is too large.
@@ -262,9 +263,9 @@ func (a *allocator) takeFree(c *claim, n int) {
 }
 
 // listOffers returns the free workers that a job could use, the best first: those with the newest
-// state of the job, those that are ready or prepare for it, and the others (pack.go). Last come those
-// that it may have killed, and those that have refused it. A gang that can go on, and is about to,
-// gets only workers that are ready.
+// state of the job, those that are ready or prepare for it, and the others (pack.go). Last come
+// those that it may have killed, and those that have refused it. A gang that can go on, and is
+// about to, gets only workers that are ready.
 func (a *allocator) listOffers(c *claim) []offer {
 	onlyReady := c.gang != nil && c.countMembers() >= c.minSize()
 	type ranked struct {

@@ -39,7 +39,7 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"a job fails when all workers have refused it", hopelessFail, "regroup.go", "case !own && !r.hasTrained(c):", "case !own && false:", 0},
 		{"a first gang proves its paths", makesProgress, "reconcile.go", "case !r.provePaths(c, members):", "case false:", 0},
 		{"a later gang proves its paths", makesProgress, "regroup.go", "if !r.provePaths(c, members) {", "if false {", 0},
-		{"a fault voids earlier proofs", makesProgress, "prove.go", "since = g.firstLeft", "_ = g", 0},
+		{"a fault voids earlier proofs", makesProgress, "prove.go", "x.began.Before(since)", "since.IsZero()", 0},
 		{"a broken path is probed again", makesProgress, "reconcile.go", "r.probeBroken(c)", "", 0},
 		{"a job takes the side that can train", makesProgress, "cutoff.go", "if sum.ready >= lacking {", "if true {", 0},
 		{"members that are cut off store their state", makesProgress, "regroup.go", "newest <= r.newestStep(c, others)+1", "true", 0},

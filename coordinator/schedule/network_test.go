@@ -116,7 +116,8 @@ func (m *simulation) countConnected(workers []*simWorker) int {
 	return max(with, m.countConnected(workers[1:]))
 }
 
-// playAlone leaves the cluster to one job, so that only workers and paths can keep it from training.
+// playAlone leaves the cluster to one job, so that only workers and paths can keep it from
+// training.
 func (m *simulation) playAlone() {
 	for j := range m.s.View().Jobs() {
 		if !state.Ended(j) {
@@ -179,8 +180,8 @@ func (m *simulation) checkProgress(id string) bool {
 	return true
 }
 
-// checkFailedJoin adds a machine that reaches no other one. If probes find that, the job's gang must
-// not even change.
+// checkFailedJoin adds a machine that reaches no other one. If probes find that, the job's gang
+// must not even change.
 func (m *simulation) checkFailedJoin(id string) {
 	f := pathFault{from: fmt.Sprint("m", m.machines), hidden: m.oneIn(2)}
 	m.faults, m.jobs[id].deadlines = append(m.faults, f), 0

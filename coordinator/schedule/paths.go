@@ -13,7 +13,7 @@ import (
 const (
 	// ProbeLimit is how long a worker waits for the echo of a probe.
 	ProbeLimit = 5 * time.Second
-	// proofLife is how long a probe that has passed counts, unless a gang fails meanwhile.
+	// proofLife is how long a probe that has passed counts at most.
 	proofLife = time.Minute
 	// probePause is the time between the beginnings of two probes of a broken path.
 	probePause = 2 * time.Second

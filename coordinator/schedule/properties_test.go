@@ -109,7 +109,8 @@ func (m *simulation) violate(property, format string, args ...any) {
 }
 
 // play has four phases. First, input comes in bursts. Then none comes, while some jobs go on for
-// ever. Then all jobs end, beside an endless stream of small ones. At last paths break under one job.
+// ever. Then all jobs end, beside an endless stream of small ones. At last paths break under one
+// job.
 func (m *simulation) play() {
 	for range 3 + m.IntN(8) {
 		for range 1 + m.IntN(3) {

@@ -18,14 +18,7 @@ const probeReach = 16
 
 // provePaths reports whether the paths of a gang to come are proved, and asks for missing probes.
 func (r *reconciler) provePaths(c *claim, ids []string) bool {
-	since, trained := r.now.Add(-proofLife), map[string]string{}
-	if g := c.gang; g != nil && g.fault && (g.absent == 0 || !c.madeStep) {
-		since = g.firstLeft
-	} else if !c.isQueued() && c.madeStep {
-		for _, m := range state.Current(c.Job).Members {
-			trained[m.WorkerId] = m.Incarnation
-		}
-	}
+	since, trained := r.findProofStart(c), c.listProved()
 	proved, asked := true, map[Path]bool{}
 	r.visitPaths(ids, func(a, b *logpb.Worker) {
 		path := pathOf(a.Id, b.Id)
@@ -35,7 +28,7 @@ func (r *reconciler) provePaths(c *claim, ids []string) bool {
 		_, broken := c.paths.broken[path]
 		switch x := c.paths.probes[path]; {
 		case broken: // see probeBroken
-		case !r.isCurrent(x, path) || x.began.Before(since) && !since.After(r.now):
+		case !r.isCurrent(x, path) || x.began.Before(since):
 			r.out.Probes[c.Id], asked[path] = append(r.out.Probes[c.Id], path), true
 		case !x.isPending():
 			return
@@ -43,6 +36,29 @@ func (r *reconciler) provePaths(c *claim, ids []string) bool {
 		proved = false
 	})
 	return proved
+}
+
+// findProofStart returns the time from which on probes count. None outlasts a fault or a
+// generation.
+func (k *cluster) findProofStart(c *claim) time.Time {
+	since := k.loggedTime(state.Current(c.Job).GetCreatedMs())
+	if g := c.gang; g != nil && g.fault && !g.firstLeft.After(k.now) {
+		since = g.firstLeft
+	}
+	return since
+}
+
+// listProved returns the incarnations of the members if their steps prove the paths between them.
+// They do unless a fault has followed that no lost member explains.
+func (c *claim) listProved() map[string]string {
+	if g := c.gang; c.isQueued() || !c.madeStep || g != nil && g.fault && g.absent == 0 {
+		return nil
+	}
+	trained := map[string]string{}
+	for _, m := range state.Current(c.Job).Members {
+		trained[m.WorkerId] = m.Incarnation
+	}
+	return trained
 }
 
 // visitPaths visits the pairs of workers to probe, some of them twice. Versions before 0.8 cannot

@@ -25,10 +25,10 @@ func (v View) ClassFor(j *logpb.Job, class string) string {
 	return numerics.OfJob(class, v.IgnoresKernels(j))
 }
 
-// MayChangeClass reports whether the log knows of no step of a job. Once it is queued, it may then
-// begin again in any class: no worker's state outlives the queue.
+// MayChangeClass reports whether the log knows of no step or move of a job. Once it is queued, it
+// may then begin again in any class: no worker's state outlives the queue.
 func (v View) MayChangeClass(j *logpb.Job) bool {
-	return v.logVersion >= ClassesVersion && len(j.Checkpoints) == 0 && !j.Restored &&
+	return v.logVersion >= ClassesVersion && len(j.Checkpoints) == 0 && !j.Restored && j.MovedAfter == 0 &&
 		max(j.Mark.GetStep(), Current(j).GetResumeStep()) <= j.ResumeStep
 }
 

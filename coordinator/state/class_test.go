@@ -74,3 +74,19 @@ func TestMoveNeedsAResume(t *testing.T) {
 	m.mustRefuse(gpuGang(3, "old"), ErrInvalid)
 	m.mustApply(gpuGang(3, "new"))
 }
+
+// TestStepFixesTheClass: a queued job may begin again in another class until the log knows a step,
+// once no coordinator would refuse that.
+func TestStepFixesTheClass(t *testing.T) {
+	m, requeue := beginOnOldGPU(t, false), finishCommand("j", logpb.JobState_JOB_STATE_QUEUED)
+	m.mustApply(requeue)
+	m.mustRefuse(gpuGang(2, "ampere"), ErrInvalid)
+	m.mustApply(agreeCommand())
+	m.mustApply(gpuGang(2, "ampere"))
+	m.mustRefuse(gpuGang(3, "new"), ErrInvalid)
+	m.mustApply(&logpb.Command{Command: &logpb.Command_ProgressMarked{ProgressMarked: &logpb.ProgressMarked{
+		JobId: "j", Mark: &logpb.Mark{Generation: 2, Step: 1},
+	}}})
+	m.mustApply(requeue)
+	m.mustRefuse(gpuGang(3, "new"), ErrInvalid)
+}

@@ -72,7 +72,8 @@ func JoinerLost(worker, machine string) Line {
 	return l
 }
 
-// StoringCutOff is the cause of a gang that only stores its state, for workers that it cannot reach.
+// StoringCutOff is the cause of a gang that only stores its state, for workers that it cannot
+// reach.
 func StoringCutOff(step int64, workers []string) Line {
 	return cause(CauseCutOff, "", "all workers with the state at step %d are cut off; storing it on %s", step, joinNames(workers))
 }

@@ -80,6 +80,6 @@ func (n *Lossy) forward(p Packet, from, to net.Conn) {
 	for err := error(nil); err == nil; {
 		p.Bytes, err = from.Read(buffer)
 		_ = n.awaitPassage(context.Background(), p) // this context does not end
-		_, _ = to.Write(buffer[:p.Bytes])           // after an error, the other direction closes from
+		_, _ = to.Write(buffer[:p.Bytes])           // the other direction notices an error
 	}
 }
