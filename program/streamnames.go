@@ -22,8 +22,8 @@ var valueInName = regexp.MustCompile(`[^"]+`)
 
 // alignNames gives the parts of an earlier record the names that they have in the listing. Version
 // 0.6 has stored fields of secrets in names, and a part may have a login or settings that have
-// changed since.
-func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record) error {
+// changed since. A fork that inherits trains only what the record lacks.
+func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record, inherits bool) error {
 	for _, sample := range r.Sampled {
 		r.Parts[sample.Part].Probe = parts.Probe{Seed: sample.Part, Hash: sample.Now}
 	}
@@ -42,6 +42,11 @@ func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record) error {
 	renames := s.listing.ProposeRenames(known)
 	doubted := slices.DeleteFunc(slices.Clone(renames), func(x parts.Rename) bool { return x.OnlySecrets })
 	areSame, err := s.haveSameExamples(ctx, known, doubted)
+	if areSame && inherits && s.listing.MayHaveGrown(known, renames) {
+		areSame = false
+		s.note("the fork may train rows again: %s begins like an earlier part, and counts as new, since its other values may select "+
+			"more rows; want parts that stay the same from day to day, and settings in read(part, config)", parts.Show(s.listing.Names[doubted[0].Place]))
+	}
 	var renamed []string
 	for _, x := range renames {
 		if x.OnlySecrets || areSame {
@@ -53,7 +58,7 @@ func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record) error {
 	}
 	if len(renamed) > 0 {
 		s.note("%s had other settings in earlier jobs, and count as the same parts: those that were compared have the same "+
-			"first examples", parts.Count(renamed))
+			"first examples. Rows that the new settings add to them are not trained; want such rows in parts of their own", parts.Count(renamed))
 	}
 	return err
 }

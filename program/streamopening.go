@@ -220,7 +220,7 @@ func (s *streamOpening) followRecord(ctx context.Context) (err error) {
 		return &Error{Local: true, Text: fmt.Sprintf("%s: the parts on this worker differ from those of the job (%v); "+
 			"give all workers the same data and files", filepath.Base(s.options.What.Program.File), cause)}
 	}
-	if err := s.alignNames(ctx, r); err != nil {
+	if err := s.alignNames(ctx, r, false); err != nil {
 		return err
 	}
 	s.record = r

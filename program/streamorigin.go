@@ -39,7 +39,7 @@ func (s *streamOpening) continueOrigin(ctx context.Context) error {
 		was, err = s.recoverOrigin(ctx)
 	}
 	if s.notes = nil; err == nil {
-		err = s.alignNames(ctx, was)
+		err = s.alignNames(ctx, was, inherits)
 	}
 	if err != nil {
 		return err

@@ -123,6 +123,28 @@ func (l *Listing) ProposeRenames(known []Part) (renames []Rename) {
 	return renames
 }
 
+// MayHaveGrown tells whether renamed parts may hold the new rows of a fork, as a query up to a
+// later day does. Equal first examples do not rule that out. So they may, unless the listing has
+// new parts beside them, or they are files with another collection of settings, such as the config.
+func (l *Listing) MayHaveGrown(known []Part, renames []Rename) bool {
+	isOld := map[string]bool{}
+	for _, p := range known {
+		isOld[p.Name] = true
+	}
+	for _, x := range renames {
+		isOld[l.Names[x.Place]] = true
+	}
+	if slices.ContainsFunc(l.Names, func(name string) bool { return !isOld[name] }) {
+		return false
+	}
+	listOwn := func(name string) []field {
+		return slices.DeleteFunc(splitName(name), func(f field) bool { return strings.Count(f.label, "/") > 1 })
+	}
+	return slices.ContainsFunc(renames, func(x Rename) bool {
+		return !x.OnlySecrets && (l.Sizes[x.Place] == NoFile || !slices.Equal(listOwn(known[x.Known].Name), listOwn(l.Names[x.Place])))
+	})
+}
+
 // indexParts finds parts by their fields with some labels. Several with the same fields have the
 // index -1.
 func indexParts(list []Part, leftOut, labels map[string]bool) map[string]int {
