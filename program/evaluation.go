@@ -50,7 +50,7 @@ func (p *Program) Evaluate(ctx context.Context, params []checkpoints.Tensor) ([]
 	call := p.folders.beginCall()
 	defer call.close()
 	numbers, err := p.evaluateFile(ctx, file, call)
-	return hideInNumbers(p.options.redactor, numbers), err
+	return p.options.hideInNumbers(numbers), err
 }
 
 // evaluateFile calls evaluate with the model in a file, as shareModel writes it.
@@ -152,7 +152,7 @@ func (s *Source) judgeNumbers(ctx context.Context, numbers []Number, err error) 
 	}
 	var texts []string
 	e.Figures = map[string]float64{}
-	shown := hideInNumbers(s.program.options.redactor, numbers)
+	shown := s.program.options.hideInNumbers(numbers)
 	for _, n := range shown {
 		texts = append(texts, fmt.Sprintf("%s %.4g", n.Name, n.Value))
 		if isFinite(n.Value) {

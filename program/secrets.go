@@ -24,14 +24,18 @@ func (o *Options) hideSecrets() {
 	o.What.Program.DataSample = redactor.HideInSample(o.What.Program.DataSample)
 }
 
-// hideInNames returns names without secrets and credentials. Names that differed still do.
-func hideInNames(r *printable.Redactor, names []string) []string {
+// hideInNames returns names without secrets and credentials. Names that differed still do. The
+// public ones stay: each user sees them in the job file.
+func hideInNames(r *printable.Redactor, names []string, public ...string) []string {
 	hidden, taken := make([]string, len(names)), map[string]bool{}
 	for _, name := range names {
 		taken[name] = true
 	}
 	for i, name := range names {
-		plain := printable.HideCredentials(r.Hide(name))
+		plain := printable.HideCredentials(r.HideInName(name))
+		if slices.Contains(public, name) {
+			plain = name
+		}
 		hidden[i] = plain
 		for n := 2; plain != name && taken[hidden[i]]; n++ {
 			hidden[i] = fmt.Sprintf("%s~%d", plain, n)
@@ -51,12 +55,12 @@ func hideInKeys[V any](r *printable.Redactor, values map[string]V) map[string]V 
 }
 
 // hideInNumbers is hideInNames for the results of evaluate.
-func hideInNumbers(r *printable.Redactor, numbers []Number) (hidden []Number) {
+func (o *Options) hideInNumbers(numbers []Number) (hidden []Number) {
 	var names []string
 	for _, n := range numbers {
 		names = append(names, n.Name)
 	}
-	for i, name := range hideInNames(r, names) {
+	for i, name := range hideInNames(o.redactor, names, o.Checkpoint.Best.Min, o.Checkpoint.Best.Max) {
 		hidden = append(hidden, Number{name, numbers[i].Value})
 	}
 	return hidden

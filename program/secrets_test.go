@@ -30,3 +30,22 @@ func TestSamplesAreComparedByHashes(t *testing.T) {
 		t.Error("the names decide whether two samples agree")
 	}
 }
+
+func TestNamesThatAreNoSecrets(t *testing.T) {
+	o := Options{redactor: printable.NewRedactor([]string{`DB={"sort_key": "orders", "token_type": "recall", "key": "margin", "pwd": "plover"}`})}
+	o.Checkpoint.Best.Min = "margin_loss"
+	for name, want := range map[string]string{
+		"orders_auc": "orders_auc", "recall": "recall", "margin_loss": "margin_loss", "margin_2": "****_2", "plover": "****",
+	} {
+		if got := o.hideInNumbers([]Number{{Name: name}})[0].Name; got != want {
+			t.Errorf("%s is shown as %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestKeysAmongArgumentsAreHidden(t *testing.T) {
+	got := printable.HideInJSON(`["--wandb_key","a","logger.key=b","--neptune-token=c","--eos_token","d","--monkey","e"]`)
+	if want := `["--wandb_key","****","logger.key=****","--neptune-token=****","--eos_token","d","--monkey","e"]`; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

@@ -39,7 +39,10 @@ const secretName = `[\w.-]*(?:password|passwd|secret|(?:api|access|secret|privat
 // secretArgument matches the same in a list of a script's arguments: "--name","value" or
 // "name=value".
 var secretArgument = regexp.MustCompile(
-	`(?i)([\[,]"(?:-(?:` + secretName + `|-token)","|(?:\+*` + secretName + `|--token)=))(?:[^"\\]|\\.)+`)
+	`(?i)([\[,]"(?:-(?:` + argumentName + `|-token)","|(?:\+*` + argumentName + `|--token)=))(?:[^"\\]|\\.)+`)
+
+// argumentName also has each key, as in --wandb_key, and the tokens of known services.
+const argumentName = `(?:` + secretName + `|[\w.-]*[_.-]key|[\w.-]*(?:wandb|comet|neptune|mlflow|huggingface|github|slack)[_.-]?token)`
 
 // HideInJSON is HideCredentials for compact JSON. It also hides the texts of secret fields.
 func HideInJSON(text string) string {

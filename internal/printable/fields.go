@@ -23,20 +23,24 @@ const (
 
 var (
 	credentialName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|credential|auth|(\b|_)pin\b`)
+	// plainName matches those of these names that describe something, and open nothing.
+	plainName = regexp.MustCompile(`(?i)^author(s|ity)?$|^key(space|words?)$|^tokenizer$|^(partition|sort|primary|foreign|range|routing|row|shard|group|join|label)[_.-]?keys?$|` +
+		`(type|name|method|mode|mechanism|scheme|source|column|field|prefix|format|provider)s?$`)
 	// assignment matches a field of a connection string, a query, an INI file or plain YAML.
 	assignment = regexp.MustCompile(`([\w.-]+)[ \t]*(?:=|: )[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s;&]+))`)
 	// password matches that of USER:PASSWORD, alone or in a URL.
 	password = regexp.MustCompile(`^(?:[\w+.-]+://[^\s/:@]*:(\S+)@|[^\s/:]+:([^\s/]\S*)$)`)
 )
 
-// listFields returns the texts that a program gets by decoding or parsing a secret.
-func listFields(secret string, depth int) (fields []string) {
+// listFields returns the texts that a program gets by decoding or parsing a secret. It leaves out
+// short fields whose names match skipped, which may be nil.
+func listFields(secret string, depth int, skipped *regexp.Regexp) (fields []string) {
 	if depth == 0 {
 		return nil
 	}
 	add := func(name, text string) {
-		if len(text) >= Window || len(text) >= shortestField && credentialName.MatchString(name) {
-			fields = append(append(fields, text), listFields(text, depth-1)...)
+		if len(text) >= Window || len(text) >= shortestField && credentialName.MatchString(name) && (skipped == nil || !skipped.MatchString(name)) {
+			fields = append(append(fields, text), listFields(text, depth-1, skipped)...)
 		}
 	}
 	secret = strings.TrimSpace(secret)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -23,6 +24,7 @@ const (
 type Redactor struct {
 	parts map[string]bool // of shortest to Window bytes
 	sizes [Window + 1]bool
+	names *Redactor // see HideInName
 }
 
 // NewRedactor returns a redactor for the values of entries NAME=VALUE. It also knows each line and
@@ -31,6 +33,21 @@ func NewRedactor(entries []string) *Redactor {
 	if len(entries) == 0 {
 		return nil
 	}
+	r := newRedactor(entries, nil)
+	r.names = newRedactor(entries, plainName)
+	return r
+}
+
+// HideInName is Hide for the name of a number or a file. It keeps a short word that a secret has
+// in a field such as partition_key.
+func (r *Redactor) HideInName(name string) string {
+	if r == nil {
+		return name
+	}
+	return r.names.Hide(name)
+}
+
+func newRedactor(entries []string, skipped *regexp.Regexp) *Redactor {
 	r := &Redactor{parts: map[string]bool{}}
 	for _, entry := range entries {
 		_, value, _ := strings.Cut(entry, "=")
@@ -40,7 +57,7 @@ func NewRedactor(entries []string) *Redactor {
 		for _, line := range strings.FieldsFunc(value, func(c rune) bool { return c == '\n' || c == '\r' }) {
 			r.addForm(strings.TrimSpace(line))
 		}
-		for _, text := range append(listFields(value, maxFieldDepth), value) {
+		for _, text := range append(listFields(value, maxFieldDepth, skipped), value) {
 			r.addEncoded(text)
 		}
 	}
