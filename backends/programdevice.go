@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/device/cuda"
 	"github.com/ringleader-dev/ringleader/internal/numerics"
 )
 
@@ -92,6 +93,10 @@ func (o Opener) CountGPUs() int {
 			return len(names)
 		}
 	}
+	if n, err := cuda.Count(); err == nil { // WSL has no file for each GPU
+		return n
+	}
+	// This build cannot ask the driver, or a program may accept a driver that our kernels do not.
 	found, _ := filepath.Glob("/dev/nvidia[0-9]*") // the pattern is valid
 	return len(found)
 }

@@ -60,6 +60,9 @@ func List() ([]Info, error) {
 	return all, nil
 }
 
+// Count returns the number of GPUs that the driver finds. It opens none.
+func Count() (int, error) { return countGPUs() }
+
 // describeGPU reads the properties of a GPU. It opens the GPU, because the numerics class depends
 // on the libraries that can be loaded.
 func describeGPU(ordinal int) (Info, error) {

@@ -10,5 +10,8 @@ func Open(int, Options) (device.Device, error) { return nil, ErrBuild }
 // List fails: the backend is not in this build.
 func List() ([]Info, error) { return nil, ErrBuild }
 
+// Count fails: the backend is not in this build.
+func Count() (int, error) { return 0, ErrBuild }
+
 // Products is empty: no device is of this backend.
 func Products(device.Device) string { return "" }
