@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -215,6 +216,41 @@ func TestDerivedJobAgreesWithFit(t *testing.T) {
 	for waived, want := range map[string]string{"": "all 4 tensors agree", "on_train_epoch_end": "tensors differ from the trainer's own"} {
 		if out := mustRun(t, "debug", job, "--compare", "--steps", "25", "--set", "what.program.waive=["+waived+"]"); !strings.Contains(out, want) {
 			t.Errorf("with the waiver %q, want %q:\n%s", waived, want, out)
+		}
+	}
+}
+
+// TestScriptWithHabitsOfAGPU: the script's own assertions are the judge.
+func TestScriptWithHabitsOfAGPU(t *testing.T) {
+	needAllScripts(t)
+	device := strictdevice.Open(t)
+	r := newScriptRun(t, device.Python)
+	_, said, err := runProgramWith(t, append(device.Environment, "CUDA_VISIBLE_DEVICES=MIG-a,MIG-b"), append(r.flags, "testdata/gpu_script.py", r.out)...)
+	if notes := []string{"torch.autocast", "uncompiled", "lr_find", "sanity check"}; err != nil || !containsAll(said, notes) {
+		t.Fatalf("%v, want notes about %q:\n%s", err, notes, said)
+	}
+	r.checkResult(t, "MIG-b True")
+}
+
+func TestScriptWithAnEarlyEnd(t *testing.T) {
+	needAllScripts(t)
+	r := newScriptRun(t, pythontest.Torch(t), "--nproc", "2", "--workers", "1", "--set", "how.stop_at=9")
+	mustRun(t, append(r.flags, "testdata/transformers_script.py", r.out)...)
+	r.checkResult(t, "9 checkpoint-6 True "+levelAfter(6)+" cpu\n")
+}
+
+// TestScriptWithGatheringDiffers: --compare starts real processes, and so sees what they share.
+func TestScriptWithGatheringDiffers(t *testing.T) {
+	needAllScripts(t)
+	script, err := filepath.Abs("testdata/gathering_script.py")
+	noError(t, err)
+	for _, library := range []string{"lightning", "transformers"} {
+		job := filepath.Join(t.TempDir(), "job.yaml")
+		text := mustRun(t, "job", "init", script, "--from-trainer", "--nproc", "2", "--set", "how.python="+pythontest.Torch(t), "--", library)
+		noError(t, os.WriteFile(job, []byte(text), 0o644))
+		out, said, err := runProgram(t, "debug", job, "--compare")
+		if err != nil || !regexp.MustCompile(`gathered .*differs\n.*\n1 of 2 tensors differ`).MatchString(out) || !strings.Contains(said, "joint_loss") {
+			t.Errorf("%s: %v, want a note, and only the gathered weight to differ:\n%s%s", library, err, out, said)
 		}
 	}
 }

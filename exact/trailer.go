@@ -111,6 +111,13 @@ func (t *Trailer) paceLane(r ringleader.Rank) *int64 {
 // SetPace records the mean time that a member needs for a shard. It is only reported.
 func (t *Trailer) SetPace(r ringleader.Rank, d time.Duration) { *t.paceLane(r) = d.Microseconds() }
 
+// paceMark is a bit of a pace's lane. Pace ignores it, also in earlier versions: the factor 1000
+// shifts it out.
+const paceMark = 1 << 62
+
+// SetMark records that a member has training.Model.Marked. Call it after SetPace.
+func (t *Trailer) SetMark(r ringleader.Rank) { *t.paceLane(r) |= paceMark }
+
 // SetDistance records where a member has found the next one (allreduce.Distance). It uses the lane
 // of the pace, so it is for trailers outside of steps, in which earlier versions leave that lane 0.
 func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r) = distance }

@@ -60,6 +60,16 @@ func (t *Trailer) Pace(r ringleader.Rank) time.Duration {
 	return time.Duration(*t.paceLane(r)) * time.Microsecond
 }
 
+// HasMark reports whether any member has called SetMark.
+func (t *Trailer) HasMark() bool {
+	for r := range ringleader.Rank(t.ranks) {
+		if *t.paceLane(r)&paceMark != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Raised reports whether any member raised a flag.
 func (t *Trailer) Raised(f Flag) bool { return t.Count(f) > 0 }
 

@@ -101,7 +101,7 @@ const (
 	// GradientVersion keeps a job from workers of version 0.6.
 	GradientVersion = 2
 	// InstalledCodeVersion also keeps it from those of 0.7, which take all installed code for a
-	// library.
+	// library, and refuse or misread some trainers.
 	InstalledCodeVersion = 3
 )
 

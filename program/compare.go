@@ -22,7 +22,7 @@ func (p *Program) numericsPrefix() string { return p.Versions + " gradient " }
 // GradientVersion returns what.program.gradient_version for a job with this how.device. The program
 // may have been opened on a CPU for the lack of a GPU.
 func (p *Program) GradientVersion(device string) int {
-	if p.PathMatters {
+	if p.PathMatters || p.Mended || p.Trainer && device == "cuda" {
 		return job.InstalledCodeVersion
 	}
 	isRevised := p.Revised
@@ -51,6 +51,9 @@ func (p *Program) noteRevision(w *job.What) {
 	if p.PathMatters && admitsOwnershipByPath(w) {
 		p.note("an earlier version has opened this job, so its installed packages may see one process, and its state may lack " +
 			"what hooks change in them or in namespace packages; if the trainer depends on that, submit the job again, from its start")
+	}
+	if p.Outdated != "" && admitsOwnershipByPath(w) {
+		p.note("an earlier version has opened this job, and " + p.Outdated + "; if the trainer depends on that, submit the job again, from its start")
 	}
 	if p.isPinnedUnrevised(w) {
 		p.note("version 0.6 has opened this job, and its workers may compute wrong gradients for this program; " +
@@ -83,7 +86,7 @@ func (p *Program) compare(ctx context.Context, w *job.What) error {
 		return differ("examples, first parameters or constants differ on this worker: digest %s, and %s", p.Fingerprint, w.DataDigest)
 	case !SameData(p.DataSample, want.DataSample) && !isMixed: // collate may compute
 		return differ("examples differ on this worker: their hashes are %s, and %s", p.DataSample, want.DataSample)
-	case here == want.Numerics || isMixed:
+	case here == want.Numerics || p.WithLogs != "" && p.numericsPrefix()+p.WithLogs == want.Numerics || isMixed:
 		return nil
 	case strings.HasPrefix(want.Numerics, p.numericsPrefix()) && want.GradientVersion < job.GradientVersion &&
 		(p.Hooks || p.Revised && p.Compiles && !p.options.isOnHost()),

@@ -9,11 +9,9 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/program/internal/pyproc"
 	"github.com/ringleader-dev/ringleader/training"
 )
@@ -31,9 +29,11 @@ type keeper struct {
 	// what the next replay computes again, if the process is alone
 	repeats map[ringleader.Shard]pyproc.ShardRequest
 	rows    *pyproc.RowsRequest // of the coming update, for its replay; nil without tables
-	safe    *os.File            // a copy of the state, if the process is alone; may be nil
+	safe    *os.File            // a copy of the state; may be nil
 	step    ringleader.Step     // after the last update
 	lostAt  ringleader.Step     // where the job was when it last went back; see repeatsLostUpdate
+	// the logged values that have differed between processes
+	unsteady map[string]bool
 
 	holds    atomic.Bool // process is not nil
 	settings atomic.Pointer[settings]
@@ -59,6 +59,12 @@ type published struct {
 	Proof    json.RawMessage // of an update that is checked
 	Restart  bool            // a fork has left more in the process than its state
 	hookResults
+
+	// of a trainer: the bits of what its hooks have only logged, and a hash of the model alone
+	Logged    map[string]uint64
+	ModelHash uint64 `json:"model_hash"`
+
+	isUndone bool // the update has ended early, and the process has the state from before it
 }
 
 // hookResults is what the hooks of a trainer of Lightning or Hugging Face have made of an update.
@@ -78,7 +84,7 @@ const updateShard ringleader.Shard = -1
 var errNoState = errors.New("the process that held the program's state has ended")
 
 func newKeeper(s *Source) (k *keeper, err error) {
-	k = &keeper{source: s, repeats: map[ringleader.Shard]pyproc.ShardRequest{}}
+	k = &keeper{source: s, repeats: map[ringleader.Shard]pyproc.ShardRequest{}, unsteady: map[string]bool{}}
 	k.hooks.Store(&hookResults{})
 	if s.program.options.isOnHost() {
 		k.memory, err = pyproc.MemoryFile("model")
@@ -239,20 +245,16 @@ func (k *keeper) Update(ctx context.Context, u training.Update) (training.Kept, 
 			request.Shards = append(request.Shards, json.RawMessage(extra))
 		}
 	}
-	var answer published
-	var err error
-	grad := device.SharedFile(u.Device, u.Grad)
-	// Step 0 is checked before members compare what they have written. No state has a rehearsal's.
-	if !u.Rehearsal && (k.repeatsLostUpdate(u.Step) || u.Step == 0 || u.Last || p.isChecked(u.Step)) {
-		answer, err = k.updateTwice(ctx, request, grad)
-	} else {
-		began := time.Now()
-		if err = k.change(ctx, request, &answer, grad); err == nil {
-			p.recordShard(time.Since(began))
-		}
+	answer, err := k.makeUpdate(ctx, u, request)
+	if err == nil {
+		err = k.blankUnsteady(ctx, u, &answer)
 	}
 	if err != nil {
-		return k.kept, k.source.explainFailure(fmt.Errorf("step %d: %w", u.Step+1, err), u.Step, updateShard)
+		err = k.source.explainFailure(fmt.Errorf("step %d: %w", u.Step+1, err), u.Step, updateShard)
+		if answer.isUndone {
+			err = &training.UndoneError{Err: err}
+		}
+		return k.kept, err
 	}
 	k.follow(answer)
 	k.step = u.Step + 1

@@ -56,6 +56,12 @@ type Description struct {
 	Hooks bool `json:"hooks"`
 	// PathMatters: it has a trainer with code that workers of version 0.7 misjudge by its path.
 	PathMatters bool `json:"path_matters"`
+	// Mended: it has a trainer that workers of version 0.7 refuse, or may train in another way.
+	Mended bool `json:"mended"`
+	// Outdated says how a job that version 0.7 has opened is affected by that; empty: it is not.
+	Outdated string `json:"outdated"`
+	// WithLogs is the Gradient of version 0.7, which also covers all that a trainer logs.
+	WithLogs string `json:"with_logs"`
 
 	Constants []checkpoints.Constant `json:"constants"` // the tensors that are not trained
 	Aliases   map[string]string      `json:"aliases"`   // see checkpoints.Frozen

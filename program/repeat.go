@@ -46,11 +46,9 @@ func (k *keeper) repeatsLostUpdate(step ringleader.Step) bool {
 // updateTwice makes an update, and repeats it in a new process that has loaded the state from
 // before. That process refuses the program if it gets another state, and otherwise goes on.
 func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, grad *os.File) (answer published, err error) {
-	state, err := k.dumpState(ctx, true, nil)
-	if err != nil {
+	if err := k.copyState(ctx); err != nil {
 		return answer, err
 	}
-	defer state.Close()
 	mean, err := memoryFileLike(grad)
 	if err != nil {
 		return answer, err
@@ -61,11 +59,11 @@ func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, 
 		return answer, err
 	}
 	request.Check = true
-	var first published
-	if err := k.change(ctx, request, &first, grad); err != nil {
+	first, err := k.sendUpdate(ctx, request, grad)
+	if err != nil {
 		return answer, err
 	}
-	if err := k.startProcess(ctx, state, nil); err != nil {
+	if err := k.startProcess(ctx, k.safe, nil); err != nil {
 		return answer, err
 	}
 	defer clear(k.repeats)
@@ -85,7 +83,13 @@ func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, 
 		}
 	}
 	request.Want = first.Proof
-	return answer, k.change(ctx, request, &answer, grad)
+	answer, err = k.sendUpdate(ctx, request, grad)
+	for name, value := range answer.Logged {
+		if value != first.Logged[name] {
+			k.unsteady[name] = true
+		}
+	}
+	return answer, err
 }
 
 // memoryFileLike returns a file of zeros that has the size of another one.

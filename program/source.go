@@ -33,8 +33,8 @@ type Source struct {
 	joint   jointLoss
 	checks  partChecks
 	drawn   sync.Map // by shard of a stream: a drawnBatch
-	// The program's processes cannot add to an accumulator, or have added other integers than the
-	// plain way gives. So the trainer converts each gradient.
+	// The program's processes cannot add to an accumulator, or the preflight has found other
+	// integers than the plain way gives. So the trainer converts each gradient.
 	needsFloats atomic.Bool
 	shardSizes  shardSizes
 	mark        plainMark
@@ -97,7 +97,7 @@ func newSource(p *Program) (_ *Source, err error) {
 	if s.model.Tables = o.What.Program.Sparse; s.model.Tables {
 		s.model.Trained = training.SizeOf(p.ModelTensors())
 	}
-	s.model.Joint, s.model.SteadyLanes = p.Joint, true
+	s.model.Joint, s.model.SteadyLanes, s.model.Marked = p.Joint, true, &s.mark.isSet
 	if p.Extras {
 		s.model.Figures = func(extras []string, count int64) map[string]float64 {
 			figures := averageSums(extras, count)
@@ -201,6 +201,7 @@ func (s *Source) NewEmbedder(ctx context.Context, params []checkpoints.Tensor) (
 
 // Close implements training.Source.
 func (s *Source) Close() {
+	s.mark.endVisit()
 	s.readers.close()
 	if s.keeper != nil {
 		s.keeper.close()

@@ -34,7 +34,7 @@ type usualShard struct {
 // and each lane's first one in a verified step, which looks for faulty machines.
 func (g *gradients) comparesWays(request *pyproc.ShardRequest) bool {
 	step := ringleader.Step(request.Step)
-	if request.Joint || g.source.needsFloats.Load() || g.source.hasFailedAt(step) || g.failure != nil {
+	if request.Joint || g.source.hasLeftUsualWay() || g.source.hasFailedAt(step) || g.failure != nil {
 		return false
 	}
 	return request.Repeated || g.program.isVerified(step) && g.comparedUntil != step+1
@@ -69,8 +69,11 @@ func (g *gradients) attemptBothWays(ctx context.Context, request pyproc.ShardReq
 	}
 	defer unix.Munmap(memory)
 	grad := viewNumbers[float32](memory)
+	if usual != nil && g.program.Trainer { // it may log figures of its machine
+		usual.Extra = answer.Extra
+	}
 	if what := usual.findDifference(answer.result(request.Indices, step), grad); what != "" {
-		g.source.leaveUsualWay(ctx, step, fmt.Sprintf("%s of shard %d", what, request.Shard))
+		g.source.leaveUsualWay(step, fmt.Sprintf("%s of shard %d", what, request.Shard))
 	}
 	if g.program.options.VerifyEvery == 1 { // the trainer may never call AddShards
 		g.exponents = chooseExponents(grad)

@@ -78,17 +78,54 @@ func TestCheckedStepFindsAWrongConversion(t *testing.T) {
 		if len(j.notes) != 1 || !strings.Contains(j.notes[0], want) || !strings.Contains(j.notes[0], "element 5000 of the gradient of shard 0") {
 			t.Errorf("%s: notes %q; want one with the element, and %q", reduction, j.notes, want)
 		}
+		g[0].source.mark.endVisit()
 		_, err = later.trainTo(t, 1)
 		noError(t, err)
-		if i := slices.IndexFunc(append(g, later), func(tr *trainer) bool { return !tr.source.needsFloats.Load() }); i >= 0 {
+		later.source.mark.endVisit()
+		if i := slices.IndexFunc(append(g, later), func(tr *trainer) bool { return !tr.source.hasLeftUsualWay() }); i >= 0 {
 			t.Errorf("%s: worker %d goes on with the usual way", reduction, i)
 		}
 	}
 }
 
-// TestWayWhileTheStoreIsAway: another member may have left a mark.
+// TestMarkTravelsWhileTheStoreHangs: the gang trains on, and all members learn of the mark.
+func TestMarkTravelsWhileTheStoreHangs(t *testing.T) {
+	s := newStudio(t, pythontest.NumPy(t))
+	j := newPlantedJob(s, 2, 0)
+	j.UseStore = func(context.Context, func(context.Context, checkpoints.Store) error) error {
+		<-t.Context().Done()
+		return t.Context().Err()
+	}
+	p, err := s.open(t, j.Options)
+	noError(t, err)
+	g := newGang(t, p, 3)
+	noError(t, errors.Join(g.trainTo(t, 3)...))
+	if !g[1].source.takesUsualWay(t.Context(), 3) {
+		t.Error("a new job takes the plain way")
+	}
+	noError(t, errors.Join(g.trainTo(t, 16)...))
+	if i := slices.IndexFunc(g, func(tr *trainer) bool { return !tr.source.hasLeftUsualWay() }); i >= 0 {
+		t.Errorf("worker %d goes on with the usual way", i)
+	}
+}
+
+// denyingStore denies a missing object, as S3 does without the permission to list, or all objects.
+type denyingStore struct {
+	checkpoints.Store
+	deniesAll bool
+}
+
+func (s *denyingStore) Stat(ctx context.Context, name string) (checkpoints.Info, error) {
+	found, err := s.Store.Stat(ctx, name)
+	if err != nil || s.deniesAll {
+		err = checkpoints.ErrDenied
+	}
+	return found, err
+}
+
+// TestWayWhileTheStoreIsAway: the run that a worker resumes may have left a mark.
 func TestWayWhileTheStoreIsAway(t *testing.T) {
-	store, away := mem.New(), errors.New("the store is away")
+	store, away := &denyingStore{mem.New(), true}, errors.New("the store is away")
 	s := &Source{program: &Program{steps: 99}}
 	s.program.options.UseStore = func(ctx context.Context, do func(context.Context, checkpoints.Store) error) error {
 		if away != nil {
@@ -96,11 +133,19 @@ func TestWayWhileTheStoreIsAway(t *testing.T) {
 		}
 		return do(ctx, store)
 	}
-	if s.takesUsualWay(t.Context(), 1) || s.takesUsualWay(t.Context(), 2) {
+	ask := func() bool {
+		s.mark.retryAt = time.Time{}
+		s.takesUsualWay(t.Context(), 3)
+		s.mark.endVisit()
+		return s.takesUsualWay(t.Context(), 4)
+	}
+	if ask() {
 		t.Error("a step takes the usual way, though the store may have a mark")
 	}
-	away, s.mark.nextLook = nil, time.Time{}
-	if !s.takesUsualWay(t.Context(), 3) || !s.takesUsualWay(t.Context(), 4) {
+	if away = nil; ask() {
+		t.Error("a step takes the usual way, though the store would deny a mark")
+	}
+	if store.deniesAll = false; !ask() {
 		t.Error("a step takes the plain way, though the store is back and has no mark")
 	}
 }
@@ -120,7 +165,7 @@ func TestVerifiedStepFindsAWrongConversion(t *testing.T) {
 		if len(j.notes) != 1 || !strings.HasPrefix(j.notes[0], want) || strings.Contains(j.notes[0], "may be wrong") != (every > 1) {
 			t.Errorf("every %d: notes %q; want one about %s", every, j.notes, want)
 		}
-		if every > 1 && !g[0].source.needsFloats.Load() {
+		if every > 1 && !g[0].source.hasLeftUsualWay() {
 			t.Errorf("every %d: the sound member goes on with the usual way", every)
 		}
 	}
@@ -150,7 +195,7 @@ func TestSoundConversionGetsNoNote(t *testing.T) {
 		p, err := s.open(t, j.Options)
 		noError(t, err)
 		tr := newTrainer(t, p, 2)
-		if tr.finish(t); len(j.notes) > 0 || tr.source.needsFloats.Load() {
+		if tr.finish(t); len(j.notes) > 0 || tr.source.hasLeftUsualWay() {
 			t.Errorf("%s: notes %q", reduction, j.notes)
 		}
 	}

@@ -61,7 +61,22 @@ type Update struct {
 	Rehearsal bool
 	// Metrics are Evaluation.Numbers of the validation at Step; nil: it has none.
 	Metrics map[string]float64
+
+	// All members make the same calls of these functions, which are nil if one of them cannot.
+	// Await runs a long part of the update, until it has ended on all members. A stop ends the
+	// context of do, and is an error on all members: the keeper then returns an *UndoneError.
+	Await func(do func(context.Context)) error
+	// Sum adds up some numbers over the members, mod 2^64.
+	Sum func([]int64) ([]int64, error)
 }
+
+// UndoneError is an error of Keeper.Update after which the keeper has the state from before.
+type UndoneError struct{ Err error }
+
+func (e *UndoneError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *UndoneError) Unwrap() error { return e.Err }
 
 // Kept describes the state that a Keeper has written.
 type Kept struct {

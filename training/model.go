@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -77,6 +78,9 @@ type Model struct {
 	// Stopped, if it is not nil, returns why the state that the Keeper has written last ends the
 	// job, or "". Any goroutine may call it.
 	Stopped func() string
+	// Marked, if it is not nil, is set on all members by the end of a step in which one has it set.
+	// It is no part of the state.
+	Marked *atomic.Bool
 	// Growing names the tensors that may have more rows than in the source of a fork.
 	Growing []string
 

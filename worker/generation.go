@@ -65,6 +65,8 @@ type generation struct {
 	// Members of version 0.6 make no rounds during a validation, and store its step after it.
 	validatesAlone atomic.Bool
 	owesCheckpoint bool
+
+	awaitsUpdates bool // see engine.Work.Await
 }
 
 func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringleader.Rank) *generation {
@@ -259,8 +261,11 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	defer metrics.beginStep()()
 	result, err := g.replica.Step(ctx, g.group, engine.Work{
 		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.isCurrent, Flags: g.raiseFlags, Agree: g.agree,
+		Await: g.awaitUpdate(ctx),
 	})
-	if err != nil {
+	if errors.Is(err, errMustStore) || errors.Is(err, errAbandoned) || errors.Is(err, errCancelled) {
+		return StepReport{}, g.followInterruption(ctx, err)
+	} else if err != nil {
 		return StepReport{}, g.blameSelf(err)
 	}
 	tr := result.Trailer

@@ -32,6 +32,7 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 		distances[rank] = first.Distance(ringleader.Rank(rank))
 	}
 	g.isCurrent = !slices.Contains(distances, allreduce.UnknownDistance)
+	g.awaitsUpdates = first.AllOfferOnePass() // version 0.8 has brought both
 	machines := allreduce.FindMachines(distances)
 	// Levels matter only to a gang with links of both kinds. Without all reports, a member knows
 	// that only from its own two links. The leader drops repeated notes.

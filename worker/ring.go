@@ -53,7 +53,7 @@ func (g *generation) joinRing(ctx context.Context) error {
 	}
 	g.replica.WatchMemory(g.size == 2)
 	if g.size == 1 && g.spec.What.HasOwnOptimizer() {
-		g.isCurrent = true
+		g.isCurrent, g.awaitsUpdates = true, true
 		// The digest would cost a copy of the state, and has no peer. Each step checks the memory.
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/exact"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/worker/saver"
 )
@@ -74,8 +75,28 @@ func (g *generation) holdRounds(
 // it has returned on all members. A stop ends the context of evaluate on all of them: the caller
 // passes the error to followInterruption.
 func (g *generation) awaitEvaluation(ctx context.Context, step ringleader.Step, cause string, evaluate func(context.Context)) error {
+	return g.awaitCall(ctx, step, cause, g.evaluations.ended(), evaluate)
+}
+
+// awaitUpdate returns engine.Work.Await for the next step.
+func (g *generation) awaitUpdate(ctx context.Context) func(func(context.Context)) error {
+	if !g.awaitsUpdates {
+		return nil
+	}
+	step := g.replica.StateStep() + 1
+	return func(update func(context.Context)) error {
+		now := make(chan struct{})
+		close(now)
+		return g.awaitCall(ctx, step, history.CauseValidation, now, update)
+	}
+}
+
+// awaitCall is awaitEvaluation for a call that begins when earlier is closed.
+func (g *generation) awaitCall(
+	ctx context.Context, step ringleader.Step, cause string, earlier <-chan struct{}, evaluate func(context.Context),
+) error {
 	evaluating, abandon := context.WithCancel(ctx)
-	earlier, done := g.evaluations.ended(), make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		select {

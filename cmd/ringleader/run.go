@@ -38,7 +38,7 @@ func newRun() *cobra.Command {
 	var r runFlags
 	cmd := &cobra.Command{
 		Use:   "run SCRIPT [ARGUMENT...]",
-		Short: "Train an unchanged script of Lightning or Hugging Face",
+		Short: "Train a script of Lightning or Hugging Face",
 		Long: `
 The script runs as with python3. Its call of Trainer.fit or Trainer.train becomes
 a job, which has the trainer's batches, hooks and validations. Each worker runs the
@@ -75,6 +75,9 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 		return err
 	}
 	defer driver.Close()
+	if derived.GPUs != "" {
+		defer r.useGPUs(derived.GPUs)()
+	}
 	if err := r.openJob(ctx, derived); err != nil {
 		return err
 	}
@@ -95,6 +98,15 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 		return fmt.Errorf("%w; the trained model is in %s", err, l.Dir)
 	}
 	return nil
+}
+
+// useGPUs gives the preflight and the workers only some GPUs, until end is called.
+func (r *runFlags) useGPUs(names string) (end func()) {
+	const visible = "CUDA_VISIBLE_DEVICES="
+	before := opener.Environment
+	others := slices.DeleteFunc(slices.Clone(before), func(entry string) bool { return strings.HasPrefix(entry, visible) })
+	opener.Environment, r.local.Environment = append(others, visible+names), append(r.local.Environment, visible+names)
+	return func() { opener.Environment = before }
 }
 
 // outlineScript sets the fields of the job that the command line decides.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"math"
 	"runtime/debug"
 	"slices"
@@ -86,7 +87,7 @@ func (s *keeperState) update(u stateUpdate) (norm float64, err error) {
 
 // recordWrite takes the results of a call in which the keeper has written a state.
 func (s *keeperState) recordWrite(written training.Kept, err error) error {
-	if s.hasFailed = err != nil; !s.hasFailed {
+	if s.hasFailed = err != nil && !errors.As(err, new(*training.UndoneError)); err == nil {
 		s.written = written
 		s.releaseDump()
 	}

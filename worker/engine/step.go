@@ -10,7 +10,6 @@ import (
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/exact"
-	"github.com/ringleader-dev/ringleader/training"
 )
 
 // Work is one member's part of a step.
@@ -27,6 +26,9 @@ type Work struct {
 	// Agree checks the summed trailer before the update. If it returns an error, the step ends and
 	// the state stays as it was. Step calls Agree once in each pass over the shards. It may be nil.
 	Agree func(ctx context.Context, tr *exact.Trailer) error
+	// Await is that of training.Update. With it, a keeper may also make sums in its update.
+	// All members of a group give one, or none does: those of version 0.7 and earlier know neither.
+	Await func(do func(context.Context)) error
 }
 
 // Result is what all members know after a step.
@@ -64,7 +66,7 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 		return Result{}, err
 	}
 	began := time.Now()
-	norm, err := e.applyUpdate(tr, training.IsRehearsal(ctx))
+	norm, err := e.applyUpdate(ctx, group, tr, work.Await)
 	return Result{tr, widened, norm, time.Since(began)}, err
 }
 
@@ -112,7 +114,7 @@ func (e *Engine) sumGradients(
 		return nil, err
 	}
 	tr.SetDigest(group.Rank(), digest+ringleader.Digest(tables))
-	if err := SumTrailer(ctx, group, e.step, trailerBucket, tr); err != nil {
+	if err := e.sumWithMark(ctx, group, tr); err != nil {
 		return nil, err
 	}
 	if err := e.sum.checkTotals(tr); err != nil {
@@ -131,6 +133,19 @@ func (e *Engine) sumGradients(
 		return nil, e.shareFailure(ctx, group, s)
 	}
 	return tr, e.checkFinite(tr)
+}
+
+// sumWithMark sums the trailer of a step, which spreads training.Model.Marked.
+func (e *Engine) sumWithMark(ctx context.Context, group *allreduce.Group, tr *exact.Trailer) error {
+	marked := e.model.Marked
+	if marked != nil && marked.Load() {
+		tr.SetMark(group.Rank())
+	}
+	err := SumTrailer(ctx, group, e.step, trailerBucket, tr)
+	if err == nil && marked != nil && tr.HasMark() {
+		marked.Store(true)
+	}
+	return err
 }
 
 // SumTrailer sums a trailer over the members and checks the result. If it fails after other members

@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/allreduce"
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/exact"
 	"github.com/ringleader-dev/ringleader/training"
@@ -44,9 +46,11 @@ type stateUpdate struct {
 	scalars    *checkpoints.Scalars // the optimizer advances its own among them
 }
 
-// applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Nothing
-// interrupts it.
-func (e *Engine) applyUpdate(tr *exact.Trailer, isRehearsal bool) (norm float64, err error) {
+// applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Only
+// await interrupts it.
+func (e *Engine) applyUpdate(
+	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, await func(func(context.Context)) error,
+) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.validates(e.step) && e.findValidated() == nil {
@@ -55,7 +59,10 @@ func (e *Engine) applyUpdate(tr *exact.Trailer, isRehearsal bool) (norm float64,
 	u := stateUpdate{statistics: &e.statistics, examples: tr.Users(), scalars: &e.scalars}
 	u.Update = training.Update{
 		Step: e.step, Device: e.dev, Grad: e.lanes[0].grad, Count: max(tr.ValidUsers(), 1), Extras: e.extras,
-		Last: e.endsWithPass() || e.mayStopAfterPass(), Rehearsal: isRehearsal,
+		Last: e.endsWithPass() || e.mayStopAfterPass(), Rehearsal: training.IsRehearsal(ctx), Await: await,
+	}
+	if await != nil && group.Size() > 1 {
+		u.Sum = func(words []int64) ([]int64, error) { return sumChecked(ctx, group, e.step, extrasBucket, words) }
 	}
 	if v := e.findValidated(); v != nil {
 		u.Metrics = v.Numbers

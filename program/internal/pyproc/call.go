@@ -21,7 +21,9 @@ type CallOptions struct {
 	Starting bool
 	// MayIdle is how long the process may wait, if Config.Hang is shorter.
 	MayIdle time.Duration
-	OnSpan  func(span int) // called when a span of the gradient is complete, before the answer
+	// Validation has the Timeout and the MayIdle for a validation within the call; it may be nil.
+	Validation *CallOptions
+	OnSpan     func(span int) // called when a span of the gradient is complete, before the answer
 	// OnComplete is OnSpan for an AddShardsRequest. A range is its first element and its length.
 	OnComplete func(ranges [][2]int)
 	Progress   *Progress  // shows the ends of shards; Timeout then applies to each shard
@@ -71,11 +73,12 @@ func (p *Process) Call(ctx context.Context, request Request, answer any, o CallO
 
 // envelope has the fields that tell a notice and a failure from an answer.
 type envelope struct {
-	Span      *int     // is complete
-	Complete  [][2]int // see OnComplete
-	Compiling bool
-	Reading   bool // an example has arrived
-	Note      string
+	Span       *int     // is complete
+	Complete   [][2]int // see OnComplete
+	Compiling  bool
+	Reading    bool // an example has arrived
+	Note       string
+	Validating *bool // a validation begins or ends
 
 	Error                string
 	Local, Away, Doubted bool
@@ -95,13 +98,19 @@ func (p *Process) takeNotice(notice envelope) bool {
 		c.Starting = true
 	}
 	if notice.Reading {
-		c.computed = 0 // a reader that skips to its position is in no endless loop
+		if !c.isValidating {
+			c.computed = 0 // a reader that skips to its position is in no endless loop
+		}
 		p.beat()
+	}
+	if notice.Validating != nil && c.Validation != nil {
+		c.isValidating, c.computed, c.Starting = *notice.Validating, 0, false
 	}
 	if notice.Note != "" && p.config.Note != nil {
 		p.config.Note(notice.Note)
 	}
-	return notice.Note != "" || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading
+	return notice.Note != "" || notice.Span != nil || notice.Complete != nil || notice.Compiling || notice.Reading ||
+		notice.Validating != nil
 }
 
 // encodeRequest returns the JSON of a request, with the field "op".

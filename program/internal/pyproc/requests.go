@@ -272,6 +272,16 @@ type UpdateRequest struct {
 	Attachments                   // the buffers that joint_loss has written
 }
 
+// ForeseeRequest asks whether a trainer will validate in the update of a step.
+type ForeseeRequest struct {
+	Step uint64 `json:"step"`
+}
+
+// BlankRequest replaces logged values by NaN in the state of a trainer.
+type BlankRequest struct {
+	Names []string `json:"names"`
+}
+
 // HashRequest hashes the model without its embedding tables.
 type HashRequest struct{}
 
@@ -295,6 +305,8 @@ func (DryRunRequest) Op() string       { return "dry_run" }
 func (RowsRequest) Op() string         { return "rows" }
 func (UpdateRequest) Op() string       { return "update" }
 func (HashRequest) Op() string         { return "hash" }
+func (ForeseeRequest) Op() string      { return "foresee" }
+func (BlankRequest) Op() string        { return "blank" }
 func (HashTablesRequest) Op() string   { return "hash_tables" }
 func (HashStateRequest) Op() string    { return "hash_state" }
 func (DumpRequest) Op() string         { return "dump" }

@@ -22,6 +22,7 @@ var allRequests = []Request{
 	DebugRequest{}, OpenRequest{}, ReferenceRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
 	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
+	ForeseeRequest{}, BlankRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},
 	HashStateRequest{}, EvaluateHereRequest{}, LoadRequest{}, ConstantsRequest{}, EvaluateRequest{}, ExportRequest{},
 	EmbedUsersRequest{}, EmbedItemsRequest{},

@@ -16,8 +16,9 @@ const watchInterval = 100 * time.Millisecond
 
 // callState is what a process knows of its present call.
 type callState struct {
-	CallOptions          // Starting changes during the call
-	attached    []string // the parts that have come before the answer
+	CallOptions           // Starting changes during the call
+	attached     []string // the parts that have come before the answer
+	isValidating bool     // see CallOptions.Validation
 
 	computed time.Duration // since the call has begun or a shard has ended
 	slowest  time.Duration // the largest value of computed
@@ -87,31 +88,37 @@ func (p *Process) watch() error {
 	if isBusy {
 		c.busyAt = time.Now()
 	}
-	if isBusy || c.Starting {
+	if isBusy || c.Starting || c.isValidating {
 		p.beat()
 	}
-	idleLimit := max(hang, c.MayIdle)
+	limits := &c.CallOptions
+	if c.isValidating {
+		limits = c.Validation
+	}
+	idleLimit := max(hang, limits.MayIdle)
 	if c.Starting {
 		idleLimit = max(idleLimit, StartLimit)
 	} else {
 		c.computed += watchInterval // unlike the clock, this pauses while the worker is stopped
+	}
+	if !c.isValidating {
 		c.slowest = max(c.slowest, c.computed)
 	}
 	switch isIdle := hang > 0 && time.Since(c.busyAt) >= idleLimit; {
-	case c.MayIdle > 0 && c.Timeout.IsExceededBy(c.computed) && !isBusy:
+	case limits.MayIdle > 0 && limits.Timeout.IsExceededBy(c.computed) && !isBusy:
 		p.abort()
 		return fmt.Errorf("the program still waits after %v; end its wait, or raise how.deadlines.%s",
-			c.Timeout.Limit.Round(time.Second), c.Timeout.Deadline)
-	case c.MayIdle > 0 && isIdle:
+			limits.Timeout.Limit.Round(time.Second), limits.Timeout.Deadline)
+	case limits.MayIdle > 0 && isIdle:
 		p.abort()
-		return fmt.Errorf("%w for %v; end its wait, or set how.deadlines.%s", ErrIdle, idleLimit, c.Timeout.Deadline)
+		return fmt.Errorf("%w for %v; end its wait, or set how.deadlines.%s", ErrIdle, idleLimit, limits.Timeout.Deadline)
 	case isIdle:
 		p.abort()
 		return fmt.Errorf("%w for %v; end its wait, or raise how.deadlines.hang if it waits for data", ErrIdle, idleLimit)
-	case c.Timeout.IsExceededBy(c.computed):
+	case limits.Timeout.IsExceededBy(c.computed):
 		p.abort()
 		return fmt.Errorf("the program still computes after %v; end its loop, or raise how.deadlines.%s",
-			c.Timeout.Limit.Round(time.Second), c.Timeout.Deadline)
+			limits.Timeout.Limit.Round(time.Second), limits.Timeout.Deadline)
 	}
 	return nil
 }

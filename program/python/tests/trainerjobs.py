@@ -151,6 +151,10 @@ class Job:
         answer = self.use_model("evaluate", {"step": step, "outputs": "", "is_main": True})
         return {number["name"]: number["bits"] for number in answer["numbers"]}
 
+    def foresee(self, _: None) -> list[int]:
+        """Returns the steps after which the job expects a validation."""
+        return [s + 1 for s in range(self.steps) if self.program.functions.owner.validates_in(s)]
+
     def export(self, directory: str) -> None:
         self.use_model("export", {"step": self.steps, "directory": directory})
 

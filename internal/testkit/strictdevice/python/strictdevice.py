@@ -75,9 +75,15 @@ def install(torch: Any) -> None:
         cuda.default_generators = (torch.Generator("cuda"),)
         library.set_default_generator(ctypes.c_void_p(cuda.default_generators[0]._cdata))
 
-    def describe(device: Any = None) -> SimpleNamespace:
-        cuda.init()
-        return SimpleNamespace(name="strict device", major=8, minor=0, total_memory=16 << 30)
+    def describe(index: int) -> SimpleNamespace:
+        if library.is_started_elsewhere():
+            raise RuntimeError("CUDA error: initialization error")
+        sizes = {"total_memory": 16 << 30, "multi_processor_count": 56}
+        return SimpleNamespace(name="strict device", major=8, minor=0, **sizes)
+
+    def count_without_driver() -> int:
+        """A process has one device, whichever are visible. NVML cannot count MIG instances."""
+        return -1 if os.environ.get("CUDA_VISIBLE_DEVICES", "").startswith("MIG-") else 1
 
     def set_device(index: int) -> int:
         if index > 0:
@@ -86,9 +92,11 @@ def install(torch: Any) -> None:
 
     native._cuda_init = start
     native._cuda_getDeviceCount = lambda: int(library.start_driver())
-    cuda._device_count_nvml = lambda: 1  # a process has one device, whichever are visible
+    cuda._device_count_nvml = count_without_driver
     cuda._is_in_bad_fork = lambda: bool(library.is_started_elsewhere())
-    cuda.get_device_properties = describe
+    cuda._get_device_properties = describe
+    # With these, PyTorch checks the device's capability while it starts CUDA.
+    torch.version.cuda, native._cuda_getArchFlags = "12.8", lambda: "sm_80"
     native._cuda_getDevice = lambda: 0
     native._cuda_setDevice = cuda._exchange_device = cuda._maybe_exchange_device = set_device
 

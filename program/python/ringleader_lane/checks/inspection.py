@@ -87,15 +87,19 @@ def inspect_program(program: Program, request: InspectRequest, file: int) -> Des
         hashes = sample_data(program, request["batch"], request["sample"])
         answer["sample"] = " ".join(f"{examples}:{digest}" for examples, digest in hashes)
     if program.functions.has_trainer():
-        from .probe import probe_trainer
+        from .probe import holds_wrapper, probe_trainer
 
         adapter = program.functions.owner
         answer["trainer"] = True
-        answer["revised"] |= adapter.is_corrected
-        answer["hooks"] = adapter.may_differ or adapter.is_corrected
+        answer["mended"] = (
+            adapter.mends.applies or bool(checked.with_logs) or holds_wrapper(adapter)
+        )
+        answer["revised"] |= adapter.mends.is_corrected
+        answer["hooks"] = adapter.mends.may_differ or adapter.mends.is_corrected
         if request["advise"]:
             answer["notes"] += probe_trainer(program, request["shards"][0])
         answer["path_matters"] = Ownership.path_matters
+        answer["with_logs"], answer["outdated"] = checked.with_logs[:16], adapter.mends.outdated
     return answer
 
 

@@ -5,54 +5,78 @@ from __future__ import annotations
 import collections
 import contextlib
 import math
-import os
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
-from ..core.errors import Refused
 from ..core.functions import Functions
 from ..core.libraries import LIGHTNING, is_instance
-from ..core.messages import ReferenceRequest, ReferenceShard
 from ..core.patching import replace_attributes
 from ..core.seeds import seed_libraries
-from ..core.tensorfile import write_file
+from ..core.trainermessages import ReferenceRequest, ReferenceShard
 from ..data.dataset import IndexedData
-from ..torch.tensors import list_tensors, store_tensor
-from ..trainers.hooks.world import tell_library
+from ..torch.private import start_worker
+from ..torch.tensors import widen_weights
+from ..trainers.batchdata import BatchData, choose_rank, has_own_batches, wrap_unbatched
 from ..trainers.huggingface.private import SAVE_CHECKPOINT
 from ..trainers.lightning.checks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from ..trainers.lightning.loaders import spread_loader
 from ..trainers.lightning.private import find_wrapped
 from ..trainers.orders import EpochData, name_order
-from ..usercode.blame import describe_error
+from ..usercode.world import tell_library
 
 
 class Done(BaseException):
     """Leaves the library's loop."""
 
 
+class Place(NamedTuple):
+    """A real process among others. One that is alone accumulates the batches of all."""
+
+    rank: int
+    ranks: int
+
+
 class JobBatches:
     """Takes the place of a trainer's DataLoader. The batches have the job's examples and seeds."""
 
-    def __init__(self, request: ReferenceRequest, functions: Functions, loader: Any) -> None:
-        self.request, self.functions, self.loader = request, functions, loader
-        self.dataset, self.batch_size = loader.dataset, loader.batch_size
+    def __init__(self, run: LibraryRun, loader: Any, whole: Callable[[], BatchData]) -> None:
+        """whole returns the data if the loader has a batch sampler of its own."""
+        request, functions = run.request, run.functions
+        self.request, self.functions, self.loader, self.place = (
+            request,
+            functions,
+            loader,
+            run.place,
+        )
+        self.dataset, self.batch_size = (
+            loader.dataset,
+            getattr(loader.batch_sampler, "batch_size", 1),
+        )
         self.data = EpochData(loader.dataset, functions)
         plan, is_short = request["plan"], request["examples"] < len(self.data)
         has_own_order = not name_order(loader) and "sampler" not in plan["waive"]
-        if plan["nproc"] and (has_own_order or is_short):
+        if has_own_batches(loader, plan):
+            self.data, self.batch_size = whole(), 1
+        elif plan["nproc"] and (has_own_order or is_short):
             self.data.follow_sampler(
                 loader.batch_sampler, find_wrapped(loader), request["examples"]
             )
+        if "worker_init_fn" not in plan["waive"] and loader.num_workers:
+            start_worker(loader)
         self.seeds: collections.deque[int] = collections.deque()  # of the batches that were read
         self.epoch = 0
         self.tell_epoch: Callable[[int], None] = lambda _: None
 
     def set_epoch(self, epoch: int) -> None:
         self.tell_epoch(epoch)
+
+    def take_own(self, shards: list[ReferenceShard]) -> list[ReferenceShard]:
+        """A process without a batch at the end of an epoch repeats one: DDP waits for each."""
+        batches, (rank, ranks) = self.cut_step(shards), self.place
+        return [batches[min(at + rank, len(batches) - 1)] for at in range(0, len(batches), ranks)]
 
     def cut_step(self, shards: list[ReferenceShard]) -> list[ReferenceShard]:
         plan = self.request["plan"]
@@ -66,10 +90,10 @@ class JobBatches:
         ]
 
     def __len__(self) -> int:
-        full = len(self.cut_step(self.request["batches"][0])) * (
+        full = len(self.take_own(self.request["batches"][0])) * (
             self.request["steps_per_epoch"] - 1
         )
-        return full + len(self.cut_step(self.request["epoch_end"]))
+        return full + len(self.take_own(self.request["epoch_end"]))
 
     def __iter__(self) -> Iterator[Any]:
         per_epoch, epoch = self.request["steps_per_epoch"], self.epoch
@@ -77,16 +101,21 @@ class JobBatches:
         for step in range(epoch * per_epoch, (epoch + 1) * per_epoch):
             if step == len(self.request["batches"]):
                 raise Done
-            for shard in self.cut_step(self.request["batches"][step]):
+            for shard in self.take_own(self.request["batches"][step]):
                 self.functions.step = step
                 seed_libraries(shard["seed"] ^ 1)
                 examples = IndexedData(self.data, lambda: None).read_examples(shard["indices"])
+                if isinstance(self.data, BatchData):
+                    examples = examples[0]
                 self.seeds.append(shard["seed"])
                 yield self.loader.collate_fn(examples)
 
 
 class LibraryRun:
-    def __init__(self, request: ReferenceRequest, functions: Functions, jitters: bool) -> None:
+    def __init__(
+        self, request: ReferenceRequest, functions: Functions, jitters: bool, place: Place
+    ) -> None:
+        self.place = place
         self.request, self.functions, self.jitters = request, functions, jitters
         functions.steps_per_epoch = request["steps_per_epoch"]
         self.batches: JobBatches
@@ -102,17 +131,19 @@ class LibraryRun:
 
     def train_transformers(self, trainer: Any) -> Any:
         from ..trainers.huggingface.checks import is_tracker
+        from ..trainers.huggingface.loaders import deal_batches, open_loader
 
-        def keep(loader: Any, **_: Any) -> Any:
-            return loader
-
-        with replace_attributes(trainer.accelerator, prepare=keep, prepare_data_loader=keep):
-            self.batches = JobBatches(self.request, self.functions, trainer.get_train_dataloader())
+        loader, is_spread = open_loader(trainer)
+        nproc = self.request["plan"]["nproc"] or 1
+        self.batches = JobBatches(
+            self, loader, lambda: deal_batches(trainer, loader, self.functions, nproc, is_spread)
+        )
+        widen_weights(trainer.model)
         self.batches.tell_epoch = getattr(
             trainer.get_train_dataloader(), "set_epoch", lambda _: None
         )
         plain, handler = trainer.training_step, trainer.callback_handler
-        backward, processes = trainer.accelerator.backward, self.request["plan"]["nproc"] or 1
+        backward, processes = trainer.accelerator.backward, nproc // self.place.ranks
 
         def training_step(*arguments: Any, **keywords: Any) -> Any:
             self.begin_batch(trainer.model, trainer.state.global_step)
@@ -141,10 +172,19 @@ class LibraryRun:
         given, data, datamodule = split_parts(library, parts)
         arguments = {n: x for n, x in given.items() if n in (*FOLLOWED, "precision")}
         processes = self.request["plan"]["nproc"] or count_devices(given)
-        arguments["accumulate_grad_batches"] = given.get("accumulate_grad_batches", 1) * processes
+        ranks, plan = self.place.ranks, self.request["plan"]
+        accumulated = given.get("accumulate_grad_batches", 1)
+        arguments["accumulate_grad_batches"] = accumulated * processes // ranks
+        widen_weights(parts[0])
         if arguments.get("max_epochs") is None and arguments.get("max_steps", -1) == -1:
             arguments["max_steps"] = self.request["steps"]
-        callbacks = list_values(given.get("callbacks"))
+        seeds = dict.fromkeys(
+            ("on_fit_start", "on_train_start"), lambda *_: seed_libraries(self.request["seed"])
+        )
+        callbacks = [
+            library.callbacks.LambdaCallback(**seeds),
+            *list_values(given.get("callbacks")),
+        ]
         quiet = "enable_checkpointing", "enable_progress_bar", "enable_model_summary"
         trainer = library.Trainer(
             **arguments,
@@ -154,7 +194,9 @@ class LibraryRun:
                 c for c in callbacks if {k.__name__ for k in type(c).__mro__}.isdisjoint(SHOWING)
             ],
             accelerator=self.request["device"],
-            devices=1,
+            devices=ranks,
+            strategy="ddp_find_unused_parameters_true" if ranks > 1 else "auto",
+            use_distributed_sampler=False,  # each validation has all data, as in the job
             plugins=sys.modules[f"{library.__name__}.plugins.environments"].LightningEnvironment(),
         )
         plain = trainer.strategy.training_step
@@ -164,12 +206,12 @@ class LibraryRun:
             return plain(*values)
 
         def process_dataloader(loader: Any) -> Any:
-            plan = self.request["plan"]
-            nproc = 0 if "sampler" in plan["waive"] else plan["nproc"]
-            loader = spread_loader(library, trainer, loader, nproc, given)
             if not trainer.training:
-                return loader
-            self.batches = JobBatches(self.request, self.functions, loader)
+                return spread_loader(library, trainer, loader, plan, given)
+            loader = spread_loader(library, trainer, wrap_unbatched(loader), plan, given)
+            self.batches = JobBatches(
+                self, loader, lambda: BatchData(loader, self.functions, processes, choose_rank)
+            )
             return self.batches
 
         vars(trainer.strategy).update(
@@ -187,23 +229,3 @@ class LibraryRun:
                 __import__(f"{package}.plugins.environments")
                 return self.fit_lightning(sys.modules[package], parts)
         return self.train_transformers(parts[0])
-
-
-def write_references(
-    request: ReferenceRequest, functions: Functions, parts: list[Any], files: tuple[int, ...]
-) -> None:
-    """Trains in two copies of this process. The second begins with other last bits of the weights."""
-    for jitters, file in enumerate(files):
-        if not (child := os.fork()):
-            try:
-                network = LibraryRun(request, functions, bool(jitters)).train(parts)
-                tensors = list_tensors(network)[0].items()
-                write_file(
-                    file, {n: store_tensor(t) for n, t in tensors if t.dtype == torch.float32}
-                )
-            except BaseException as error:
-                print(describe_error(error, request["file"]), file=sys.stderr)
-                os._exit(1)
-            os._exit(0)
-        if os.waitpid(child, 0)[1]:
-            raise Refused("fails in its own trainer, as the lines above say")

@@ -40,6 +40,8 @@ def list_notes(
         notes.append(
             f"{os.path.basename(file)} sets {VISIBLE}, which has no effect: each worker computes on "
             "the GPU of its --device"
+            + ", which ringleader run chooses among those"
+            * program.functions.is_script
         )
     notes += note_untested()
     racing: set[str] = set()

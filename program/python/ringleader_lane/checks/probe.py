@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 from ..core.errors import list_some
+from ..core.fingerprint import checksum
 from ..core.messages import ShardRequest
 from ..core.patching import replace_attributes
 from ..core.probing import probe_program
@@ -15,9 +16,12 @@ from ..trainers.attributes.audit import Audit
 from ..trainers.attributes.owners import HOOKS, LAYER
 from ..trainers.attributes.placeholders import Unavailable
 from ..trainers.attributes.tracker import hide_value
+from ..trainers.attributes.values import holds_model
 from ..trainers.attributes.writes import apply_write
 from ..trainers.hooks.merger import explain_stale
 from ..trainers.hooks.records import read_writes
+from ..trainers.orders import EpochData
+from ..usercode.world import take_notes
 from .onebatch import list_differing
 from .trial import Trials
 
@@ -70,6 +74,28 @@ def probe_counting(program: Program, shard: ShardRequest) -> list[str]:
     return []
 
 
+def probe_drawing(program: Program, shard: ShardRequest) -> list[str]:
+    """Names the random numbers by which a script's result differs from that under torchrun."""
+    adapter: Adapter = program.functions.owner
+    if not program.functions.is_script or adapter.batches.processes == 1:
+        return []
+    places = ["the order of the examples"] * (adapter.plan["shuffle"] != "none")
+    places += ["the hooks of the start"] * getattr(adapter, "draws_at_start", False)
+    with probe_program():
+        if isinstance(adapter.data, EpochData) and adapter.data.sampler is not None:
+            order = adapter.data.draw_order(0)
+            with replace_attributes(program.functions, job_seed=program.seed ^ 1):
+                places += ["the sampler"] * (
+                    checksum(adapter.data.draw_order(0)) != checksum(order)
+                )
+        other: ShardRequest = {**shard, "seed": shard["seed"] ^ 4}
+        places += ["a training step"] * (
+            compute_loss(program, shard) != compute_loss(program, other)
+        )
+    text = "the job has its own, so its result differs from torchrun's as with another seed"
+    return [f"trainer has random numbers in {' and in '.join(places)}; {text}"] * bool(places)
+
+
 def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
     """Names what a training step hands to the next one. It leaves those writes in this process."""
     adapter: Adapter = program.functions.owner
@@ -90,15 +116,36 @@ def probe_carrying(program: Program, shard: ShardRequest) -> list[str]:
 
 def probe_trainer(program: Program, shard: ShardRequest) -> list[str]:
     """Returns notes. It makes an update, so discard the process afterwards."""
-    probes = probe_scaling, probe_counting, probe_carrying, probe_hooks
-    return [note for probe in probes for note in probe(program, shard)]
+    probes = probe_drawing, probe_scaling, probe_counting, probe_carrying, probe_hooks
+    notes = [note for probe in probes for note in probe(program, shard)]
+    adapter: Adapter = program.functions.owner
+    return notes + take_notes(adapter.batches.processes) + note_processes(adapter)
+
+
+def note_processes(adapter: Adapter) -> list[str]:
+    """Names where the trainer's own processes would share their work in another way."""
+    batches, notes = adapter.batches, []
+    if batches.processes == 1:
+        return []
+    rest = batches.examples % (batches.size * batches.processes)
+    if rest and not batches.drops_last and not getattr(adapter.data, "spread", None):
+        notes.append(
+            f"trainer has {rest} examples left at the end of an epoch; its processes may repeat "
+            "others to fill their batches, and the job does not; drop_last gives equal batches"
+        )
+    if any(getattr(layer, "track_running_stats", False) for layer in adapter.network.modules()):
+        notes.append(
+            "trainer has running statistics; DDP keeps those of its first process, and the job "
+            "their mean over all processes"
+        )
+    return notes
 
 
 def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
     """Names a hook that reads what stays in the shard."""
     adapter: Adapter = program.functions.owner
     hooks, tracker, step = adapter.hooks, adapter.hooks.tracker, adapter.batches.steps_per_epoch - 1
-    if not adapter.may_differ:
+    if not adapter.mends.may_differ:
         return []
     with probe_program():
         tracker.kept |= tracker.pending  # of probe_carrying
@@ -119,3 +166,13 @@ def probe_hooks(program: Program, shard: ShardRequest) -> list[str]:
         except Unavailable as error:
             return [str(error)]
     return []
+
+
+def holds_wrapper(adapter: Adapter) -> bool:
+    """Version 0.7 fails at a loader of Accelerate, and takes a loss around the model for state."""
+    tracker = adapter.hooks.tracker
+    return any(
+        holds_model(x, tracker.known) or type(x).__module__ == "accelerate.data_loader"
+        for owner in tracker.owners.values()
+        for _, x in owner.list_held()
+    )

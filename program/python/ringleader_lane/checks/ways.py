@@ -97,7 +97,7 @@ def matches_usual_way(
         os.close(progress)
     if "one_by_one" in answer:
         return None
-    fields = cast("dict[str, Any]", answer["shards"][0])
+    fields = cast("dict[str, Any]", program.drop_logs(answer["shards"][0]))
     rows, statistics, outgrown, _ = answer["attached"]
     if (fields.pop("nan"), fields.pop("overflow")) != (NO_ELEMENT, NO_ELEMENT) or outgrown:
         return False

@@ -7,15 +7,22 @@ import ctypes
 import fcntl
 import gc
 import os
+import pickle
 import queue
+import signal
 import stat
 import sys
 import threading
+import traceback
 import zipfile
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar, cast
 
 from .errors import MODULE, Refused
+
+SET_PARENT_DEATH_SIGNAL = 1  # of prctl
+
+T = TypeVar("T")
 
 
 class Heritage:
@@ -97,3 +104,42 @@ def offer_to_children(file: str, source: str) -> None:
     with open(memory, "wb", closefd=False) as out, zipfile.ZipFile(out, "w") as archive:
         archive.writestr(f"{MODULE}.py", text)
     sys.path.append(f"/proc/{os.getpid()}/fd/{memory}")
+
+
+def call_in_copy(function: Callable[[], T]) -> T:
+    """Returns the result of a call in a fork, which may start CUDA."""
+    source, sink = os.pipe()
+    sys.stdout.flush()
+    if not (child := os.fork()):
+        try:
+            with open(sink, "wb") as out:
+                try:
+                    out.write(pickle.dumps((function(), "")))
+                except Exception as error:
+                    traceback.print_exc()
+                    out.write(pickle.dumps((None, f"{type(error).__name__}: {error}")))
+            sys.stdout.flush()
+        finally:
+            os._exit(0)
+    os.close(sink)
+    with open(source, "rb") as answer:
+        try:
+            result, failure = pickle.load(answer)
+        except EOFError:
+            result, failure = None, "a copy of the program's process has ended without a result"
+    os.waitpid(child, 0)
+    if failure:
+        raise RuntimeError(failure)
+    return cast(T, result)
+
+
+def end_with_parent(parent: int) -> None:
+    """Makes the kernel end this process with its parent, also in the middle of a shard."""
+    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
+    if os.getppid() != parent:
+        os._exit(0)
+
+
+def outlive_parent() -> None:
+    """Ends the effect of end_with_parent."""
+    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, 0)

@@ -48,6 +48,7 @@ class Functions:
         self.is_script = False  # the program is a script that calls its trainer itself
         self.report_progress: Callable[[], None] = lambda: None  # tells that a long call goes on
         self.tell_note: Callable[[str], None] = lambda _: None  # for the job's history
+        self.tell_validating: Callable[[bool], None] = lambda _: None  # see Notice
         self.restore_generators: Callable[[], None] = lambda: None  # as they were for dataset
         self.steps_per_epoch = 0  # 0: a stream has no epochs
         self.outputs = ""  # the folder for the files of the next call of evaluate

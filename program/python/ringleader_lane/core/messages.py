@@ -32,6 +32,7 @@ class Notice(TypedDict, total=False):
     complete: list[tuple[int, int]]  # ranges of words: see training.Words.Complete
     compiling: bool
     reading: bool  # an example has arrived
+    validating: bool  # a trainer's validation begins or ends
     note: str  # for the job's history
 
 
@@ -82,22 +83,6 @@ class OpenRequest(_OpenOptions):
     withheld: list[str]  # names of environment variables
     project: str  # its folder; empty: none
     files: dict[str, str]  # see modules.Modules
-
-
-class ReferenceShard(TypedDict):
-    seed: int
-    indices: list[int]
-
-
-class ReferenceRequest(OpenRequest):
-    """See ReferenceRequest in pyproc/requests.go."""
-
-    examples: int
-    steps: int
-    steps_per_epoch: int
-    until: int
-    batches: list[list[ReferenceShard]]
-    epoch_end: list[ReferenceShard]
 
 
 class Opened(TypedDict):
@@ -332,6 +317,9 @@ class Description(TypedDict, total=False):
     revised: bool
     hooks: bool
     path_matters: bool
+    mended: bool
+    outdated: str
+    with_logs: str
     trainer: bool
     compiles: bool
     versions: str
@@ -453,6 +441,8 @@ class Published(TypedDict, total=False):
     view: dict[str, Any]  # what a trainer's shards need beside the model
     stopped: str  # why a trainer ends the job at this step
     figures: dict[str, float]  # that its hooks have logged
+    logged: dict[str, int]  # bits of float64: see trainers/hooks/unsteady.py
+    model_hash: int  # hash without the view
 
 
 class DumpRequest(TypedDict):

@@ -55,3 +55,9 @@ def flatten(name: str, value: Any, depth: int) -> Iterator[tuple[int, str, Any]]
         return
     for key, part in value.items() if isinstance(value, Mapping) else enumerate(value):
         yield from flatten(f"{name}/{key}", part, depth + 1)
+
+
+def float_bits(value: float) -> int:
+    """Returns the bits of a float64. JSON has no NaN."""
+    bits: int = struct.unpack("<Q", struct.pack("<d", value))[0]
+    return bits

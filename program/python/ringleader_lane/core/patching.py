@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+import importlib.abc
+import importlib.machinery
+from collections.abc import Callable, Iterator, Sequence
+from types import ModuleType
+from typing import Any
 
 
 @contextlib.contextmanager
@@ -20,3 +24,29 @@ def replace_attributes(owner: object, **values: object) -> Iterator[None]:
                 setattr(owner, name, before[name])
             else:
                 delattr(owner, name)
+
+
+Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets
+
+
+class AfterImport(importlib.abc.MetaPathFinder):
+    """Patches a module when the script imports it, so that no other library is loaded."""
+
+    def __init__(self, patches: Patches) -> None:
+        self.patches = patches
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> importlib.machinery.ModuleSpec | None:
+        spec = (
+            importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
+        )
+        if spec and spec.loader:
+            load = spec.loader.exec_module
+
+            def load_and_patch(module: ModuleType) -> None:
+                load(module)
+                self.patches[name](module)
+
+            vars(spec.loader)["exec_module"] = load_and_patch
+        return spec

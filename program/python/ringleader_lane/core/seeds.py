@@ -44,6 +44,8 @@ def save_generators(seed: int | None) -> Callable[[], None]:
         states.append((numpy.random.set_state, numpy.random.get_state()))
     if torch := sys.modules.get("torch"):
         states.append((torch.set_rng_state, torch.get_rng_state()))
+        if torch.cuda.is_initialized():
+            states.append((torch.cuda.set_rng_state, torch.cuda.get_rng_state()))
 
     def restore() -> None:
         if seed is not None:
@@ -56,7 +58,7 @@ def save_generators(seed: int | None) -> Callable[[], None]:
 
 @contextmanager
 def keep_generators() -> Iterator[None]:
-    """Undoes what a block draws on the host."""
+    """Undoes what a block draws."""
     restore = save_generators(None)
     try:
         yield

@@ -7,7 +7,6 @@ import json
 import linecache
 import math
 import os
-import struct
 import sys
 import time
 import types
@@ -30,7 +29,7 @@ from ..core.messages import (
     ShardAnswer,
     ShardRequest,
 )
-from ..core.metrics import read_metrics
+from ..core.metrics import float_bits, read_metrics
 from ..core.seeds import save_generators, seed_imports, seed_libraries
 from ..core.streammessages import StreamRequest
 from ..data.apart import call_apart
@@ -99,6 +98,7 @@ class Program:
             self.is_joint = self.functions.has_joint_loss()
             self.check_functions("stream" in request)
             self.functions.tell_note = lambda text: self.tell({"note": text})
+            self.functions.tell_validating = lambda begins: self.tell({"validating": begins})
             self.functions.report_progress = self.report_example
             self.functions.restore_generators = save_generators(self.seed)
             self.data = self.open_data(request.get("stream"))
@@ -305,13 +305,23 @@ class Program:
         if attached:
             result["attached"] = attached
         if repeated:
-            result["checksum"] = checksum([result, network.checksum_gradient()])
+            result["checksum"] = checksum([self.drop_logs(result), network.checksum_gradient()])
         is_finite = network.gradient.hand_over() and math.isfinite(total)
         if request["doubts"] and not is_finite:
             raise NotFinite(f"{network.function} gives NaN or infinity", network.function)
         if repeated and request["want"] not in (None, result["checksum"]):
             raise refuse_state(network.function)
         return result
+
+    def drop_logs(self, answer: ShardAnswer) -> ShardAnswer:
+        """Returns the part of the last shard's answer that another process must repeat."""
+        adapter = self.functions.owner
+        if not self.functions.has_trainer() or not adapter.hooks.recorder.has_figures:
+            return answer
+        extra, codec = json.loads(answer["extra"]), adapter.hooks.state.make_codec()
+        if "trainer" in extra:
+            extra["trainer"] = codec.encode({**codec.decode(extra["trainer"]), "logs": None}, "")
+        return {**answer, "extra": json.dumps({**extra, "sums": None})}
 
     def check_count(self, loss: Loss) -> int:
         """Returns a count as an int. Counts are summed exactly, and a rounded one would be wrong."""
@@ -361,12 +371,6 @@ def choose_network(program: Program) -> Callable[[Functions, Any, str], Network]
     if program.is_joint:
         return TorchJoint
     return TorchRecipe if program.has_recipe else TorchProgram
-
-
-def float_bits(value: float) -> int:
-    """Returns the bits of a float64. JSON has no NaN."""
-    bits: int = struct.unpack("<Q", struct.pack("<d", value))[0]
-    return bits
 
 
 def read_sequences(file: int) -> Sequences:

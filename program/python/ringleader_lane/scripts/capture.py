@@ -17,8 +17,10 @@ from typing import TYPE_CHECKING, Any
 
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING, refuse_sharding
+from ..torch.lazy_cuda import answer_for_gpu, stay_on_host
+from ..torch.private import is_casting
 from ..trainers.attributes.folder import Folder
-from ..trainers.lazy_cuda import answer_for_gpu, stay_on_host
+from ..usercode.world import World
 from .intercepting import NO_CALL, Call, Interception, prepare_script
 
 if TYPE_CHECKING:
@@ -71,6 +73,11 @@ def capture_call(
     outcome: queue.SimpleQueue[Call | BaseException] = queue.SimpleQueue()
 
     def park(call: Call) -> None:
+        if is_casting():  # it holds only in this thread
+            World.notes.append(
+                "trainer is called within torch.autocast, which the job does not follow; want the "
+                'argument precision="bf16-mixed" or bf16=True'
+            )
         outcome.put(call)
         threading.Event().wait()
 
@@ -83,10 +90,8 @@ def capture_call(
             outcome.put(error)
 
     os.makedirs(scratch, exist_ok=True)
-    run_script, interception = (
-        prepare_script(file, source, config),
-        Interception(park, nproc, may_use_gpu=False),
-    )
+    run_script = prepare_script(file, source, config)
+    interception = Interception(park, nproc, may_use_gpu=False)
     keep_quiet(interception, scratch)
     with interception.changes, answer_for_gpu():
         interception.install()

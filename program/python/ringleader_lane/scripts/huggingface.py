@@ -63,6 +63,9 @@ def finish_training(adapter: HuggingFaceAdapter, result: Result, began: float) -
         c for c in handler.callbacks if is_tracker(c) and "integrations" in str(type(c).__mro__)
     ]
     examples = state.global_step * adapter.plan["batch"]
+    if not trainer.control.should_training_stop:  # how.stop_at has ended the job
+        with replace_attributes(handler, callbacks=[]):
+            adapter.loop.log_end()
     ending = next(entry for entry in reversed(state.log_history) if "train_loss" in entry)
     ending |= speed_metrics("train", began, num_samples=examples, num_steps=state.global_step)
     metrics = {name: x for name, x in ending.items() if name != "step"}

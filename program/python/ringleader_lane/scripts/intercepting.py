@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import importlib.abc
-import importlib.machinery
+import importlib
 import inspect
 import linecache
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
@@ -18,14 +17,15 @@ import torch
 
 from ..core.errors import Refused
 from ..core.libraries import LIGHTNING
-from ..core.patching import replace_attributes
+from ..core.patching import AfterImport, Patches, replace_attributes
 from ..core.seeds import seed_libraries
-from ..trainers.attributes.private import unwrap_compiled
-from ..trainers.hooks.world import PROPERTIES, World, patch_libraries, watch_variables
-from ..trainers.lazy_cuda import has_gpu
+from ..torch.lazy_cuda import has_gpu
+from ..torch.private import unwrap_compiled
 from ..trainers.lightning.checks import count_devices, list_values
 from ..trainers.lightning.private import find_last_checkpoint
 from ..usercode.ownership import find_caller
+from ..usercode.world import PROPERTIES, World, patch_libraries, watch_variables
+from .tuning import find_rate
 
 if TYPE_CHECKING:
     import lightning.pytorch as pl
@@ -56,32 +56,6 @@ class Call(NamedTuple):
     wants_gpu: bool
 
 
-Patches = dict[str, Callable[[Any], None]]  # by the name of the module that each gets
-
-
-class AfterImport(importlib.abc.MetaPathFinder):
-    """Patches a module when the script imports it, so that no other library is loaded."""
-
-    def __init__(self, patches: Patches) -> None:
-        self.patches = patches
-
-    def find_spec(
-        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
-    ) -> importlib.machinery.ModuleSpec | None:
-        spec = (
-            importlib.machinery.PathFinder.find_spec(name, path) if name in self.patches else None
-        )
-        if spec and spec.loader:
-            load = spec.loader.exec_module
-
-            def load_and_patch(module: ModuleType) -> None:
-                load(module)
-                self.patches[name](module)
-
-            vars(spec.loader)["exec_module"] = load_and_patch
-        return spec
-
-
 class Interception:
     def __init__(self, on_call: Callable[[Call], object], nproc: int, may_use_gpu: bool) -> None:
         """What on_call returns is the result of the script's call. nproc may be 0: see --nproc."""
@@ -89,6 +63,7 @@ class Interception:
         self.changes = contextlib.ExitStack()  # of the libraries
         self.patches: Patches = {"transformers.trainer": self.patch_transformers}
         self.patches |= {f"{name}.trainer.trainer": self.patch_lightning for name in LIGHTNING}
+        self.patches |= {f"{name}.tuner.tuning": self.patch_tuner for name in LIGHTNING}
         self.patches |= dict.fromkeys(PROPERTIES, patch_libraries)
         self.patches["transformers.training_args"] = self.patch_arguments
         self.is_suspended = False  # the adapter uses the libraries as they are
@@ -99,7 +74,9 @@ class Interception:
     def install(self) -> None:
         finder, World.size = AfterImport(self.patches), self.nproc
         self.changes.enter_context(watch_variables())
-        self.change(torch.distributed, init_process_group=refuse_group)
+        if not World.has_group:
+            self.change(torch.distributed, init_process_group=refuse_group)
+        patch_libraries()
         sys.meta_path.insert(0, finder)
         self.changes.callback(sys.meta_path.remove, finder)
         for name in self.patches.keys() & sys.modules.keys():
@@ -130,10 +107,8 @@ class Interception:
                 return plain(trainer, *arguments, **keywords)
             given = inspect.signature(plain).bind(trainer, *arguments, **keywords).arguments
             vars(trainer)["ignore_keys_for_eval"] = given.get("ignore_keys_for_eval")
-            checkpoint, wants_gpu = (
-                given.get("resume_from_checkpoint"),
-                trainer.args.device.type == "cuda",
-            )
+            checkpoint = given.get("resume_from_checkpoint")
+            wants_gpu = trainer.args.device.type == "cuda"
             if checkpoint is True:  # the newest one, if there is any
                 checkpoint = module.get_last_checkpoint(trainer.args.output_dir)
             return self.on_call(Call(trainer, [trainer], checkpoint, wants_gpu))
@@ -176,6 +151,17 @@ class Interception:
 
         self.change(kind, __init__=init, fit=fit, **{n: count_processes(n) for n in SIZES})
 
+    def patch_tuner(self, module: ModuleType) -> None:
+        plain, package = module.Tuner.lr_find, module.__name__.removesuffix(".tuner.tuning")
+
+        @functools.wraps(plain)
+        def lr_find(*arguments: object, **keywords: object) -> object:
+            call = inspect.signature(plain).bind(*arguments, **keywords)
+            with self.suspend():
+                return find_rate(sys.modules[package], plain, call)
+
+        self.change(module.Tuner, lr_find=lr_find, scale_batch_size=refuse_scaling)
+
     def place_alone(self, module: ModuleType, given: dict[str, object]) -> dict[str, object]:
         """Returns arguments for one process. The script's Trainer only validates and tests."""
         package = module.__name__.removesuffix(".trainer.trainer")
@@ -198,6 +184,10 @@ def refuse_group(*_: object, **__: object) -> NoReturn:
     )
 
 
+def refuse_scaling(*_: object, **__: object) -> NoReturn:
+    raise Refused("calls Tuner.scale_batch_size, and no machine decides a job's batch; want a size")
+
+
 def wants_gpu(arguments: dict[str, object]) -> bool:
     accelerator = arguments.get("accelerator", "auto")
     if accelerator in ("auto", None):
@@ -216,6 +206,10 @@ def describe_fit(trainer: Any, bound: dict[str, Any]) -> Call:
     while data and data[-1] is None:
         data.pop()
     model = unwrap_compiled(bound["model"])
+    if model is not bound["model"]:
+        World.notes.append(
+            "trainer gets a compiled module, and the job runs it uncompiled; want its layers compiled"
+        )
     checkpoint = bound.get("ckpt_path")
     if checkpoint == "last":  # the newest one, if there is any
         checkpoint = find_last_checkpoint(trainer)

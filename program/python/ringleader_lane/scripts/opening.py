@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import sys
 from typing import TYPE_CHECKING, Any
 
@@ -10,6 +11,7 @@ from ..core.fingerprint import fingerprint
 from ..core.functions import Functions
 from ..core.libraries import LIGHTNING, blame_versions, is_instance, refuse_sharding
 from ..core.messages import OpenRequest, Plan
+from ..core.patching import replace_attributes
 from ..core.seeds import keep_generators
 from ..data.dataset import IndexedData
 from ..usercode.ownership import begin_ownership
@@ -26,7 +28,7 @@ def open_trainer(functions: Functions, request: OpenRequest) -> Adapter:
         )
     if "stream" in request or "data" in request:
         raise Refused("trainer has its own data; want no what.data and no stream", "trainer")
-    from ..trainers.lazy_cuda import defer_gpu
+    from ..torch.lazy_cuda import defer_gpu
 
     parts = reach_trainer(functions, request)
     with defer_gpu(), blame_versions():
@@ -49,8 +51,8 @@ def reach_trainer(functions: Functions, request: OpenRequest) -> list[object]:
 
 
 def call_trainer(functions: Functions, config: object, nproc: int) -> list[object]:
-    from ..trainers.hooks.world import World, patch_libraries, watch_variables
-    from ..trainers.lazy_cuda import defer_gpu
+    from ..torch.lazy_cuda import defer_gpu
+    from ..usercode.world import World, patch_libraries, watch_variables
 
     World.size = nproc
     patch_libraries()
@@ -63,9 +65,13 @@ def call_trainer(functions: Functions, config: object, nproc: int) -> list[objec
     return list(returned) if isinstance(returned, tuple) and returned else [returned]
 
 
-def hash_examples(data: Any) -> str:
+def hash_examples(adapter: Adapter) -> str:
     """Tells whether a script has the same training data in two processes."""
-    with keep_generators():
+    from ..trainers.orders import EpochData
+
+    # The driver lacks the job's seed. No step may get the order that a sampler draws here.
+    data = copy.copy(adapter.data) if isinstance(adapter.data, EpochData) else adapter.data
+    with keep_generators(), replace_attributes(adapter.functions, job_seed=1):
         return fingerprint([len(data), IndexedData(data, lambda: None).hash_some()])
 
 

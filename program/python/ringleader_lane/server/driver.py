@@ -25,16 +25,19 @@ from ..core.libraries import blame_versions, refuse_sharding
 from ..runtime.program import run_file
 from ..scripts.deriving import describe_fields, open_derived
 from ..scripts.intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
-from ..scripts.loading import Result
+from ..scripts.loading import Result, print_note
 from ..scripts.opening import call_trainer, hash_examples
 from ..state.keeper import State, read_state
+from ..torch.lazy_cuda import defer_gpu, has_gpu
 from ..torch.moving import MoveStrays
 from ..trainers.adapter import Adapter
 from ..trainers.attributes.folder import Folder
-from ..trainers.hooks.world import World
-from ..trainers.lazy_cuda import defer_gpu, has_gpu
+from ..trainers.lightning.checks import read_devices
+from ..trainers.lightning.private import choose_gpu
 from ..usercode.blame import describe_error
 from ..usercode.modules import add_to_path
+from ..usercode.withheld import VISIBLE
+from ..usercode.world import World
 
 REQUESTS, ANSWERS, STATE = 4, 5, 6  # files
 
@@ -69,8 +72,9 @@ class Driver:
         with defer_gpu(), blame_versions():
             adapter = open_derived(functions, parts, self.request["nproc"], self.request["waive"])
             adapter.check_job()
-            examples = hash_examples(adapter.data)
-        self.send({"job": describe_fields(adapter, gpu), "examples": examples})
+            examples = hash_examples(adapter)
+        gpus = name_gpus(list_gpus(parts)) if gpu else ""
+        self.send({"job": describe_fields(adapter, gpu), "examples": examples, "gpus": gpus})
         return adapter
 
     def run_function(self) -> None:
@@ -111,6 +115,8 @@ class Driver:
             self.leave(Refused(NO_CALL))
 
     def refuse_loop(self, *_: Any) -> None:
+        if self.interception.is_suspended:  # in lr_find
+            return
         self.leave(
             Refused(
                 "steps an optimizer in a loop of its own, and ringleader run takes the place of "
@@ -138,7 +144,9 @@ class Driver:
             self.leave(error)
         self.has_trained, World.size = True, 0  # the rest of the script is one process
         if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
-            self.modes.enter_context(MoveStrays(torch.device("cuda")))
+            if indices := list_gpus(call.parts):
+                choose_gpu(call.trainer, indices[0])
+            self.modes.enter_context(MoveStrays(torch.device("cuda", *indices[:1])))
         self.send({"trained": True})
         return result
 
@@ -178,6 +186,24 @@ class Driver:
             from ..scripts.lightning import finish_fit
 
             return finish_fit(adapter, call.trainer, result)  # type: ignore[arg-type]
+
+
+def list_gpus(parts: list[Any]) -> list[int]:
+    """Returns the indices that the arguments of a Lightning Trainer name."""
+    devices = read_devices(parts[-1]) if isinstance(parts[-1], dict) else 1
+    return [] if isinstance(devices, int) else devices
+
+
+def name_gpus(indices: list[int]) -> str:
+    """Returns the workers' CUDA_VISIBLE_DEVICES. The script may have set that variable too."""
+    visible = os.environ.get(VISIBLE, "")
+    if not visible or not indices:
+        return visible or ",".join(map(str, indices))
+    names = visible.split(",")
+    if max(indices) >= len(names):
+        print_note(f"trainer has devices={indices}, and {VISIBLE} is {visible}; the run uses those")
+        return visible
+    return ",".join(names[index] for index in indices)
 
 
 def print_error(kind: Any, error: BaseException, frames: Any) -> None:

@@ -43,6 +43,7 @@ from ..core.messages import (
 from ..core.seeds import seed_libraries
 from ..core.streammessages import Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
+from ..core.trainermessages import BlankRequest, Foreseen, ForeseeRequest
 from ..data.streams import Stream
 from ..data.survey import survey_stream
 from ..runtime.keepers import open_keeper
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from ..torch.program import TorchProgram
     from ..torch.recipe import TorchRecipe
     from ..torch.rowkeeper import RowKeeper
+    from ..trainers.keeper import TrainerKeeper
 
 SET_NAME = 15  # of prctl
 
@@ -185,6 +187,13 @@ class Lane:
         with refuse_shortage(self.keeper.function, self.program.device):
             published = self.keeper.update(request)
         return {**published, "notes": self.keeper.take_notes()}
+
+    def foresee(self, request: ForeseeRequest) -> Foreseen:
+        return {"validates": self.program.functions.owner.validates_in(request["step"])}
+
+    def blank(self, request: BlankRequest) -> Published:
+        cast("TrainerKeeper", self.keeper).blank(request["names"])
+        return {**self.keeper.describe(), "notes": self.keeper.take_notes()}
 
     def hash(self, _: Empty) -> Published:
         return {"hash": self.keeper.combine(self.keeper.read_hashes())}

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from typing import NoReturn, cast
 
 from ..core.channel import Channel
-from ..core.copies import Heritage
+from ..core.copies import Heritage, end_with_parent, outlive_parent
 from ..core.debugging import examine_error, take_terminal
 from ..core.errors import (
     DO_NOT_EXIT,
@@ -37,19 +37,16 @@ from ..core.messages import (
     Opened,
     OpenRequest,
     ProcessId,
-    ReferenceRequest,
 )
-from ..core.seeds import seed_imports
 from ..core.streammessages import Choice, Chosen, FindRequest, Found, Listed, ListRequest
+from ..core.trainermessages import ReferenceRequest
 from ..data.streamparts import find_parts
 from ..data.streams import Stream
-from ..runtime.program import Program, load_functions
-from ..scripts.opening import hash_examples, reach_trainer
+from ..runtime.program import Program
+from ..scripts.opening import hash_examples
 from ..usercode.blame import describe_error
 from ..usercode.bytecode import Compilations
 from ..usercode.modules import add_to_path
-
-SET_PARENT_DEATH_SIGNAL = 1  # of prctl
 
 Method = Callable[..., Mapping[str, object]]  # gets a request and its files, returns the answer
 
@@ -94,7 +91,7 @@ class Opener:
         end_with_parent(self.worker)
         self.program = Program(request, files)
         program, is_script = self.program, self.program.functions.is_script
-        sampled = hash_examples(program.functions.owner.data) if is_script else ""
+        sampled = hash_examples(program.functions.owner) if is_script else ""
         return {"examples": len(program.data), "joint": program.is_joint, "sampled": sampled}
 
     def reference(self, request: ReferenceRequest, *files: int) -> Empty:
@@ -102,12 +99,9 @@ class Opener:
         self.file = request["file"]
         end_with_parent(self.worker)
         add_to_path(self.file, request["project"])
-        with seed_imports(request["seed"]):
-            functions = load_functions(request)
-            parts = reach_trainer(functions, request)
-        from ..checks.library_run import write_references
+        from ..checks.ranks import write_references  # it imports PyTorch
 
-        write_references(request, functions, parts, files)
+        write_references(request, files)
         return {}
 
     def model(self, request: ModelRequest) -> LeftOpen:
@@ -230,18 +224,6 @@ def obey_sigterm() -> None:
 
 def admit_sigterm() -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
-
-
-def end_with_parent(parent: int) -> None:
-    """Makes the kernel end this process with its parent, also in the middle of a shard."""
-    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
-    if os.getppid() != parent:
-        os._exit(0)
-
-
-def outlive_parent() -> None:
-    """Ends the effect of end_with_parent."""
-    ctypes.CDLL(None).prctl(SET_PARENT_DEATH_SIGNAL, 0)
 
 
 def prefer_in_shortage() -> None:

@@ -60,6 +60,16 @@ def move_module(network: torch.nn.Module, device: torch.device) -> None:
         buffers[key] = moved.setdefault(id(buffer), buffers[key])
 
 
+def widen_weights(network: torch.nn.Module) -> str:
+    """Converts a model to float32 if it trains narrower weights. Returns their type, or ""."""
+    for p in network.parameters():
+        if p.requires_grad and p.dtype in (torch.bfloat16, torch.float16):
+            narrow = str(p.dtype)
+            network.float()
+            return narrow
+    return ""
+
+
 def list_aliases(network: torch.nn.Module) -> dict[str, str]:
     """Returns the further names that tensors have in state_dict, with their first names."""
     names = {id(t): name for name, t in list_tensors(network)[0].items()}

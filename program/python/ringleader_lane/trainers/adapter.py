@@ -15,23 +15,29 @@ from ..core.libraries import blame_versions
 from ..core.messages import Plan
 from ..core.patching import replace_attributes
 from ..core.seeds import keep_generators, seed_libraries
-from ..core.versions import note_untested
+from ..core.versions import Mends, note_untested
 from ..data.dataset import IndexedData
+from ..torch.derived import Derived
 from ..torch.intervals import Interval
+from ..torch.lazy_cuda import defer_gpu, skip_compiler
 from ..torch.moving import move_batch
+from ..torch.private import start_worker
+from ..torch.tensors import widen_weights
 from ..usercode.clocks import Clocks
-from ..usercode.ownership import settle_ownership
+from ..usercode.ownership import Ownership, settle_ownership
+from ..usercode.world import patch_libraries, take_notes
+from .attributes.draws import find_drawers
 from .attributes.object_names import Views
-from .attributes.owners import DATA, GLOBALS, HOOKS, LAYER
+from .attributes.owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER
 from .attributes.search import add_held
 from .attributes.tracker import AttributeKey
+from .batchdata import BatchData, choose_rank, has_own_batches
 from .companions import Companions
 from .hooks.assembly import Hooks
 from .hooks.batches import Batches
 from .hooks.checks import SAMPLER
 from .hooks.records import OptimizerParts, ShardReport
-from .hooks.world import note_asked, patch_libraries
-from .lazy_cuda import defer_gpu
+from .hooks.unsteady import strip_suffix
 from .orders import EpochData, name_order
 from .unsupported import Unsupported
 
@@ -75,17 +81,17 @@ class Adapter(abc.ABC):
     views: Views
     shard_hooks: list[str]  # the user's methods that run in a shard
     parts: OptimizerParts
+    derived: Derived  # by the hooks of the start
 
     def __init__(self, functions: Functions, plan: Plan) -> None:
         self.functions, self.plan, self.unsupported = functions, plan, Unsupported(plan)
         self.hooks = Hooks(self, is_full=bool(plan["nproc"]))
         self.steps: int = 0  # of the schedules; 0 until the model is open
-        self.is_corrected = False  # version 0.6 computes other gradients
-        self.may_differ: bool = False  # its workers may train the job otherwise
         self.has_first_parts = False  # the parts are those that the hooks of the start have seen
         self.limit: int | None = None  # the examples of an epoch, if the trainer has fewer
         self.companions = Companions(functions)
         self.clocks = Clocks()
+        self.mends = Mends(is_old=Ownership.by_path)
         patch_libraries()
 
     @abc.abstractmethod
@@ -136,6 +142,17 @@ class Adapter(abc.ABC):
     def has_validation(self) -> bool: ...
 
     @abc.abstractmethod
+    def validates_in(self, step: int) -> bool:
+        """Tells whether the trainer's settings give the update of a step a validation."""
+
+    @abc.abstractmethod
+    def list_validation_data(self) -> list[object]: ...
+
+    @abc.abstractmethod
+    def list_monitors(self) -> list[object]:
+        """Returns the names of the logged values that schedulers and callbacks follow."""
+
+    @abc.abstractmethod
     def validate(self, step: int) -> dict[str, float]:
         """Runs the trainer's validation apart from its loop."""
 
@@ -152,6 +169,10 @@ class Adapter(abc.ABC):
     @abc.abstractmethod
     def hold_progress(self) -> contextlib.AbstractContextManager[None]:
         """Lets a block compute a loss in the middle of an update."""
+
+    def is_monitored(self, name: str) -> bool:
+        names = *self.list_monitors(), *self.plan["best"].values(), *self.plan["stop"].values()
+        return strip_suffix(name) in map(strip_suffix, names)
 
     def leaves_validations_to_job(self, period: int | None) -> bool:
         """Tells whether the job's validations, and no hook, stop it or step a scheduler."""
@@ -210,6 +231,8 @@ class Adapter(abc.ABC):
 
     def follows_sampler(self) -> bool:
         """Tells whether an epoch has the order of the trainer's own sampler."""
+        if has_own_batches(self.loader, self.plan):
+            return True
         is_usual = bool(name_order(self.loader)) and self.limit is None
         is_waived = self.unsupported.is_waived("sampler") and self.limit is None
         has_sampler = type(self.loader.batch_sampler) is torch.utils.data.BatchSampler
@@ -218,19 +241,34 @@ class Adapter(abc.ABC):
     def wrap_dataset(self) -> EpochData | None:
         if not self.follows_sampler():
             return None
+        if has_own_batches(self.loader, self.plan):
+            self.mends.add()
+            return self.deal_batches()
         data = EpochData(self.loader.dataset, self.functions)
         data.follow_sampler(self.loader.batch_sampler, self.find_wrapped_sampler(), self.limit)
+        return data
+
+    def deal_batches(self) -> BatchData:
+        data = BatchData(self.loader, self.functions, self.batches.processes, choose_rank)
+        data.length = self.limit or data.length
+        data.draw_order(0)  # refuses a sampler that ignores the rank
         return data
 
     def dataset(self, config: object) -> Any:
         if self.has_validation() or self.companions.has("evaluate"):
             self.evaluate = self.report_numbers
+        if self.loader.worker_init_fn and not self.unsupported.is_waived("worker_init_fn"):
+            self.mends.add()
+            with keep_generators():
+                start_worker(self.loader)
         self.data = data = self.wrap_dataset() or self.loader.dataset
         self.batches.examples = len(data) if hasattr(data, "__len__") else 0
         self.batches.drops_last = getattr(self.loader.batch_sampler, "drop_last", False)
         return data
 
-    def collate(self, examples: list[object]) -> tuple[int, object]:
+    def collate(self, examples: list[Any]) -> tuple[int, object]:
+        if isinstance(self.data, BatchData):
+            examples = [example for batch in examples for example in batch]
         return len(examples), self.loader.collate_fn(examples)
 
     def model(self, config: object) -> torch.nn.Module:
@@ -251,15 +289,32 @@ class Adapter(abc.ABC):
 
     def begin_job(self) -> None:
         unsupported = self.unsupported
-        with defer_gpu(), self.clocks.mark_readings():
+        self.widen_network()
+        self.derived = Derived(self.network)
+        collect = contextlib.nullcontext if self.mends.is_old else self.derived.collect
+        with defer_gpu(), skip_compiler(), collect(), self.clocks.mark_readings():
             self.begin_training()
         unsupported.refuse()
-        unsupported.notes += note_untested(of_trainers=True) + note_asked(self.batches.processes)
+        unsupported.notes += note_untested(of_trainers=True) + take_notes(self.batches.processes)
         unsupported.notes += self.companions.list_notes(self.loader.collate_fn)
         if is_full := self.hooks.state.is_full:
-            self.has_first_parts = self.may_differ = True
+            self.has_first_parts = self.mends.may_differ = True
         self.track_objects(is_full)
         self.hooks.begin()
+        drawers = find_drawers(self.list_validation_data(), self.hooks.tracker)
+        if any(type(owner.value) in GENERATORS for owner in drawers):
+            self.mends.add("its validations may have drawn other numbers after each resume")
+            unsupported.notes.append(
+                "trainer has a generator in its validation's data, and the job rewinds that after "
+                "each validation, so all have the same random numbers"
+            )
+
+    def widen_network(self) -> None:
+        if narrow := widen_weights(self.network):
+            self.mends.add()
+            self.unsupported.notes.append(
+                f"trainer has weights in {narrow}; the job trains and returns them in float32"
+            )
 
     def track_objects(self, is_full: bool) -> None:
         tracker = self.hooks.tracker
@@ -302,7 +357,8 @@ class Adapter(abc.ABC):
         self.views.follow_model()
         with self.hooks.recorder.watch_shard(batch[0]) as report:
             mean, count, weight, logged = self.compute_loss(batch[1], report)
-        count = batch[0] if count is None else count
+        if count is None:
+            count = 1 if isinstance(self.data, BatchData) else batch[0]
         values = zip(logged, fetch_numbers(list(logged.values())), strict=True)
         sums = {name_curve(name): float(value) * count for name, value in values}
         total = mean * count

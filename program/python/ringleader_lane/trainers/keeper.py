@@ -13,6 +13,8 @@ from ..core.errors import Refused
 from ..core.fingerprint import fingerprint
 from ..core.functions import Functions, Loss
 from ..core.messages import Proof, Published, ShardExtra, UpdateRequest
+from ..core.metrics import float_bits
+from ..core.patching import replace_attributes
 from ..core.tensorfile import Stored
 from ..state.carryover import Fork
 from ..state.keeper import State, Tree
@@ -23,9 +25,11 @@ from ..torch.recipe import TorchRecipe
 from ..torch.rowkeeper import RowKeeper
 from ..torch.tensors import Tensors
 from ..usercode.hidden import Survey
+from ..usercode.world import take_notes
 from .adapter import Adapter, name_curve
 from .attributes.tracker import AttributeKey
 from .hooks.assembly import Hooks
+from .hooks.unsteady import blank_logged, list_logged
 
 STATE_PARTS = {
     "validated": "the numbers of the last validation",
@@ -39,7 +43,7 @@ class TrainerRecipe(TorchRecipe):
         super().__init__(functions, config, device)
         self.adapter: Adapter = functions.owner
         batches = self.adapter.batches
-        self.adapter.is_corrected |= (
+        self.adapter.mends.is_corrected |= (
             bool(self.running) and batches.accumulated > 1 and not batches.is_cut()
         )
         self.notes += [("trainer", text) for text in self.adapter.unsupported.notes]
@@ -57,6 +61,10 @@ class TrainerRecipe(TorchRecipe):
         return super().refuse_change(
             text.replace("in update", "in a hook between batches"), name, again
         )
+
+    def move_network(self) -> None:
+        super().move_network()
+        self.adapter.derived.move(self.device)
 
     def load_model(self, state: State) -> None:
         super().load_model(state)
@@ -119,10 +127,8 @@ class TrainerKeeper(TorchKeeper):
     ) -> torch.Tensor:
         """own has what a batch has made of the first values. Returns what it makes of before."""
         prefix, _, key = name.rpartition(".")
-        layer, counter = (
-            self.network.get_submodule(prefix),
-            name.replace(key, "num_batches_tracked"),
-        )
+        layer = self.network.get_submodule(prefix)
+        counter = name.replace(key, "num_batches_tracked")
         if not getattr(layer, "track_running_stats", False) or not getattr(layer, "momentum", None):
             self.hooks.state.add_note(
                 f"trainer writes {name} in each accumulated batch, and a step keeps only the first"
@@ -144,12 +150,22 @@ class TrainerKeeper(TorchKeeper):
     def update(self, request: UpdateRequest) -> Published:
         self.was_full = self.hooks.state.is_full
         answer, hooks = super().update(request), self.hooks
-        self.notes += [text for text in hooks.state.notes if text not in self.told]
-        self.told.update(hooks.state.notes)
         figures = {
             name_curve(n): x for n, x in hooks.state.figures.items() if abs(x) < float("inf")
         }
+        logged = list_logged(hooks.state, request["step"] + 1)
+        answer["logged"] = {name: float_bits(x) for name, x in logged.items()}
+        answer["model_hash"] = super().combine(self.hashes)
         return {**answer, "view": self.view, "stopped": hooks.state.stopped, "figures": figures}
+
+    def take_notes(self) -> list[str]:
+        new = [text for text in self.hooks.state.notes if text not in self.told]
+        self.told.update(new)
+        return super().take_notes() + new + take_notes(self.functions.owner.batches.processes)
+
+    def blank(self, names: list[str]) -> None:
+        blank_logged(self.hooks.state, names)
+        self.view = self.hooks.codec.read_view()
 
     def combine(self, hashes: dict[str, int]) -> int:
         """Members also compare what their shards get from the hooks."""
@@ -179,11 +195,11 @@ class TrainerKeeper(TorchKeeper):
             )
 
     def make_proof(self, before: dict[str, str]) -> Proof:
-        """Names the part of the hooks' state that differs."""
-        proof, state = (
-            super().make_proof(before),
-            self.hooks.codec.read_state(self.make_table(), True),
-        )
+        """Names the part of the hooks' state that differs. The worker compares logged values."""
+        logged = list(list_logged(self.hooks.state, self.functions.step + 1))
+        with replace_attributes(self.hooks.codec, blanked=logged):
+            proof = super().make_proof(before)
+            state = self.hooks.codec.read_state(self.make_table(), True)
         parts = {
             AttributeKey(owner, name).describe(): tree
             for owner, name, tree in state.get("attributes", ())

@@ -56,6 +56,9 @@ class EpochData:
             if self.order[0] != epoch:
                 self.order = epoch, self.draw_order(epoch)
             indices = [self.order[1][i] for i in indices]
+        return self.read_examples(indices)
+
+    def read_examples(self, indices: list[Any]) -> list[object]:
         if getattr(self.dataset, "__getitems__", None):
             return list(self.dataset.__getitems__(indices))
         return [self.dataset[i] for i in indices]
@@ -110,13 +113,19 @@ class EpochData:
         seed = self.functions.job_seed ^ (epoch + 1) << 8
         if isinstance(generator := getattr(sampler, "generator", None), torch.Generator):
             generator.manual_seed(seed)
-        if hasattr(sampler, "set_epoch"):
-            sampler.set_epoch(epoch)
+        self.tell_epoch(sampler, epoch)
         before = self.hash_sampler(sampler)
         with keep_generators():
             seed_libraries(seed)
-            order = list(sampler if self.spread else itertools.islice(sampler, self.length))
+            order = self.list_pass(sampler)
         return order, self.hash_sampler(sampler) != before
+
+    def list_pass(self, sampler: Any) -> list[Any]:
+        return list(sampler if self.spread else itertools.islice(sampler, self.length))
+
+    def tell_epoch(self, sampler: object, epoch: int) -> None:
+        if hasattr(sampler, "set_epoch"):
+            sampler.set_epoch(epoch)
 
     def is_samplers_own(self, value: object) -> bool:
         """Tells whether a pass may change an attribute of a sampler, unlike its data or a model."""

@@ -5,12 +5,13 @@ from __future__ import annotations
 import inspect
 from collections.abc import Collection, Iterator
 from types import MethodType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from torch.utils import data
 
 from ..core.errors import Refused
 from ..core.messages import Plan
+from .batchdata import has_own_batches
 from .hooks.batches import Batches
 from .orders import count_replicas, name_order
 
@@ -103,17 +104,18 @@ class Unsupported:
             self.add(name, f"a method of {type(loader).__name__} that the job does not call")
         if type(loader).__iter__ is not data.DataLoader.__iter__:
             self.add("__iter__", f"the job does not iterate a {type(loader).__name__}")
-        batches, own_order = loader.batch_sampler, "the job draws the examples"
-        if type(batches) is not data.BatchSampler:
-            self.add("batch_sampler", f"a {type(batches).__name__}; want a batch_size", own_order)
+        batches = cast(data.BatchSampler, loader.batch_sampler)
+        own_order = "the job draws the examples"
+        is_whole = has_own_batches(loader, self.plan)
+        if type(batches) is not data.BatchSampler and not is_whole:
+            reason = f"a {type(batches).__name__}; want what.program.nproc: {DERIVE}"
+            self.add("batch_sampler", reason, own_order)
             return
-        if loader.worker_init_fn is not None:
-            self.add("worker_init_fn", "the job starts no workers of a DataLoader")
-        if batches.drop_last != self.plan["drop_last"]:
+        if not is_whole and batches.drop_last != self.plan["drop_last"]:
             reason = f"want what.program.drop_last: {str(batches.drop_last).lower()}"
             self.add("drop_last", reason, "an epoch ends as the job says")
         if follows_sampler:
-            self.check_replicas(batches.sampler, wrapped)
+            self.check_replicas(getattr(batches, "sampler", None), wrapped)
         want, shuffle = "none" if follows_sampler else name_order(loader), self.plan["shuffle"]
         if not want:
             kind = type(batches.sampler).__name__

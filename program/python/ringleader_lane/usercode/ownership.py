@@ -31,6 +31,8 @@ SUPPLIERS = (
     *("aim", "clearml", "codecarbon", "comet_ml", "dvclive", "mlflow", "neptune", "optuna"),
     *("optuna_integration", "ray", "swanlab", "wandb"),
 )
+# These modules only pass on the question of their caller.
+RELAYS = "os", "collections.abc", "torch.distributed.distributed_c10d"
 
 
 class Ownership:
@@ -81,6 +83,12 @@ class Origin(NamedTuple):
     package: str  # the top-level one
     path: str  # empty: it is built in
 
+    def describe(self) -> str:
+        """Names the file alike on all machines."""
+        if is_installed(self.path):
+            return self.path.rpartition("-packages/")[2]
+        return os.path.basename(self.path)
+
     def is_library(self) -> bool:
         """Tells whether the code belongs to Python, to Ringleader or to a trainer's library."""
         if self.package not in TRAINERS:
@@ -129,9 +137,9 @@ def find_origin(module: object) -> Origin:
 
 
 def find_caller() -> Origin:
-    """Returns the code that has called the present function, also through os.getenv."""
+    """Returns the code that has called the present function, also through RELAYS."""
     frame = sys._getframe(2)
-    while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc"):
+    while frame.f_back and frame.f_globals.get("__name__") in RELAYS:
         frame = frame.f_back
     return Origin(str(frame.f_globals.get("__name__")).partition(".")[0], frame.f_code.co_filename)
 

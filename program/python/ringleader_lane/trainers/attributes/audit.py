@@ -19,7 +19,7 @@ from ...usercode.hidden import describe_array
 from ...usercode.ownership import find_origin, list_modules
 from .owners import MAX_LISTED, is_left_alone
 from .tracker import AttributeKey, Tracker
-from .values import ARRAYS, SCALARS
+from .values import ARRAYS, SCALARS, read_own_state
 
 MAX_HASHED = 16 << 20  # bytes of one value
 
@@ -55,7 +55,8 @@ class Hasher(pickle.Pickler):
         if id(value) in self.known or is_code or is_left_alone(value):
             return int, ()  # a scan sees if an attribute gets another one
         if issubclass(kind, torch.nn.Module):
-            return int, (value.state_dict(), list(map(list_settings, value.modules())))
+            layers = (layer for layer in value.modules() if id(layer) not in self.known)
+            return int, (read_own_state(value, self.known), list(map(list_settings, layers)))
         with contextlib.suppress(TypeError, AttributeError, RuntimeError, pickle.PicklingError):
             if not issubclass(kind, ARRAYS):
                 return value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import ClassVar, NoReturn
 
 from ...core.errors import Refused
-from .private import tree_leaves
+from ...torch.private import tree_leaves
 
 USES = (
     *("getattr", "getitem", "setitem", "iter", "len", "bool", "contains", "call", "eq", "ne"),

@@ -9,7 +9,7 @@ import math
 import sys
 from collections.abc import Collection
 from types import MethodType
-from typing import Any
+from typing import Any, cast
 
 import numpy
 import torch
@@ -38,7 +38,21 @@ def is_frame(value: object) -> bool:
 
 
 def has_state(value: object) -> bool:
-    return hasattr(type(value), "state_dict") and hasattr(type(value), "load_state_dict")
+    """Accelerate's loaders have both methods, which fail. The job has its own place in the data."""
+    has_both = hasattr(type(value), "state_dict") and hasattr(type(value), "load_state_dict")
+    return has_both and not type(value).__module__.startswith("accelerate.data_loader")
+
+
+def holds_model(value: object, known: Collection[int]) -> bool:
+    """Tells whether a layer outside of the model has some of its weights, as a loss may."""
+    is_layer = issubclass(type(value), torch.nn.Module) and id(value) not in known
+    return is_layer and any(id(p) in known for p in cast(torch.nn.Module, value).parameters())
+
+
+def read_own_state(value: Any, known: Collection[int]) -> object:
+    if not holds_model(value, known):
+        return value.state_dict()
+    return [t for t in (*value.parameters(), *value.buffers()) if id(t) not in known]
 
 
 def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object:  # noqa: PLR0911
@@ -64,7 +78,7 @@ def describe_value(value: Any, known: Collection[int], depth: int = 0) -> object
     if issubclass(kind, (dict, *SEQUENCES)):
         return describe_parts(value, known, depth + 1)
     if has_state(value):
-        return id(value), describe_value(value.state_dict(), known, depth + 1)
+        return id(value), describe_value(read_own_state(value, known), known, depth + 1)
     return (id(value), value.shape) if is_frame(value) else id(value)
 
 

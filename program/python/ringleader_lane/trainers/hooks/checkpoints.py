@@ -6,15 +6,17 @@ from typing import Any
 
 from ...core.errors import Refused
 from ...state.keeper import ArrayTable
-from ..attributes.codec import revive_value
+from ..attributes.codec import Codec, revive_value
 from ..attributes.placeholders import Placeholder
 from .effects import read_rates, write_rates
 from .state import HookState
+from .unsteady import blank_values
 
 
 class CheckpointCodec:
     def __init__(self, state: HookState) -> None:
         self.state, self.adapter, self.tracker = state, state.adapter, state.tracker
+        self.blanked: list[str] = []  # the logged values that read_state leaves out
 
     def read_view(self) -> dict[str, object]:
         """Returns JSON with what shards need beside the model."""
@@ -40,14 +42,17 @@ class CheckpointCodec:
         """Returns JSON for a checkpoint, or unless it is whole, for an evaluation."""
         codec, tree = self.state.make_codec(table), {}
         if self.state.validated and (self.state.is_full or not whole):
-            tree["validated"] = self.state.encode(self.state.validated, codec)
+            tree["validated"] = self.encode_logs(self.state.validated, codec)
         if self.state.is_full:
             own = {name: callback.state_dict() for name, callback in self.state.callbacks.items()}
             tree["callbacks"] = self.state.encode({n: x for n, x in own.items() if x}, codec)
-            tree["library"] = self.state.encode(self.adapter.read_library(for_shards=False), codec)
+            tree["library"] = self.encode_logs(self.adapter.read_library(for_shards=False), codec)
             tree["attributes"], tree["stopped"] = self.tracker.read_kept(codec), self.state.stopped
             tree["waive"] = sorted(self.adapter.plan["waive"])
         return tree
+
+    def encode_logs(self, logs: object, codec: Codec) -> object:
+        return self.state.encode(blank_values(logs, self.blanked) if self.blanked else logs, codec)
 
     def check_waivers(self, tree: dict[str, object]) -> None:
         """Refuses a checkpoint for which other hooks were called. The job's digest may not tell."""

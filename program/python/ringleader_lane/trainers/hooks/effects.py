@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 
 import torch
 
+from ...torch.private import OF_SCHEDULER, count_hooks, list_unsaved_buffers
 from ...torch.tensors import hash_tensors, list_tensors
 from ..attributes.metrics import is_metric
-from ..attributes.private import OF_SCHEDULER, count_hooks, list_unsaved_buffers
 from ..attributes.values import describe_value
 from .host import Host
 from .records import OptimizerParts, Rates
@@ -27,10 +27,8 @@ def read_rates(parts: OptimizerParts) -> Rates:
         names = (n for n in values if n in OF_SCHEDULER or "params" in values)
         return {n: values[n] for n in names if n != "params" and is_setting(values[n])}
 
-    groups, schedulers = (
-        parts.optimizer.param_groups,
-        [vars(c["scheduler"]) for c in parts.schedulers],
-    )
+    groups = parts.optimizer.param_groups
+    schedulers = [vars(c["scheduler"]) for c in parts.schedulers]
     return {"groups": list(map(pick, groups)), "schedulers": list(map(pick, schedulers))}
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from ...core.errors import Refused
 from ..attributes.metrics import lend_metrics, list_updates
@@ -22,16 +22,15 @@ class ShardRecorder:
         self.stateless = stateless
         self.last_report: object = None  # of the last shard, as JSON; None: the update needs none
         self.has_scheduled = False  # refuse_scheduling has given its note
+        self.has_figures = False  # the last shard has logged a number that may be of its machine
 
     @contextlib.contextmanager
     def watch_shard(self, examples: int) -> Iterator[ShardReport]:
         adapter, metrics = self.adapter, self.tracker.list_metrics()
         report: ShardReport = {"shard": adapter.functions.shard, "examples": examples}
-        rates, wished, self.state.has_computed = (
-            read_rates(adapter.parts),
-            adapter.wishes_stop(),
-            True,
-        )
+        rates = read_rates(adapter.parts)
+        wished = adapter.wishes_stop()
+        self.state.has_computed = True
         with contextlib.ExitStack() as block:
             block.enter_context(lend_metrics(metrics))
             if self.state.is_full:
@@ -55,6 +54,11 @@ class ShardRecorder:
             adapter.wish_stop(wished)
         is_needed = report.keys() & {"writes", "full", "rates", "stop"}
         self.last_report = self.state.encode(report, self.state.make_codec()) if is_needed else None
+
+    def inspect_logs(self, logged: Mapping[str, object]) -> None:
+        """A tensor follows from the batch, and a plain number may not."""
+        has_number = any(isinstance(value, (int, float)) for value in logged.values())
+        self.has_figures = has_number and not any(map(self.adapter.is_monitored, logged))
 
     def refuse_scheduling(self) -> None:
         """A job that was not derived from its trainer only gets a note: version 0.6 trains it."""

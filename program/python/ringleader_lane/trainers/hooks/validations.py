@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ...core.seeds import seed_libraries
+from ...usercode.world import hide_world
+from ..attributes.draws import find_drawers, rewind_drawers
 from .effects import describe_structure
 from .state import HookState
 from .stateless import Stateless
-from .world import hide_world
 
 
 class Validations:
@@ -24,12 +25,15 @@ class Validations:
         """Returns the numbers of a validation. Each one has the same random numbers."""
         functions = self.adapter.functions
         functions.restore_generators()
-        with hide_world():
+        functions.tell_validating(True)
+        drawers = find_drawers(self.adapter.list_validation_data(), self.tracker)
+        with hide_world(), rewind_drawers(drawers):
             numbers = (
                 validate()
                 if self.state.is_full
                 else self.stateless.watch_validation(step, validate)
             )
+        functions.tell_validating(False)
         seed_libraries(functions.seed ^ 2)
         self.state.validated = step, numbers
         return numbers

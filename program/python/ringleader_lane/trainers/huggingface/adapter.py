@@ -16,12 +16,13 @@ from torch.optim.lr_scheduler import ReduceLROnPlateau
 from ...core.functions import Functions
 from ...core.messages import Plan
 from ...core.patching import replace_attributes
+from ...torch.bulk import CPU
 from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.owners import HOOKS
 from ..attributes.placeholders import Placeholder
+from ..batchdata import BatchData, has_own_batches
 from ..hooks.batches import Batches
 from ..hooks.records import OptimizerParts, SchedulerConfig, ShardReport
-from ..lazy_cuda import CPU
 from ..orders import EpochData, count_replicas
 from ..unsupported import list_overridden
 from . import private
@@ -35,11 +36,11 @@ from .checks import (
     name_metric,
     note_saves,
 )
+from .loaders import deal_batches, open_loader
 from .loop import HuggingFaceLoop
 from .loss import compute_loss
 
 if TYPE_CHECKING:
-    from torch.utils.data import DataLoader
     from transformers import Trainer, TrainerCallback
 
 
@@ -55,26 +56,28 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.loader = self.open_loader()
         refuse_iterable(self.loader)
         size = self.loader.batch_size or self.arguments.per_device_train_batch_size
+        size = 1 if has_own_batches(self.loader, plan) else size
         accumulated = self.arguments.gradient_accumulation_steps
         self.batches = Batches(plan, size, accumulated, plan["nproc"] or 1)
         self.loop = HuggingFaceLoop(self)
         self.has_begun = False
 
     def open_loader(self) -> Any:
-        """Returns the DataLoader as the Trainer makes it, before Accelerate wraps it."""
+        """The job reads the data itself, without workers."""
+        has_workers = self.arguments.dataloader_num_workers > 0
         off: dict[str, Any] = {"prefetch_factor": None, "multiprocessing_context": None}
         off |= {"num_workers": 0, "persistent_workers": False, "pin_memory": False}
         self.change(self.arguments, **{f"dataloader_{name}": value for name, value in off.items()})
 
-        self.is_spread = False  # Accelerate would deal the batches to the processes
-
-        def keep(loader: DataLoader[object], **_: object) -> Any:
-            self.is_spread = True
-            return loader
-
-        with replace_attributes(self.trainer.accelerator, prepare=keep, prepare_data_loader=keep):
-            loader = self.trainer.get_train_dataloader()
-        if getattr(loader.worker_init_fn, "func", None) is transformers.trainer_utils.seed_worker:
+        packages = {kind.__module__.partition(".")[0] for kind in type(self.arguments).__mro__}
+        if "sentence_transformers" in packages and self.plan["nproc"] > 1:
+            # Its arguments do so when they find a process group.
+            self.change(self.arguments, dataloader_drop_last=True)
+        loader, self.is_spread = open_loader(self.trainer)
+        start = getattr(loader.worker_init_fn, "func", loader.worker_init_fn)
+        if start is transformers.trainer_utils.seed_worker or not (
+            has_workers or loader.num_workers
+        ):
             loader.worker_init_fn = None
         return loader
 
@@ -86,11 +89,31 @@ class HuggingFaceAdapter(HuggingFaceBase):
             data.set_epoch = getattr(
                 self.trainer.get_train_dataloader(), "set_epoch", data.set_epoch
             )
-            self.is_corrected = True
+            self.mends.is_corrected = True
         return data
 
+    def deal_batches(self) -> BatchData:
+        processes = self.batches.processes
+        return deal_batches(self.trainer, self.loader, self.functions, processes, self.is_spread)
+
     def has_validation(self) -> bool:
+        if self.trainer.eval_dataset is None and self.arguments.eval_strategy != "no":
+            self.mends.add("it makes no evaluations, since its trainer has no eval_dataset")
+            return not self.mends.is_old
         return self.trainer.eval_dataset is not None
+
+    def validates_in(self, step: int) -> bool:
+        period, state = self.find_period(), self.trainer.state
+        period = state.eval_steps if self.arguments.eval_strategy == "steps" else period
+        is_due = period and (not (step + 1) % period or step + 1 == self.steps)
+        return bool(is_due and self.loop.evaluates_in_steps())
+
+    def list_validation_data(self) -> list[object]:
+        names = "eval_dataset", "data_collator", "compute_metrics", "evaluator"
+        return [vars(self.trainer).get(name) for name in names if self.has_validation()]
+
+    def list_monitors(self) -> list[object]:
+        return [name_metric(self.arguments)]
 
     def count_steps(self) -> tuple[int, str]:
         """Returns the length of the training, and the argument that sets it."""
@@ -220,6 +243,7 @@ class HuggingFaceAdapter(HuggingFaceBase):
         ):
             transformers.Trainer.train(trainer)
         self.network, self.has_begun = trainer.model, True  # model_init makes a new one
+        self.widen_network()
         # Accelerate would prepare the model for an evaluation, and so move and wrap it.
         self.change(accelerator, **{private.PREPARED_MODELS: [self.network]})
 
@@ -230,8 +254,8 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.prepare_training()
         for layer in resting:  # the job's state has the modes, and training_step sets them
             layer.training = False
-        self.is_corrected |= self.network.training and bool(resting)
-        self.is_corrected |= (
+        self.mends.is_corrected |= self.network.training and bool(resting)
+        self.mends.is_corrected |= (
             self.batches.has_trainers_sizes()
             and self.plan["shards"] > 1
             and not self.batches.is_even()
@@ -250,9 +274,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
         self.parts = self.describe_parts(is_first=True)
         loop.raise_event("on_train_begin")
         loop.begin_epoch()
-        self.may_differ |= loop.evaluates_in_steps()
-        self.may_differ |= any(getattr(arguments, name, None) for name in WAIVABLE)
-        self.may_differ |= self.batches.accumulated > 1
+        self.mends.may_differ |= loop.evaluates_in_steps()
+        self.mends.may_differ |= any(getattr(arguments, name, None) for name in WAIVABLE)
+        self.mends.may_differ |= self.batches.accumulated > 1
 
     def cast_forward(self) -> None:
         """Computes the network in bfloat16 and gives its outputs float32, as Accelerate does."""
@@ -293,7 +317,9 @@ class HuggingFaceAdapter(HuggingFaceBase):
 
     def compute_loss(self, batch: dict[str, torch.Tensor], report: ShardReport) -> Computed:
         self.logged = report["logs"] = {}
-        return compute_loss(self, batch, report)
+        computed = compute_loss(self, batch, report)
+        self.hooks.recorder.inspect_logs(self.logged)
+        return computed
 
     def make_parts(self) -> OptimizerParts:
         trainer = self.trainer

@@ -216,10 +216,8 @@ class HuggingFaceLoop:
         trainer = self.trainer
         trainer.store_flos()
         total = private.sum_losses(trainer)
-        loss, figures = (
-            total / max(trainer.state.global_step, 1),
-            dict(self.adapter.hooks.state.figures),
-        )
+        loss = total / max(trainer.state.global_step, 1)
+        figures = dict(self.adapter.hooks.state.figures)
         trainer.log({"total_flos": trainer.state.total_flos, "train_loss": loss})
         self.adapter.hooks.state.figures = figures
 

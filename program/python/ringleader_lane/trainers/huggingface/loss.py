@@ -10,10 +10,10 @@ import torch
 
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
+from ...torch.private import drop_subclass, tree_map_only
+from ...usercode.world import tell_library
 from ..adapter import Computed
-from ..attributes.private import drop_subclass, tree_map_only
 from ..hooks.records import ShardReport
-from ..hooks.world import tell_library
 from . import private
 from .base import HuggingFaceBase
 
@@ -104,7 +104,7 @@ def compute_loss(
     if items is not None and (not is_watched or count.is_used):
         report["count"] = int(items)
         return Computed(mean, int(items), 1.0, adapter.logged)
-    adapter.is_corrected |= items is not None and int(items) != report["examples"]
-    adapter.may_differ |= items is not None
+    adapter.mends.is_corrected |= items is not None and int(items) != report["examples"]
+    adapter.mends.may_differ |= items is not None
     weight = batches.weigh_shard(functions.step, functions.shard, rounds)
     return Computed(mean, None, weight, adapter.logged)

@@ -18,6 +18,7 @@ from ...core.seeds import keep_generators
 from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.metrics import is_computed, separate_metrics
 from ..attributes.owners import HOOKS
+from ..batchdata import Unbatch, has_own_batches
 from ..hooks.batches import Batches
 from ..hooks.effects import describe_model, describe_training
 from ..hooks.records import OptimizerParts, ShardReport
@@ -96,6 +97,8 @@ class LightningAdapter(LightningBase):
         refuse_iterable(self.loader)
         if self.loader.batch_sampler is None:
             raise Refused("trainer has a DataLoader with batch_size=None; want a size", "trainer")
+        if isinstance(self.loader.collate_fn, Unbatch):
+            self.mends.add()
         # Lightning may add a function that seeds the loader's workers.
         own = self.loader.worker_init_fn if self.loader.num_workers else None
         with keep_generators(), hide_advice():
@@ -103,6 +106,7 @@ class LightningAdapter(LightningBase):
         self.loader, rounds = trainer.train_dataloader, trainer.num_training_batches
         self.loader.worker_init_fn = own
         size = getattr(self.loader.batch_sampler, "batch_size", None) or 1
+        size = 1 if has_own_batches(self.loader, self.plan) else size
         self.batches = Batches(self.plan, size, trainer.accumulate_grad_batches, self.processes)
         if rounds < len(self.loader):
             self.limit = rounds * size * self.processes
@@ -120,6 +124,20 @@ class LightningAdapter(LightningBase):
 
     def has_validation(self) -> bool:
         return bool(self.validates or (self.plan["nproc"] and self.find_best()))
+
+    def validates_in(self, step: int) -> bool:
+        batches, epochs = self.batches, self.trainer.check_val_every_n_epoch
+        epoch, interval = step // batches.steps_per_epoch, self.trainer.val_check_batch
+        first = batches.find_first(step) + (0 if epochs else epoch * batches.count_epoch_rounds())
+        is_due = (first + batches.count_rounds(step)) // interval > first // interval
+        return bool(self.validates and is_due and not (epoch + 1) % (epochs or 1))
+
+    def list_validation_data(self) -> list[object]:
+        return private.list_validation_loaders(self.trainer)
+
+    def list_monitors(self) -> list[object]:
+        followers = *self.trainer.callbacks, *self.trainer.lr_scheduler_configs
+        return [vars(follower).get("monitor") for follower in followers]
 
     def find_interval(self) -> int:
         """Returns the rounds between two validations."""
@@ -184,9 +202,12 @@ class LightningAdapter(LightningBase):
         if limits := self.list_limits():
             steps, name = min(limits)
             unsupported.check_steps(name, steps)
-        if type(self.loader.batch_sampler) is torch.utils.data.BatchSampler:
+        if (
+            type(self.loader.batch_sampler) is torch.utils.data.BatchSampler
+            or self.follows_sampler()
+        ):
             unsupported.check_batches("batch_size", self.batches)
-        is_spread = count_replicas(getattr(self.loader, "sampler", None)) > 1
+        is_spread = count_replicas(getattr(self.loader.batch_sampler, "sampler", None)) > 1
         if self.processes > 1 and not (
             is_spread or self.arguments.get("use_distributed_sampler", 1)
         ):
@@ -232,26 +253,26 @@ class LightningAdapter(LightningBase):
             # The next call freezes them again. The first values of a job must not tell when it did.
             for p, flag in changed_flags.items():
                 p.requires_grad_(flag)
-        self.is_corrected = batches.has_trainers_sizes() and batches.accumulated > 1
-        self.is_corrected &= not batches.is_even()
-        self.may_differ = self.has_first_parts or self.validates
-        self.may_differ |= batches.accumulated > 1 or bool(self.watched)
+        self.mends.is_corrected = batches.has_trainers_sizes() and batches.accumulated > 1
+        self.mends.is_corrected &= not batches.is_even()
+        self.mends.may_differ = self.has_first_parts or self.validates
+        self.mends.may_differ |= batches.accumulated > 1 or bool(self.watched)
 
     def begin_with_parts(self) -> dict[torch.nn.Parameter, bool]:
         """Calls configure_optimizers and the hooks of the start.
 
         Returns the earlier requires_grad of the parameters for which the former has changed it.
         """
-        flags, weights = (
-            {p: p.requires_grad for p in self.network.parameters()},
-            describe_model(self.network).hashes,
-        )
+        flags = {p: p.requires_grad for p in self.network.parameters()}
+        weights = describe_model(self.network).hashes
         with keep_generators():
             self.parts = self.make_parts()
         flags = {p: flag for p, flag in flags.items() if p.requires_grad != flag}
         model, *before = describe_training(self)
         self.fixed = self.read_fixed()
+        generator = torch.get_rng_state()
         self.loop.begin_fit()
+        self.draws_at_start = not torch.equal(torch.get_rng_state(), generator)
         self.has_first_parts = (
             model.hashes != weights or list(describe_training(self)[1:]) != before
         )
@@ -312,6 +333,7 @@ class LightningAdapter(LightningBase):
             report["logs"] = list_calls(logged, self.network)
             metrics = self.hooks.tracker.list_metrics().items()
             report["computed"] = [name for name, m in metrics if is_computed(m)]
+        self.hooks.recorder.inspect_logs({name: value for name, value, _ in logged.calls})
         weight = self.batches.weigh_shard(step, shard, self.batches.accumulated)
         return Computed(loss, None, weight, logged.reduce())
 

@@ -129,3 +129,5 @@ class LightningBase(Adapter):
                 n: x if isinstance(x, (int, float)) else float(x) for n, x in metrics.items()
             }
             self.history.append((self.trainer.global_step if step is None else step, numbers))
+            if self.trainer.training and "epoch" not in numbers:  # a hook has called the logger
+                self.hooks.state.figures |= numbers

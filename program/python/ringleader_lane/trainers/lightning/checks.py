@@ -200,10 +200,15 @@ def split_parts(library: ModuleType, parts: list[object]) -> tuple[dict[str, Any
 
 def count_devices(arguments: dict[str, Any]) -> int:
     """Returns the processes that the arguments name. The machine has no say, so "auto" is one."""
-    devices = arguments.get("devices")
-    if isinstance(devices, str) and (devices.isdigit() or "," in devices):
-        devices = int(devices) if devices.isdigit() else devices.strip(",").split(",")
-    if not isinstance(devices, (int, str, type(None))):
-        devices = len(devices)
-    nodes: int = arguments.get("num_nodes", 1)
-    return nodes * (devices if isinstance(devices, int) and devices > 0 else 1)
+    devices, nodes = read_devices(arguments), int(arguments.get("num_nodes", 1))
+    return nodes * max(devices if isinstance(devices, int) else len(devices), 1)
+
+
+def read_devices(arguments: dict[str, Any]) -> int | list[int]:
+    """Returns a count, or the indices that the arguments name."""
+    devices = arguments.get("devices") or 1
+    if isinstance(devices, str) and "," not in devices:
+        return int(devices) if devices.isdigit() else 1
+    if isinstance(devices, str):
+        devices = devices.strip(", ").split(",")
+    return devices if isinstance(devices, int) else list(map(int, devices))

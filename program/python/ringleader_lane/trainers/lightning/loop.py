@@ -13,6 +13,7 @@ import torch
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
+from ...torch.lazy_cuda import Deferral
 from ..attributes.metrics import is_computed_empty, is_metric
 from ..attributes.placeholders import MissingBatch, Placeholder
 from ..early import EarlyChanges
@@ -84,12 +85,12 @@ class LightningLoop:
         progress.is_last_batch = index + 1 == rounds
 
     def begin_fit(self) -> None:
-        trainer, adapter = self.trainer, self.adapter
+        adapter = self.adapter
         self.call_hooks("on_fit_start")
         if adapter.validates and not adapter.unsupported.is_waived("validation"):
             metrics = [layer for layer in self.module.modules() if is_metric(layer)]
             with keep_generators():
-                private.run_sanity_check(trainer)
+                self.check_sanity()
             if any(map(is_computed_empty, metrics)):
                 adapter.hooks.state.become_full()  # the validation reads a metric of the training
         self.call_hooks("on_train_start")
@@ -97,6 +98,24 @@ class LightningLoop:
             self.begin_epoch(0)
         else:
             self.end_fit(0)
+
+    def check_sanity(self) -> None:
+        """The CPU stands in for the GPU here, and a validation may have kernels only for that."""
+        modes = [(layer, layer.training) for layer in self.module.modules()]
+        try:
+            private.run_sanity_check(self.trainer)
+        except Exception as error:
+            if not Deferral.is_active or isinstance(error, Refused):
+                raise
+            self.adapter.unsupported.notes.append(
+                f"trainer has a sanity check that fails on the CPU ({type(error).__name__}), where "
+                "a job runs it; the job goes on without the rest of it"
+            )
+            self.connector.reset_results()
+            self.connector.reset_metrics()
+            self.trainer.training = True
+            for layer, mode in modes:
+                layer.training = mode
 
     def stops(self) -> bool:
         return bool(self.trainer.should_stop and private.can_stop(self.trainer))

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
+from ..batchdata import wrap_unbatched
+
 if TYPE_CHECKING:
     import lightning.pytorch as pl
     from lightning.pytorch.callbacks import EarlyStopping, ModelCheckpoint, Timer
@@ -113,7 +115,7 @@ def attach_data(
 def fix_loader(trainer: pl.Trainer) -> object:
     """Returns the training's loader or None. The Trainer will not ask for another one."""
     source = trainer.fit_loop._data_source
-    source.instance = source.dataloader() if source.is_defined() else None
+    source.instance = wrap_unbatched(source.dataloader() if source.is_defined() else None)
     return source.instance
 
 
@@ -157,6 +159,20 @@ def can_stop(trainer: pl.Trainer) -> bool:
 
 def run_sanity_check(trainer: pl.Trainer) -> None:
     trainer._run_sanity_check()
+
+
+def list_validation_loaders(trainer: pl.Trainer) -> list[object]:
+    loaders = trainer.fit_loop.epoch_loop.val_loop._combined_loader
+    return [] if loaders is None else list(loaders.flattened)
+
+
+def isolate_tuner(tuner: Any, folder: str) -> None:
+    """Keeps the search of a Tuner from the script's folders."""
+    tuner._trainer._default_root_dir = folder
+
+
+def choose_gpu(trainer: pl.Trainer, index: int) -> None:
+    vars(trainer.strategy)["_root_device"] = torch.device("cuda", index)
 
 
 def limit_validation(trainer: pl.Trainer, batches: int) -> None:

@@ -15,6 +15,7 @@ import torch
 
 from ...core.errors import Refused
 from ...usercode.clocks import READINGS
+from ...usercode.ownership import find_caller
 from . import private
 from .base import LightningBase
 from .checks import BFLOAT16
@@ -105,7 +106,7 @@ def intercept_logs(library: ModuleType) -> None:
         if adapter is None:
             plain(module, name, value, **options)
         elif type(value) in READINGS:  # no state may have it
-            adapter.hooks.state.figures[name] = float(value)
+            adapter.hooks.state.figures[name] = value
         elif adapter.take_log(name, value, options):
             plain(adapter.network, name, value, **options)
 
@@ -144,12 +145,15 @@ def make_strategy(adapter: LightningBase) -> Any:
 
         def process_dataloader(self, loader: object) -> object:
             """The job reads the training data itself, and each of its processes may validate."""
-            if isinstance(loader, torch.utils.data.DataLoader):
-                vars(loader).update(persistent_workers=False, pin_memory=False)
-                if adapter.trainer.training:
-                    vars(loader).update(num_workers=0)
-            nproc = 0 if adapter.unsupported.is_waived("sampler") else adapter.plan["nproc"]
-            return spread_loader(adapter.library, adapter.trainer, loader, nproc, adapter.arguments)
+            library, trainer = adapter.library, adapter.trainer
+            spread = spread_loader(library, trainer, loader, adapter.plan, adapter.arguments)
+            if isinstance(spread, torch.utils.data.DataLoader):
+                vars(spread).update(persistent_workers=False, pin_memory=False)
+                if trainer.training:
+                    if spread.timeout or (spread.num_workers and spread is not loader):
+                        adapter.mends.add()
+                    vars(spread).update(num_workers=0, timeout=0)
+            return spread
 
     return Strategy()
 
@@ -169,12 +173,29 @@ def make_precision(adapter: LightningBase) -> Any:
 
 
 def make_logger(adapter: LightningBase) -> Any:
+    @functools.cache
+    def note_lost(name: str) -> None:
+        state = adapter.hooks.state
+        (state.add_note if state.report is None else adapter.functions.tell_note)(
+            f"trainer uses logger.{name}, and what that gets is lost, since a job has no tracker; "
+            "want self.log, or that code after fit"
+        )
+
     class Logger(adapter.find("loggers.logger", "DummyLogger")):  # type: ignore[misc]
         @property
         def save_dir(self) -> str:
             return str(adapter.trainer.default_root_dir)
 
         log_dir = save_dir
+
+        @property
+        def experiment(self) -> object:
+            if not find_caller().is_library():
+                note_lost("experiment")
+            return super().experiment
+
+        def __getattr__(self, name: str) -> object:
+            return lambda *_, **__: note_lost(name)
 
         def log_metrics(self, metrics: dict[str, object], step: int | None = None) -> None:
             adapter.record_metrics(metrics, step)

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import os
 import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from ...core.patching import replace_attributes
-from ...usercode.ownership import find_caller
+from ..core.patching import replace_attributes
+from .ownership import find_caller
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -28,7 +29,11 @@ VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 
 class World:
     size: ClassVar[int] = 0  # 0: the user's code gets what the library says
+    has_group: ClassVar[bool] = False  # this is one of the real processes of debug --compare
     asked: ClassVar[set[str]] = set()  # what the user's code has read, and a launcher would change
+    gatherers: ClassVar[set[str]] = set()  # the files that have asked for other processes
+    notes: ClassVar[list[str]] = []  # about a script's call
+    told: ClassVar[set[str]] = set()
 
 
 @functools.cache
@@ -42,15 +47,19 @@ def patch_property(kind: type, name: str) -> None:
 
 
 @functools.cache
-def watch_length(kind: Any) -> None:
-    plain = kind.__len__
+def watch_calls(kind: type, name: str, what: str = "") -> None:
+    """Records who uses a method or a property. Without what, that reaches other processes."""
+    found = inspect.getattr_static(kind, name)
+    plain = getattr(found, "fget", found)
+    is_compiling = getattr(sys.modules.get("torch.compiler"), "is_compiling", lambda: False)
 
-    def count(loader: Any) -> Any:
-        if not find_caller().is_library():
-            World.asked.add("the length of a Trainer's DataLoader")
-        return plain(loader)
+    @functools.wraps(plain)
+    def call(*arguments: object, **keywords: object) -> object:
+        if not is_compiling() and not (caller := find_caller()).is_library():
+            (World.asked if what else World.gatherers).add(what or caller.describe())
+        return plain(*arguments, **keywords)
 
-    kind.__len__ = count
+    setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
 
 
 def patch_libraries(_: object = None) -> None:
@@ -59,12 +68,17 @@ def patch_libraries(_: object = None) -> None:
         if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
             patch_property(found, name)
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
-        watch_length(sys.modules["accelerate.data_loader"].DataLoaderShard)
+        loader = sys.modules["accelerate.data_loader"].DataLoaderShard
+        watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
+        for name in "gather", "gather_for_metrics", "reduce":
+            watch_calls(sys.modules["accelerate.accelerator"].Accelerator, name)
+    if groups := getattr(sys.modules.get("torch.distributed.distributed_c10d"), "_World", None):
+        watch_calls(groups, "default_pg")  # is behind is_initialized, and each collective
 
 
 def hide_world() -> contextlib.AbstractContextManager[None]:
     """Surrounds a validation, which is one process with all data."""
-    return replace_attributes(World, size=0)
+    return replace_attributes(World, size=0, gatherers=set())
 
 
 def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractContextManager[None]:
@@ -88,10 +102,17 @@ def watch_variables() -> Iterator[None]:
         yield
 
 
-def note_asked(processes: int) -> list[str]:
-    return [
+def take_notes(processes: int) -> list[str]:
+    """Returns those that this process has not told yet."""
+    notes = [
         f"trainer reads {what}, which is that of one process, and not of {processes}; want "
         "TrainingArguments.world_size, or Lightning's trainer.world_size"
         for what in sorted(World.asked)
-        if processes > 1
+    ] + [
+        f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
+        "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
+        for file in sorted(World.gatherers)
     ]
+    new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
+    World.told.update(new)
+    return new

@@ -6,8 +6,13 @@ from collections.abc import Sized
 
 import torch
 from torch.utils import _pytree
+from torch.utils.data import DataLoader
+from torch.utils.data._utils import worker
+
+from ..core.patching import replace_attributes
 
 tree_leaves, tree_map_only = _pytree.tree_leaves, _pytree.tree_map_only
+is_casting = torch._C._is_any_autocast_enabled
 OF_SCHEDULER = ("_last_lr", "last_epoch")  # the attributes that tell its progress
 
 
@@ -35,3 +40,11 @@ def drop_subclass(t: torch.Tensor) -> torch.Tensor:
 def unwrap_compiled(network: torch.nn.Module) -> torch.nn.Module:
     """Undoes torch.compile."""
     return getattr(network, "_orig_mod", network)
+
+
+def start_worker(loader: DataLoader[object]) -> None:
+    """Calls worker_init_fn as a loader's only worker would."""
+    info = worker.WorkerInfo(id=0, num_workers=1, seed=0, dataset=loader.dataset)
+    with replace_attributes(worker, _worker_info=info):
+        if loader.worker_init_fn:
+            loader.worker_init_fn(0)

@@ -1,0 +1,35 @@
+"""The messages that only programs with a trainer get: see messages.py."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+from .messages import OpenRequest
+
+
+class ReferenceShard(TypedDict):
+    seed: int
+    indices: list[int]
+
+
+class ReferenceRequest(OpenRequest):
+    """See ReferenceRequest in pyproc/requests.go."""
+
+    examples: int
+    steps: int
+    steps_per_epoch: int
+    until: int
+    batches: list[list[ReferenceShard]]
+    epoch_end: list[ReferenceShard]
+
+
+class ForeseeRequest(TypedDict):
+    step: int
+
+
+class Foreseen(TypedDict):
+    validates: bool  # the step's update will, unless a hook decides otherwise
+
+
+class BlankRequest(TypedDict):
+    names: list[str]

@@ -1,0 +1,155 @@
+"""Loaders, validations and weights as real scripts have them. The libraries are the judges."""
+
+from __future__ import annotations
+
+import contextlib
+from pathlib import Path
+from typing import Any
+
+import pytest
+import test_huggingface as hf
+from test_lightning import BASE, PLATEAU, fit_program
+from trainerjobs import Run, inspect_source, list_notes, read_refusal, start_job
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+
+@pytest.fixture(autouse=True)
+def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+WHOLE = {"nproc": 1, "shards": 1, "size": 1}  # a batch is one example
+TWO = {"nproc": 2, "size": 8}
+
+LOADERS = {
+    "a list of uneven batches": "loading = dict(batch_sampler=[[3, 1, 4], [15, 9], [2, 6, 5, 8]])",
+    "a batch sampler that counts its passes": """
+class Moving:
+    passes = 0
+    def __len__(self): return 2
+    def __iter__(self):
+        self.passes += 1
+        yield from ([self.passes, 9], [2 * self.passes, 7])
+loading = dict(batch_sampler=Moving())""",
+    "no batch size": "loading = dict(batch_size=None, sampler=BatchSampler(range(22), 8, False))",
+}
+
+
+@pytest.mark.parametrize("name", LOADERS)
+def test_batches_are_those_of_fit(name: str) -> None:
+    fit_program(BASE + LOADERS[name], **WHOLE)
+
+
+def test_workers_change_nothing_on_two_processes() -> None:
+    workers = "loading.update(num_workers=2, prefetch_factor=3, timeout=9, worker_init_fn=abs)"
+    assert Run(BASE + workers, **TWO).digest == Run(BASE, **TWO).digest
+
+
+def test_batch_sampler_that_ignores_the_rank() -> None:
+    rest = """
+class Deaf(BatchSampler):
+    def __iter__(self): return iter([[0, 1], [2, 3]])
+loading = dict(batch_sampler=Deaf(range(22), 8, False))"""
+    assert "each process the same batches" in read_refusal(BASE + rest, nproc=2, size=1)
+
+
+DRAWING = {
+    "loader": "DataLoader(data, 3, shuffle=True, generator=torch.Generator().manual_seed(1))",
+    "data": "DataLoader(Subset(Noisy(), range(6)), 3)",
+}
+
+
+@pytest.mark.parametrize("name", DRAWING)
+def test_validation_draws_the_same_after_a_resume(name: str) -> None:
+    rest = f"""
+class Noisy(Dataset):
+    def __init__(self): self.draw = __import__("random").Random(2)
+    def __getitem__(self, _): return data[self.draw.randrange(22)]
+load = lambda: (DataLoader(data, 8), {DRAWING[name]})
+arguments.update(limit_val_batches=1)"""
+    steady, resumed = (Run(BASE + PLATEAU + rest, restarts=at) for at in ((), (4, 7)))
+    assert steady.digest == resumed.digest
+    assert "rewinds that" in steady.notes
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "val_check_interval=2",
+        "check_val_every_n_epoch=2",
+        "val_check_interval=4, check_val_every_n_epoch=None",
+    ],
+)
+def test_validations_are_foreseen(settings: str) -> None:
+    source, program = BASE + f"arguments.update({settings})", dict[str, Any]()
+    exec(source, program)
+    module, *data, arguments = program["trainer"]({})
+    steps = []
+    module.on_validation_end = lambda: steps.append(module.global_step)
+    program["L"].Trainer(**arguments, accelerator="cpu", barebones=True).fit(module, *data)
+    with contextlib.closing(start_job()) as job:
+        job.call("open", (source, {}))
+        assert job.call("foresee", None) == steps != []
+
+
+def test_question_to_torch_distributed_is_named() -> None:
+    rest = """
+    def training_step(self, batch, index):
+        return super().training_step(batch, index) * (1 + is_initialized())
+from torch.distributed import is_initialized"""
+    assert "torch.distributed in program.py" in (notes := list_notes(BASE + rest, **TWO))
+    assert "joint_loss" in notes
+    assert not list_notes(BASE, **TWO)
+
+
+def test_what_a_logger_loses_is_named() -> None:
+    rest = """
+    def on_train_epoch_end(self):
+        self.logger.experiment.add_text("a", "b"), self.logger.log_image("c", [])"""
+    notes = Run(BASE + rest).notes
+    assert "logger.experiment" in notes
+    assert "logger.log_image" in notes
+
+
+def test_figure_of_a_training_step_is_not_pinned() -> None:
+    rest = """
+    def training_step(self, batch, index):
+        self.log("clock", time.perf_counter())
+        return super().training_step(batch, index)"""
+    first, second = (inspect_source(BASE + rest, **TWO) for _ in range(2))
+    assert first["gradient"] == second["gradient"]
+    assert first["mended"]
+    assert not first["plain"]
+
+
+def test_narrow_weights_train_in_float32() -> None:
+    rest = "plain = build; build = lambda: plain().bfloat16()"
+    narrow, wide = Run(hf.BASE + rest), Run(hf.BASE + rest + ".float()")
+    assert narrow.digest == wide.digest
+    assert "weights in torch.bfloat16" in narrow.notes
+
+
+def test_trainer_with_an_evaluator_and_a_batch_sampler() -> None:
+    rest = """
+class Trainer(T.Trainer):
+    def get_train_dataloader(self):
+        own = dict(batch_sampler=[[4, 2], [7, 1], [0, 9]], collate_fn=self.data_collator)
+        self.kept = self.accelerator.prepare(torch.utils.data.DataLoader(rows, **own))
+        return self.kept
+    def evaluate(self, **_):
+        self.control.should_training_stop = self.state.epoch == 2
+        self.control.should_evaluate = False
+        return {"eval_loss": 1.0}
+def trainer(config):
+    made = Trainer(build(), T.TrainingArguments("out", **arguments), train_dataset=rows)
+    made.wrapper = torch.nn.Sequential(made.model)  # as a loss holds it
+    made.args.eval_strategy = "epoch"
+    return made"""
+    program = dict[str, Any]()
+    exec(hf.BASE + rest, program)
+    (own := program["trainer"]({})).train()
+    run = Run(hf.BASE + rest, restarts=(4,), **WHOLE)
+    assert run.steps == own.state.global_step == 6
+    assert run.measure(own.model.state_dict()) < 1e-5
+    assert "wrapper" not in str(run.tree["trainer"]["attributes"])
