@@ -135,12 +135,20 @@ test-versions: deps ## test programs with the oldest and the newest Python, PyTo
 		python=$$(scripts/trainer-python.sh $$end) && $$python -m pytest -q $(TRAINERS) && \
 		LIGHTNING=pytorch_lightning $$python -m pytest -q program/python/tests/test_lightning.py || exit 1; done
 
-TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py)
+TRAINERS := $(addprefix program/python/tests/test_,hooks.py lightning.py huggingface.py remembering.py ownership.py loaders.py)
 
 .PHONY: test-trainers
 test-trainers: build ## compare each hook and effect with the library's own trainer, and run scripts through faults and on the strict device; 15 minutes
 	@$(pythons) && HOOKS=all "$$RINGLEADER_TORCH" -m pytest -qs program/python/tests/test_hooks.py && \
-		$(binary) go test -vet=off -count=1 -timeout 30m ./e2e -run 'TestScript|TestDerivedJob' -scripts
+		$(binary) go test -vet=off -count=1 -timeout 60m ./e2e -run 'TestScript|TestDerivedJob' -scripts
+
+.PHONY: test-arguments
+test-arguments: build ## compare ringleader run with torchrun for each argument of DataLoader, both Trainers and TrainingArguments
+	@$(call provide,RINGLEADER_TORCH,program-python.sh) && $(binary) "$$RINGLEADER_TORCH" -m pytest -qs program/python/judged/test_arguments.py
+
+.PHONY: test-libraries
+test-libraries: build ## the same for sentence-transformers, RecTools, TRL and PEFT; downloads them and all-MiniLM-L6-v2 once
+	@python=$$(scripts/trainer-python.sh libraries) && HF_HOME=$(CACHE)/models $(binary) $$python -m pytest -qs program/python/judged/test_libraries.py
 
 .PHONY: test-client
 test-client: build ## the part of test-all that tests the Python API on a cluster, and runs the example notebook
