@@ -155,6 +155,22 @@ func TestMembersWithoutTheStore(t *testing.T) {
 	}
 }
 
+// TestStuckManifest: rank 0 writes its own files, and then its disk answers no more.
+func TestStuckManifest(t *testing.T) {
+	testCluster(t, func(in *cluster) {
+		over := make(chan struct{})
+		defer close(over)
+		c := startGated(in, func(ctx context.Context, worker, name string) error {
+			if worker == "w0" && path.Base(name) == checkpoints.ManifestName {
+				<-over
+			}
+			return ctx.Err()
+		}, nil)
+		c.resumeFrom(1, c.workers...)
+		c.finishRanked()
+	})
+}
+
 // TestStoreThatIsNotShared: one worker has a disk of its own at the store's path.
 func TestStoreThatIsNotShared(t *testing.T) {
 	testCluster(t, func(c *cluster) {

@@ -94,7 +94,7 @@ func (s *Saver) measureSilence() time.Duration { return time.Since(*s.moved.Load
 // does not end with its context: then awaitWork returns an error that wraps errStuck.
 func (s *Saver) awaitWork(result <-chan error) error {
 	s.markProgress()
-	for tick := time.Tick(pollInterval); s.measureSilence() <= s.cfg.Store.Limit+closeLimit; {
+	for tick := time.Tick(pollInterval); s.completing.Load() > 0 || s.measureSilence() <= s.cfg.Store.Limit+closeLimit; {
 		select {
 		case err := <-result:
 			return err

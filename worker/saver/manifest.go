@@ -62,10 +62,30 @@ func wrapManifest(m *rpcpb.ManifestWritten) *rpcpb.AttachRequest {
 	return &rpcpb.AttachRequest{Message: &rpcpb.AttachRequest_ManifestWritten{ManifestWritten: m}}
 }
 
-// completeFiles writes the manifest, and reads all of the checkpoint back. So every committed
+// completeFiles is sealFiles. With mayYield it also returns if a call to the store does not.
+func (s *Saver) completeFiles(cp *checkpoint, parts []*checkpoints.Part, reported []checkpoints.FileInfo, mayYield bool) error {
+	if !mayYield {
+		return s.sealFiles(cp, parts, reported, false)
+	}
+	// Work that is left behind must not change cp.
+	own := &checkpoint{kind: cp.kind, step: cp.step, state: cp.state, digest: cp.digest, dir: cp.dir, record: cp.record, names: slices.Clone(cp.names)}
+	err := s.runDetachable(cp, func(ctx context.Context) error {
+		own.ctx = ctx
+		return s.sealFiles(own, parts, reported, true)
+	})
+	if !errors.Is(err, errStuck) {
+		cp.record, cp.names = own.record, own.names
+	}
+	if cp.ctx.Err() == nil {
+		s.setFailure(cp, err)
+	}
+	return err
+}
+
+// sealFiles writes the manifest, and reads all of the checkpoint back. So every committed
 // checkpoint has been verified, and retention never deletes the last verified one. With mayYield it
 // first adds the files that no member has reported.
-func (s *Saver) completeFiles(cp *checkpoint, parts []*checkpoints.Part, reported []checkpoints.FileInfo, mayYield bool) error {
+func (s *Saver) sealFiles(cp *checkpoint, parts []*checkpoints.Part, reported []checkpoints.FileInfo, mayYield bool) error {
 	manifest := s.cfg.Manifest
 	if s.cfg.Inputs != nil {
 		manifest.Inputs = s.cfg.Inputs()
@@ -74,7 +94,10 @@ func (s *Saver) completeFiles(cp *checkpoint, parts []*checkpoints.Part, reporte
 	manifest.Volatile.Time = time.Now().UTC()
 	return s.retryOperation(cp.ctx, cp, mayYield, func(ctx context.Context, store checkpoints.Store) (err error) {
 		if s.cfg.Complete != nil {
+			s.completing.Add(1)
 			err = s.cfg.Complete(ctx, store)
+			s.markProgress()
+			s.completing.Add(-1)
 		}
 		if err == nil && mayYield && len(manifest.Files) < len(parts) {
 			err = s.addMissing(ctx, store, cp, parts, &manifest)

@@ -99,6 +99,8 @@ type Saver struct {
 	queue   chan *checkpoint
 	before  record                    // of the checkpoint before the present one; only run uses it
 	moved   atomic.Pointer[time.Time] // when an operation last began or moved bytes
+	// calls of Config.Complete, which reads other stores within their own limits
+	completing atomic.Int32
 
 	mu        sync.Mutex
 	underWay  []*checkpoint        // the present checkpoint and those in the queue
