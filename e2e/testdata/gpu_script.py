@@ -52,7 +52,9 @@ class Keep(pl.Callback):
 
 line, keep, loader = Line(), Keep(), DataLoader(torch.ones(4, 1), 2)
 settings = {"accelerator": "gpu", "devices": [1], "max_epochs": 2, "default_root_dir": sys.argv[1]}
-found = Tuner(pl.Trainer(**settings)).lr_find(line, loader, max_lr=0.1, num_training=25)
+found = Tuner(pl.Trainer(**settings)).lr_find(
+    line, DataLoader(torch.ones(25, 1)), max_lr=0.1, num_training=25
+)
 with torch.autocast("cpu"):
     pl.Trainer(**settings, callbacks=[keep]).fit(
         torch.compile(line, backend="eager"), loader, loader

@@ -153,3 +153,12 @@ def trainer(config):
     assert run.steps == own.state.global_step == 6
     assert run.measure(own.model.state_dict()) < 1e-5
     assert "wrapper" not in str(run.tree["trainer"]["attributes"])
+
+
+def test_batch_sampler_of_one_rank() -> None:
+    rest = """
+from torch.utils.data import *
+own = BatchSampler(DistributedSampler(rows, 2, 0), 4, False)
+own.__class__ = type("Own", (BatchSampler,), {})
+Trainer.get_train_dataloader = lambda t: t.accelerator.prepare(DataLoader(rows, batch_sampler=own))"""
+    assert "the batches of one rank" in read_refusal(hf.BASE + rest, nproc=2, size=1)

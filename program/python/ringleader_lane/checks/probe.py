@@ -14,8 +14,8 @@ from ..torch.trial import lend_model
 from ..trainers.adapter import Adapter
 from ..trainers.attributes.audit import Audit
 from ..trainers.attributes.owners import HOOKS, LAYER
-from ..trainers.attributes.placeholders import Unavailable
-from ..trainers.attributes.tracker import hide_value
+from ..trainers.attributes.placeholders import Placeholder, Unavailable
+from ..trainers.attributes.tracker import AttributeKey
 from ..trainers.attributes.values import holds_model
 from ..trainers.attributes.writes import apply_write
 from ..trainers.hooks.merger import explain_stale
@@ -175,4 +175,11 @@ def holds_wrapper(adapter: Adapter) -> bool:
         holds_model(x, tracker.known) or type(x).__module__ == "accelerate.data_loader"
         for owner in tracker.owners.values()
         for _, x in owner.list_held()
+    )
+
+
+def hide_value(key: AttributeKey) -> Placeholder:
+    return Placeholder(
+        f"{key.describe()}, which the training sets in each shard, and which stays there; want "
+        "training_step to log or return it, or a buffer"
     )

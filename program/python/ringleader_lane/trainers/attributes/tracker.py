@@ -20,7 +20,6 @@ from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, sim
 from .metrics import forget_result, is_metric
 from .object_names import add_name, list_tensors_in, locate_tensors
 from .owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER, Owner
-from .placeholders import Placeholder
 from .values import ARRAYS, MAX_SENT, MISSING, SCALARS, describe_value, has_state
 
 if TYPE_CHECKING:
@@ -254,10 +253,3 @@ def is_lasting(value: Any) -> bool:
 
 def name_array(key: AttributeKey) -> str:
     return f"{PREFIX}/{key.describe()}"
-
-
-def hide_value(key: AttributeKey) -> Placeholder:
-    return Placeholder(
-        f"{key.describe()}, which the training sets in each shard, and which stays there; want "
-        "training_step to log or return it, or a buffer"
-    )

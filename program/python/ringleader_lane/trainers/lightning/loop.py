@@ -146,11 +146,8 @@ class LightningLoop:
         if step < adapter.steps:
             adapter.hooks.state.stopped = "the trainer's should_stop is set"
         with adapter.hooks.checks.watch_end(step):
-            self.call_end_hooks()
-
-    def call_end_hooks(self) -> None:
-        self.call_hooks("on_train_end")
-        self.call_hooks("on_fit_end")
+            self.call_hooks("on_train_end")
+            self.call_hooks("on_fit_end")
 
     def run_step(self, step: int, rounds: list[list[ShardReport]]) -> None:
         adapter, self.step = self.adapter, step
