@@ -163,7 +163,7 @@ func (l *leadership) onJobFailed(sess *session, m *rpcpb.JobFailed) error {
 	return nil
 }
 
-// The log records a job's progress after this time, or after this number of steps.
+// The log records a job's first step, and then its progress after this time or number of steps.
 const (
 	markEvery = 10 * time.Second
 	markSteps = 100
@@ -198,7 +198,8 @@ func (l *leadership) onProgress(sess *session, p *rpcpb.Progress) error {
 		if err := l.markFinishing(j); err != nil {
 			return err
 		}
-	} else if p.Step != p.Steps && !p.Evaluates && now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
+	} else if fixesClass := l.c.fsm.View().MayChangeClass(j); !fixesClass && p.Step != p.Steps && !p.Evaluates &&
+		now.Sub(last.at) < markEvery && p.Step < last.step+markSteps {
 		return nil
 	}
 	l.marked[j.Id] = mark{p.Step, now}
