@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringleader-dev/ringleader/coordinator/state"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/logpb"
 )
 
@@ -101,6 +102,25 @@ func (m *simulation) probePaths(byJob map[string][]Path) bool {
 	})
 	m.busy = m.busy || before > 0
 	return len(m.answers) < before
+}
+
+// countProbing returns the newcomers of a gang that waits only for its probes.
+func (m *simulation) countProbing(j *logpb.Job) int {
+	paths := slices.Clone(m.last.Probes[j.Id])
+	for path, x := range m.paths.read(j.Id).probes {
+		if x.isPending() {
+			paths = append(paths, path)
+		}
+	}
+	ids := map[string]bool{}
+	for _, path := range paths {
+		for _, id := range path {
+			if m.last.Waits[j.Id].Cause == history.CausePaths && m.s.View().GangOf(id) == nil {
+				ids[id] = true
+			}
+		}
+	}
+	return len(ids)
 }
 
 // countConnected returns the most of these workers that all reach each other, by trying all sets.

@@ -14,7 +14,7 @@ const (
 	// ProbeLimit is how long a worker waits for the echo of a probe.
 	ProbeLimit = 5 * time.Second
 	// proofLife is how long a probe that has passed counts at most.
-	proofLife = time.Minute
+	proofLife = 3 * ProbeLimit
 	// probePause is the time between the beginnings of two probes of a broken path.
 	probePause = 2 * time.Second
 	// shunFactor: after a failed join, a gang trains this many times as long as the join has

@@ -40,6 +40,8 @@ var failedSeeds = []uint64{
 	2198, // a gang was asked to end for a guarantee, which another job of the queue then used
 	2705, // a gang that ended for a guarantee named another job as the reason
 	4016, // a job took members only after a doubt and an exclusion had ended in a row
+	5730, // the check did not count the workers of a gang that waited for its probes
+	9004, // a join relied on a proof from before a fault
 }
 
 func TestFailedSeeds(t *testing.T) {
@@ -392,7 +394,7 @@ func (m *simulation) countSeated(queue string) (n int) {
 	}
 	for j := range m.s.View().Jobs() {
 		if j.Demand.Queue == queue && !state.Ended(j) {
-			n += len(m.last.Plans[j.Id].Joiners) + m.countSeats(j)
+			n += max(len(m.last.Plans[j.Id].Joiners), m.countProbing(j)) + m.countSeats(j)
 		}
 	}
 	return n
