@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import torch
+
 from ..core.errors import list_some
 from ..core.fingerprint import checksum
 from ..core.messages import ShardRequest
@@ -33,18 +35,27 @@ LOW_SCALE, HIGH_SCALE = 2.0**-17, 2.0**10
 def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
     """Names a backward pass that is not linear: a job's is of the loss's sum, and not of its mean."""
     trials, unsupported = Trials(program, shard, sketches=True), program.functions.owner.unsupported
+    adapter: Adapter = program.functions.owner
     tensors: list[str] = []
+    said = len(unsupported.notes)
     with probe_program():
         trials.scale = LOW_SCALE
         low = trials.compute([shard["indices"]])
         trials.scale = HIGH_SCALE
         tensors = list_differing(low, trials.compute([shard["indices"]]), HIGH_SCALE / LOW_SCALE)
-    said = len(unsupported.notes)
+        if low.is_coarse and program.functions.is_script and adapter.batches.processes > 1:
+            unsupported.notes.append(
+                "trainer computes in 16 bits; the job's backward pass is of the loss's sum, not of "
+                "its mean, so its gradients may be rounded in another way than under torchrun"
+            )
+    want = "want that in a hook before the optimizer's step"
+    if any(p.dtype == torch.float16 for p in adapter.network.parameters()):
+        want = "weights in float16 do so by their small range; want dtype=torch.bfloat16"
     if tensors:
         unsupported.add_difference(
             "register_hook",
             f"the backward pass clips, normalizes or shifts the gradient of {list_some(tensors)}; "
-            "want that in a hook before the optimizer's step",
+            f"{want}",
             "the backward pass sees the gradient of the sum over a shard, and not of the mean",
         )
     unsupported.refuse()
