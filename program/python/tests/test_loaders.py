@@ -22,7 +22,16 @@ def work_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 WHOLE = {"nproc": 1, "shards": 1, "size": 1}  # a batch is one example
 TWO = {"nproc": 2, "size": 8}
 
+NESTED = """
+class Turns:
+    def __init__(self, hold):
+        draw = torch.Generator().manual_seed(3)
+        self.parts = hold(BatchSampler(RandomSampler(range(n), generator=draw), 4, True) for n in (8, 4))
+    def __len__(self): return 3
+    def __iter__(self): return (batch for part in self.parts for batch in part)
+"""
 LOADERS = {
+    "batch samplers that share a generator": NESTED + "loading = dict(batch_sampler=Turns(list))",
     "a list of uneven batches": "loading = dict(batch_sampler=[[3, 1, 4], [15, 9], [2, 6, 5, 8]])",
     "a batch sampler that counts its passes": """
 class Moving:
@@ -44,6 +53,11 @@ def test_batches_are_those_of_fit(name: str) -> None:
 def test_workers_change_nothing_on_two_processes() -> None:
     workers = "loading.update(num_workers=2, prefetch_factor=3, timeout=9, worker_init_fn=abs)"
     assert Run(BASE + workers, **TWO).digest == Run(BASE, **TWO).digest
+
+
+def test_batch_sampler_whose_state_is_out_of_reach() -> None:
+    rest = NESTED + "loading = dict(batch_sampler=Turns(tuple))"
+    assert "cannot copy" in read_refusal(BASE + rest, **WHOLE)
 
 
 def test_batch_sampler_that_ignores_the_rank() -> None:

@@ -19,7 +19,8 @@ from ..core.trainermessages import ReferenceRequest, ReferenceShard
 from ..data.dataset import IndexedData
 from ..torch.private import start_worker
 from ..torch.tensors import widen_weights
-from ..trainers.batchdata import BatchData, choose_rank, has_own_batches, wrap_unbatched
+from ..torch.unbatched import wrap_unbatched
+from ..trainers.batchdata import BatchData, choose_rank, has_own_batches
 from ..trainers.huggingface.private import SAVE_CHECKPOINT
 from ..trainers.lightning.checks import FOLLOWED, SHOWING, count_devices, list_values, split_parts
 from ..trainers.lightning.loaders import spread_loader

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import dataclasses
+import itertools
 from collections.abc import Callable
 from typing import Any
 
@@ -22,23 +22,6 @@ def has_own_batches(loader: data.DataLoader[object], plan: Plan) -> bool:
     return is_own and bool(plan["nproc"]) and "batch_sampler" not in plan["waive"]
 
 
-def wrap_unbatched(loader: Any) -> Any:
-    """Turns a DataLoader with batch_size=None into one whose batches are one of its items."""
-    is_indexed = type(loader) is data.DataLoader and hasattr(loader.sampler, "__len__")
-    if not is_indexed or loader.batch_sampler is not None:
-        return loader
-    same = {name: getattr(loader, name) for name in ("sampler", "num_workers", "worker_init_fn")}
-    return data.DataLoader(loader.dataset, collate_fn=Unbatch(loader.collate_fn), **same)
-
-
-@dataclasses.dataclass
-class Unbatch:
-    convert: Callable[[object], object]
-
-    def __call__(self, items: list[object]) -> object:
-        return self.convert(items[0])
-
-
 def choose_rank(batches: Any, rank: int) -> object:
     """Is the Deal for a batch sampler that has a DistributedSampler."""
     if count_replicas(getattr(batches, "sampler", None)) > 1:
@@ -47,26 +30,46 @@ def choose_rank(batches: Any, rank: int) -> object:
 
 
 class BatchData(EpochData):
-    tells_epoch = False  # the library calls set_epoch of the batch sampler, not only of its sampler
+    max_depth = 12  # it may hold others, which hold samplers
+    is_prepared = False  # by Accelerate, so the batch sampler learns the epoch too
 
     def __init__(self, loader: Any, functions: Functions, processes: int, deal: Deal) -> None:
         super().__init__(loader.dataset, functions)
         self.sampler, self.processes, self.deal = loader.batch_sampler, processes, deal
+        self.has_workers = loader.prefetch_factor is not None
         self.length = processes * len(deal(self.copy_sampler(self.sampler), processes - 1))
+
+    def copy_sampler(self, value: object, depth: int = 0) -> Any:
+        """Samplers that share a generator share its copy."""
+        if not depth:
+            self.copies: dict[int, object] = {}
+        if id(value) not in self.copies:
+            self.copies[id(value)] = super().copy_sampler(value, depth)
+        return self.copies[id(value)]
+
+    def draw_order(self, epoch: int) -> list[int]:
+        before, order = self.hash_sampler(self.sampler), super().draw_order(epoch)
+        if self.hash_sampler(self.sampler) != before:
+            raise Refused(
+                "trainer has a batch_sampler with a state that the job cannot copy, so a resume "
+                "would get other batches; want its samplers and generators in attributes or lists",
+                "trainer",
+            )
+        return order
 
     def read_examples(self, indices: list[Any]) -> list[object]:
         return [EpochData.read_examples(self, batch) for batch in indices]
 
     def tell_epoch(self, sampler: object, epoch: int) -> None:
         super().tell_epoch(getattr(sampler, "sampler", None), epoch)
-        super().tell_epoch(sampler if self.tells_epoch else None, epoch)
+        super().tell_epoch(sampler if self.is_prepared else None, epoch)
 
     def list_pass(self, sampler: object) -> list[Any]:
         copies, ranks = [self.copy_sampler(sampler) for _ in range(1, self.processes)], []
+        count = self.length // self.processes + (self.is_prepared or self.has_workers)  # read ahead
         for rank, own in enumerate([sampler, *copies]):
             with keep_generators():
-                drawn = zip(self.deal(own, rank), range(self.length), strict=False)
-                ranks.append([list(batch) for batch, _ in drawn])
+                ranks.append(list(map(list, itertools.islice(self.deal(own, rank), count))))
         if self.deal is choose_rank and ranks[0] in ranks[1:]:
             raise Refused(
                 "trainer has a batch_sampler that gives each process the same batches; want one "

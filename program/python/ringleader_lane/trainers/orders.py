@@ -17,11 +17,11 @@ from .attributes.audit import hash_value
 from .attributes.owners import GENERATORS
 from .attributes.values import ARRAYS, SCALARS, SEQUENCES
 
-MAX_DEPTH = 3  # of the containers in a sampler that are copied
-
 
 class EpochData:
     """A data set that learns the epoch, or that has the order of a sampler in each epoch."""
+
+    max_depth = 3  # of the containers in a sampler that are copied
 
     def __init__(self, dataset: Any, functions: Functions) -> None:
         self.dataset, self.functions = dataset, functions
@@ -136,7 +136,7 @@ class EpochData:
         """Copies a sampler and its containers, down to lists of indices."""
         if (
             type(value) in SCALARS
-            or depth > MAX_DEPTH
+            or depth > self.max_depth
             or (depth and not self.is_samplers_own(value))
         ):
             return value

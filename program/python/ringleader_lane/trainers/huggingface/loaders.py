@@ -40,5 +40,5 @@ def deal_batches(
         return BatchSamplerShard(batches, processes, rank, even_batches=is_even)
 
     data = BatchData(loader, functions, processes, deal if is_dealt else choose_rank)
-    data.tells_epoch = is_prepared
+    data.is_prepared = is_prepared
     return data

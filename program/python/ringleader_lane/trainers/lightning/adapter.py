@@ -15,10 +15,11 @@ from ...core.errors import Refused
 from ...core.functions import Functions
 from ...core.messages import Plan
 from ...core.seeds import keep_generators
+from ...torch.unbatched import Unbatch
 from ..adapter import Computed, TrainerJob, refuse_iterable
 from ..attributes.metrics import is_computed, separate_metrics
 from ..attributes.owners import HOOKS
-from ..batchdata import Unbatch, has_own_batches
+from ..batchdata import has_own_batches
 from ..hooks.batches import Batches
 from ..hooks.effects import describe_model, describe_training
 from ..hooks.records import OptimizerParts, ShardReport

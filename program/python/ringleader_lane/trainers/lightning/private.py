@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from ..batchdata import wrap_unbatched
+from ...torch.unbatched import wrap_unbatched
 
 if TYPE_CHECKING:
     import lightning.pytorch as pl
