@@ -74,13 +74,13 @@ func (d *Degrees) Columns(fitted, dim int) []float32 {
 // that their scores do not know what came after it. Such a time needs all users loaded. The
 // vectors of an import have the popularity as of its cut at all times.
 func (d *Dataset) VectorsAt(ms int64) Vectors {
-	v, m := d.Vectors(), &d.meta
+	v, m := d.Vectors(), &d.Whole().meta
 	if v.Recent == nil || ms >= m.CutMS {
 		return v
 	}
 	degrees := NewDegrees(m.Items, m.Positive, ms)
 	for u := m.HeldoutUsers; u < m.Users; u++ {
-		q := d.userActions(u)
+		q := d.Whole().userActions(u)
 		degrees.Add(&q)
 	}
 	v.Recent = degrees.Columns(m.Fitted, m.VectorDim)

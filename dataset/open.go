@@ -19,6 +19,7 @@ type Dataset struct {
 	meta     Meta
 	src      Source
 	cacheDir string
+	whole    *Dataset // see Whole; may be nil
 
 	files    []File                      // of sequences
 	first    []int                       // by file: index of the first user

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 )
@@ -19,6 +20,22 @@ const (
 func (d *Dataset) OpenSample(ctx context.Context) (*Dataset, error) {
 	return d.openSample(ctx, sampleHeldout, sampleTraining)
 }
+
+// OpenSampleOfAll is OpenSample for callers that also count over all users, which it loads.
+func (d *Dataset) OpenSampleOfAll(ctx context.Context) (*Dataset, error) {
+	if err := d.Load(ctx, 0, d.Users()); err != nil {
+		return nil, err
+	}
+	sample, err := d.OpenSample(ctx)
+	if err == nil && sample.Users() < d.Users() {
+		sample.whole = d
+	}
+	return sample, err
+}
+
+// Whole returns the data set of which OpenSampleOfAll has left users out, or else d. A sample can
+// fit a model, but counts need the whole: most items have no action in the sample.
+func (d *Dataset) Whole() *Dataset { return cmp.Or(d.whole, d) }
 
 // OpenRequestSample opens the first users, with their ranking requests, as a separate data set. The
 // order of users is random. The caller closes the sample before d.

@@ -54,6 +54,7 @@ func newBaselines(ctx context.Context, o *Options, p *population, related *scori
 // training holds the positives of the training users up to a time.
 type training struct {
 	meta  dataset.Meta
+	all   *dataset.Dataset // of which the users are a sample; nil: they are all
 	endMS int64
 	items [][]int32 // by user, oldest first
 	times [][]int64
@@ -61,6 +62,9 @@ type training struct {
 
 func collectTraining(d *dataset.Dataset, endMS int64) *training {
 	t := &training{meta: d.Meta(), endMS: endMS}
+	if d.Whole() != d {
+		t.all = d.Whole()
+	}
 	for u := range d.Users() {
 		if d.Heldout(u) {
 			continue
@@ -73,15 +77,25 @@ func collectTraining(d *dataset.Dataset, endMS int64) *training {
 	return t
 }
 
-// countSince counts the positives of each item in the last days.
+// countSince counts the positives of each item in the last days, from all training users.
 func (t *training) countSince(days float64) []float64 {
 	n := make([]float64, t.meta.Items)
-	for u, times := range t.times {
+	count := func(items []int32, times []int64) {
 		for i, ms := range times {
 			if float64(t.endMS-ms) < days*dayMS {
-				n[t.items[u][i]]++
+				n[items[i]]++
 			}
 		}
+	}
+	if t.all == nil {
+		for u := range t.items {
+			count(t.items[u], t.times[u])
+		}
+		return n
+	}
+	for u := t.all.Meta().HeldoutUsers; u < t.all.Users(); u++ {
+		q := t.all.User(u)
+		count(listPositives(&q, t.meta.Positive, 0, q.Past(t.endMS+1)))
 	}
 	return n
 }

@@ -104,7 +104,7 @@ func (s tableScorer) scoreItems(first int, dst [][]float64) {
 // evaluateScorer returns the figures of a scorer.
 func evaluateScorer(t *testing.T, p *population, s tableScorer, threads int) Result {
 	t.Helper()
-	r, err := rankCatalogue(t.Context(), p, s.scoreItems, threads)
+	r, err := rankCatalogue(t.Context(), p, scorer(s.scoreItems), threads)
 	check(t, err)
 	return p.summarizeRanking(r)
 }

@@ -39,13 +39,17 @@ func openDays(o *Options, later *dataset.Dataset, fromMS, untilMS int64, firstUs
 	p := &population{data: o.Data, meta: o.Data.Meta(), items: o.Data.Meta().Items}
 	d = &Days{validation: &validation{population: p, endMS: fromMS, threads: o.Threads}, untilMS: untilMS}
 	d.firstMS = slices.Repeat([]int64{fromMS + 1}, p.items)
+	for u := range o.Data.Whole().Users() {
+		q := o.Data.Whole().User(u)
+		for i, item := range q.Item[:q.Past(fromMS+1)] {
+			d.firstMS[item] = min(d.firstMS[item], q.TimeMS[i])
+		}
+	}
+	p.beginStage(o, "terms")
 	laterMeta := later.Meta()
 	for u := range o.Data.Users() {
 		q := o.Data.User(u)
 		m := member{user: int32(u), endMS: fromMS, history: q.Past(fromMS + 1)}
-		for i, item := range q.Item[:m.history] {
-			d.firstMS[item] = min(d.firstMS[item], q.TimeMS[i])
-		}
 		if u < firstUser || m.history < o.MinHistory {
 			continue
 		}
@@ -82,11 +86,8 @@ func findUser(d *dataset.Dataset, id string) dataset.Sequence {
 // isKnown tells whether an item had an action when the days began.
 func (d *Days) isKnown(item int32) bool { return int(item) < d.items && d.firstMS[item] <= d.endMS }
 
-// unknownScore ranks an item without an earlier action last. No term can outweigh it. The vector
-// of such an item may contain information from the evaluated days.
-const unknownScore = -1e6
-
-// scoreWithTowers calls do with the towers' scores of each member, as scoreMembers does.
+// scoreWithTowers calls do with the towers' scores of each member, as scoreMembers does. Items
+// without an earlier action are left out: their vectors may know the evaluated days.
 func (d *Days) scoreWithTowers(ctx context.Context, o Options, do func(w *workspace, k int, scores []float64)) error {
 	if len(d.members) == 0 {
 		return nil
@@ -96,18 +97,14 @@ func (d *Days) scoreWithTowers(ctx context.Context, o Options, do func(w *worksp
 	if err != nil {
 		return err
 	}
-	towers, err := e.embedMembers(ctx, d.members)
-	if err := errors.Join(err, e.Close()); err != nil {
-		return err
+	towers, err := e.searchFor(ctx, d.population, d.catalogue, d.isKnown, recallAt)
+	if t := o.Terms; t != nil {
+		towers.trend = min(t.Trend, t.ForNewItems().Trend)
 	}
-	return scoreMembers(ctx, d.population, towers, d.threads, func(w *workspace, k int, scores []float64) {
-		for i, first := range d.firstMS {
-			if first > d.endMS {
-				scores[i] = unknownScore
-			}
-		}
-		do(w, k, scores)
-	})
+	if err == nil {
+		err = scoreMembers(ctx, d.population, towers, d.threads, do)
+	}
+	return errors.Join(err, e.Close())
 }
 
 // youngDays is the age up to which an item counts as young.
@@ -143,7 +140,7 @@ func (d *Days) measureUser(w *workspace, k int, all, newOnly []float64) (r DayRe
 	r.Young = measure(all, slices.DeleteFunc(slices.Clone(m.targets), func(item int32) bool {
 		return d.endMS-d.firstMS[item] >= youngDays*dayMS
 	}))
-	r.NewOnly = measure(newOnly, d.removeHistory(m, newOnly))
+	r.NewOnly = measure(newOnly, w.removeHistory(m, newOnly))
 	return r
 }
 
@@ -159,7 +156,7 @@ func joinUsers(users []DayRecalls) (r DayRecalls) {
 func (d *Days) Measure(ctx context.Context, o Options) (whole, towers DayRecalls, scores TermScores, err error) {
 	wholes, alones, grid := make([]DayRecalls, len(d.members)), make([]DayRecalls, len(d.members)), d.newGrid()
 	err = d.scoreWithTowers(ctx, o, func(w *workspace, k int, scores []float64) {
-		prediction := d.predictTerms(d.catalogue, k)
+		prediction := w.predictTerms(d.catalogue, k)
 		grid.measureMember(w, k, scores, prediction)
 		alones[k] = d.measureUser(w, k, scores, w.copyScores(scores))
 		newOnly := w.copyScores(scores)

@@ -1,6 +1,7 @@
 package evaluation
 
 import (
+	"errors"
 	"math"
 	"reflect"
 	"slices"
@@ -23,12 +24,21 @@ func TestTermScoresEqualWholeRanking(t *testing.T) {
 		check(t, err)
 		settings := slices.Concat(allSettings, newSettings)
 		want := make([]float64, len(settings))
-		check(t, days.scoreWithTowers(t.Context(), o, func(w *workspace, k int, towers []float64) {
-			prediction := days.predictTerms(days.catalogue, k)
+		e, err := openEmbedder(t.Context(), &o, days.endMS)
+		check(t, err)
+		all, err := e.embedMembers(t.Context(), days.members)
+		check(t, errors.Join(err, e.Close()))
+		check(t, scoreMembers(t.Context(), days.population, all, 1, func(w *workspace, k int, towers []float64) {
+			for item := range towers {
+				if !days.isKnown(int32(item)) {
+					towers[item] = -1e6
+				}
+			}
+			prediction := days.catalogue.Predict(days.readActions(k), days.endMS)
 			for i := range settings {
 				scores, targets := w.copyScores(towers), days.members[k].targets
 				if prediction.AddTerms(scores, &settings[i]); i >= len(allSettings) {
-					targets = days.removeHistory(&days.members[k], scores)
+					targets = w.removeHistory(&days.members[k], scores)
 				}
 				want[i] += w.measureRecall(scores, targets)
 			}

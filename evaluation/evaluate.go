@@ -2,6 +2,7 @@ package evaluation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -9,12 +10,36 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"gonum.org/v1/gonum/floats"
+
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // scorer scores all items for some members of a population. It sets dst[j][i] to the score of item
 // i for member first+j, for all i. Several goroutines call it at the same time. The scores of a
 // member must not depend on the other members of the call.
 type scorer func(first int, dst [][]float64)
+
+// source scores the members of a population. open returns what one goroutine scores with.
+type source interface {
+	open(p *population) (blockScorer, error)
+}
+
+type blockScorer struct {
+	members int // that it scores at a time
+	// score returns the scores of n members. A shortlist without Items has those of all items.
+	score func(first, n int) ([]scoring.Shortlist, error)
+	close func() error
+}
+
+func (s scorer) open(p *population) (blockScorer, error) {
+	memory := slices.Collect(slices.Chunk(make([]float64, blockMembers*p.items), p.items))
+	lists := make([]scoring.Shortlist, blockMembers)
+	for j := range lists {
+		lists[j].Products = memory[j]
+	}
+	score := func(first, n int) ([]scoring.Shortlist, error) { s(first, memory[:n]); return lists[:n], nil }
+	return blockScorer{blockMembers, score, func() error { return nil }}, nil
+}
 
 // outcome holds the figures of one member in one ranking.
 type outcome struct {
@@ -31,7 +56,7 @@ type outcome struct {
 const blockMembers = 8
 
 // rankCatalogue ranks the catalogue for every member.
-func rankCatalogue(ctx context.Context, p *population, s scorer, threads int) (*ranking, error) {
+func rankCatalogue(ctx context.Context, p *population, s source, threads int) (*ranking, error) {
 	r := newRanking(len(p.members))
 	return r, scoreMembers(ctx, p, s, threads, func(w *workspace, k int, scores []float64) {
 		r.measureMember(w, k, scores, scores)
@@ -44,36 +69,44 @@ func rankCatalogue(ctx context.Context, p *population, s scorer, threads int) (*
 func (r *ranking) measureMember(w *workspace, k int, all, newOnly []float64) {
 	m := &w.p.members[k]
 	r.all[k] = w.measureTargets(all, m.targets)
-	r.newOnly[k] = w.measureTargets(newOnly, w.p.removeHistory(m, newOnly))
+	r.newOnly[k] = w.measureTargets(newOnly, w.removeHistory(m, newOnly))
 }
 
 // scoreMembers scores all members, block by block and in parallel, and calls do with the scores of
-// each, which are finite. do may write only data of its own member.
+// each, which are finite, by their places in w.list. do may write only data of its own member.
 func scoreMembers(
-	ctx context.Context, p *population, s scorer, threads int, do func(w *workspace, k int, scores []float64),
+	ctx context.Context, p *population, s source, threads int, do func(w *workspace, k int, scores []float64),
 ) error {
 	g, ctx := errgroup.WithContext(ctx)
-	var next atomic.Int64
+	var next, done atomic.Int64
 	for range threads {
-		g.Go(func() error {
+		g.Go(func() (err error) {
+			block, err := s.open(p)
+			if err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, block.close()) }()
 			w := &workspace{p: p, count: make([]int32, p.interests)}
-			memory := slices.Collect(slices.Chunk(make([]float64, blockMembers*p.items), p.items))
 			for {
-				first := int(next.Add(blockMembers)) - blockMembers
+				first := int(next.Add(int64(block.members))) - block.members
 				if first >= len(p.members) {
 					return nil
 				}
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				block := memory[:min(blockMembers, len(p.members)-first)]
-				s(first, block)
-				for j, scores := range block {
-					if err := p.checkFinite(&p.members[first+j], scores); err != nil {
+				lists, err := block.score(first, min(block.members, len(p.members)-first))
+				if err != nil {
+					return err
+				}
+				for j := range lists {
+					w.list = lists[j]
+					if err := w.checkFinite(&p.members[first+j], w.list.Products); err != nil {
 						return err
 					}
-					do(w, first+j, scores)
+					do(w, first+j, w.list.Products)
 				}
+				p.showProgress("ranking", int(done.Add(int64(len(lists)))))
 			}
 		})
 	}
@@ -83,9 +116,40 @@ func scoreMembers(
 // workspace is the memory of one goroutine.
 type workspace struct {
 	p      *population
-	copied []float64 // see copyScores
+	list   scoring.Shortlist // of the present member
+	copied []float64         // see copyScores
 	top    []int32
 	count  []int32 // number of top items by interest
+}
+
+// itemAt returns the item at a place of the present member's scores.
+func (w *workspace) itemAt(place int32) int32 {
+	if w.list.Items == nil {
+		return place
+	}
+	return w.list.Items[place]
+}
+
+// placeOf returns the place of one of the present member's targets or past items.
+func (w *workspace) placeOf(item int32) int32 {
+	if w.list.Items == nil {
+		return item
+	}
+	place, _ := slices.BinarySearch(w.list.Items, item)
+	return int32(place)
+}
+
+func (w *workspace) placesOf(items []int32) []int32 {
+	places := make([]int32, len(items))
+	for i, item := range items {
+		places[i] = w.placeOf(item)
+	}
+	return places
+}
+
+// predictTerms returns what the terms of the score predict for the shortlist of member k.
+func (w *workspace) predictTerms(c *scoring.Catalogue, k int) *scoring.Prediction {
+	return c.PredictAmong(w.list.Items, w.p.readActions(k), w.p.members[k].endMS)
 }
 
 // copyScores returns a copy that is valid until the next call.
@@ -95,14 +159,14 @@ func (w *workspace) copyScores(scores []float64) []float64 {
 }
 
 // checkFinite refuses scores that are not finite.
-func (p *population) checkFinite(m *member, scores []float64) error {
+func (w *workspace) checkFinite(m *member, scores []float64) error {
 	if isFinite(floats.Sum(scores)) {
 		return nil // a sum with a term that is not finite is not finite
 	}
 	for i, x := range scores {
 		if !isFinite(x) {
 			return fmt.Errorf("user %s: score of item %d is %g; want a finite number",
-				p.data.User(int(m.user)).ID, i, x)
+				w.p.data.User(int(m.user)).ID, w.itemAt(int32(i)), x)
 		}
 	}
 	return nil
@@ -112,23 +176,27 @@ func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
 // removeHistory removes the items of the member's history from the ranking, and returns the targets
 // that remain.
-func (p *population) removeHistory(m *member, scores []float64) (targets []int32) {
-	for _, i := range p.data.User(int(m.user)).Item[:m.history] {
-		scores[i] = removed
+func (w *workspace) removeHistory(m *member, scores []float64) (targets []int32) {
+	for _, i := range w.p.data.User(int(m.user)).Item[:m.history] {
+		scores[w.placeOf(i)] = removed
 	}
-	return slices.DeleteFunc(slices.Clone(m.targets), func(t int32) bool { return scores[t] == removed })
+	return slices.DeleteFunc(slices.Clone(m.targets), func(t int32) bool { return scores[w.placeOf(t)] == removed })
 }
 
 func (w *workspace) measureTargets(scores []float64, targets []int32) outcome {
 	w.top = topItems(w.top, scores, entropyAt)
 	first := w.top[:min(recallAt, len(w.top))]
-	o := outcome{targets: len(targets), entropy: w.interestEntropy()}
-	o.tops = copy(o.top[:], first)
+	o := outcome{targets: len(targets)}
 	if len(targets) > 0 {
-		h := newHits(recallAt, scores, first)
-		distinct := listDistinct(targets)
-		o.recall, o.hit, o.ndcg = h.meanRecall(targets), h.hitRate(distinct), h.ndcg(distinct)
+		h, places := newHits(recallAt, scores, first), w.placesOf(targets)
+		h.twins = w.list.Twins
+		distinct := listDistinct(places)
+		o.recall, o.hit, o.ndcg = h.meanRecall(places), h.hitRate(distinct), h.ndcg(distinct)
 	}
+	for i, place := range w.top {
+		w.top[i] = w.itemAt(place)
+	}
+	o.tops, o.entropy = copy(o.top[:], first), w.interestEntropy()
 	return o
 }
 

@@ -83,7 +83,7 @@ type Options struct {
 	Data   *dataset.Dataset
 	Job    job.What             // the sizes of the model
 	Params []checkpoints.Tensor // parameters of a state, in the model's order
-	Device device.Device        // computes the embeddings
+	Device device.Device        // computes the embeddings, and searches the items
 	// OpenTowers opens what computes the embeddings of a job with a program. It is nil for the
 	// other jobs, and then Params and Device are needed.
 	OpenTowers func(ctx context.Context) (model.Towers, error)
@@ -110,6 +110,8 @@ type Options struct {
 	TrainedUntilMS int64
 	// PerUser adds the recall of every user to the report, for each staleness.
 	PerUser bool
+	// Progress is told for how many users a stage is done, by several goroutines. It may be nil.
+	Progress func(stage string, done, users int)
 
 	// evaluated has the actions of the evaluated users. It is Data, except with a leave-one-out
 	// split, where Data ends before the targets. All that is fitted reads Data.
@@ -145,6 +147,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		}
 	}
 	towers := newRanking(len(p.members))
+	p.beginStage(&o, "model")
 	model, err := e.rankMembers(ctx, p, o.Threads, towers)
 	if err != nil {
 		return nil, err
@@ -293,6 +296,7 @@ func evaluateBaselines(ctx context.Context, o *Options, p *population, model *ra
 	}
 	all := map[string]Result{}
 	for _, name := range baselineNames {
+		p.beginStage(o, name)
 		r, err := rankCatalogue(ctx, p, baselines[name], o.Threads)
 		if err != nil {
 			return nil, fmt.Errorf("baseline %s: %w", name, err)

@@ -73,15 +73,14 @@ func (l *LateItems) Measure(ctx context.Context, o Options, first int) (err erro
 	if err != nil {
 		return err
 	}
-	towers, err := e.embedMembers(ctx, p.members)
-	if err := errors.Join(err, e.Close()); err != nil {
+	defer func() { err = errors.Join(err, e.Close()) }()
+	p.beginStage(&o, "late items")
+	towers, err := e.searchFor(ctx, p, nil, func(item int32) bool { return int(item) >= first }, entropyAt)
+	if err != nil {
 		return err
 	}
 	outcomes := make([]outcome, len(p.members))
 	err = scoreMembers(ctx, p, towers, o.Threads, func(w *workspace, k int, scores []float64) {
-		for i := range first {
-			scores[i] = removed
-		}
 		outcomes[k] = w.measureTargets(scores, p.members[k].targets)
 	})
 	among := summarizeRecall(outcomes)

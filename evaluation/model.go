@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
+	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
@@ -15,7 +17,11 @@ const usersAtATime = 32
 // embedder ranks the catalogue with a model. Only one goroutine may use it.
 type embedder struct {
 	*model.TowerSet
-	items *scoring.Columns
+	items    []float32          // embeddings
+	dev      device.Device      // may be nil
+	host     device.Device      // opened if dev cannot search; may be nil
+	search   *scoring.Search    // the newest one; may be nil
+	searched *scoring.Catalogue // of search
 	// The terms of the score, and what they know at the cut. Both are nil if the towers score
 	// alone.
 	terms     *scoring.Terms
@@ -36,40 +42,52 @@ func openEmbedder(ctx context.Context, o *Options, asOfMS int64) (*embedder, err
 	if err != nil {
 		return nil, errors.Join(err, towers.Close())
 	}
-	return &embedder{TowerSet: towers, items: scoring.NewColumns(items, towers.Dim)}, nil
+	return &embedder{TowerSet: towers, items: items, dev: o.Device}, nil
 }
 
-// embedMembers embeds each member with the actions up to its endMS. The scorer multiplies these
-// embeddings with those of the items.
-func (e *embedder) embedMembers(ctx context.Context, members []member) (scorer, error) {
-	users, ends := make([]int32, len(members)), make([]int64, len(members))
-	for k, m := range members {
-		users[k], ends[k] = m.user, m.endMS
+// Close closes the towers and the search.
+func (e *embedder) Close() (err error) {
+	if e.closeSearch(); e.host != nil {
+		err = e.host.Close()
 	}
-	embeddings, err := e.EmbedUsers(ctx, users, ends, usersAtATime)
-	if err != nil {
-		return nil, err
+	return errors.Join(err, e.TowerSet.Close())
+}
+
+// embedPopulation embeds each member with the actions up to its endMS.
+func (e *embedder) embedPopulation(ctx context.Context, p *population) (all []float32, _ error) {
+	for members := range slices.Chunk(p.members, usersAtATime) {
+		users, ends := make([]int32, len(members)), make([]int64, len(members))
+		for k, m := range members {
+			users[k], ends[k] = m.user, m.endMS
+		}
+		embeddings, err := e.EmbedUsers(ctx, users, ends, usersAtATime)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, embeddings...)
+		p.showProgress("embedding", len(all)/e.Dim)
 	}
-	return func(first int, dst [][]float64) { e.items.Multiply(embeddings[first*e.Dim:], dst) }, nil
+	return all, nil
 }
 
 // rankMembers ranks the catalogue with the model's score. If the score has terms and towers is not
 // nil, towers gets the outcomes without the terms. The towers' scores are computed once for both.
 func (e *embedder) rankMembers(ctx context.Context, p *population, threads int, towers *ranking) (*ranking, error) {
-	s, err := e.embedMembers(ctx, p.members)
+	s, err := e.searchFor(ctx, p, e.catalogue, nil, entropyAt)
 	if err != nil {
 		return nil, err
 	}
 	if e.terms == nil {
 		return rankCatalogue(ctx, p, s, threads)
 	}
+	s.trend = min(e.terms.Trend, e.terms.ForNewItems().Trend)
 	r := newRanking(len(p.members))
 	return r, scoreMembers(ctx, p, s, threads, func(w *workspace, k int, scores []float64) {
 		if towers != nil {
 			alone := w.copyScores(scores)
 			towers.measureMember(w, k, alone, alone)
 		}
-		newOnly, prediction := w.copyScores(scores), p.predictTerms(e.catalogue, k)
+		newOnly, prediction := w.copyScores(scores), w.predictTerms(e.catalogue, k)
 		prediction.AddTerms(scores, e.terms)
 		prediction.AddTerms(newOnly, e.terms.ForNewItems())
 		r.measureMember(w, k, scores, newOnly)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // population holds the users whose 10 best items are ranked.
@@ -16,6 +15,17 @@ type population struct {
 	interests int
 	members   []member // sorted by user
 	evaluated int      // number of members with targets
+	stage     string
+	progress  func(stage string, done, users int) // may be nil
+}
+
+// beginStage names what the members are ranked for from now on.
+func (p *population) beginStage(o *Options, stage string) { p.stage, p.progress = stage, o.Progress }
+
+func (p *population) showProgress(work string, done int) {
+	if p.progress != nil {
+		p.progress(p.stage+", "+work, done, len(p.members))
+	}
 }
 
 // member is one user of the population.
@@ -175,9 +185,4 @@ func (p *population) readActions(k int) *dataset.Sequence {
 	q := p.data.User(int(p.members[k].user))
 	n := q.Past(p.members[k].endMS + 1)
 	return &dataset.Sequence{ID: q.ID, Item: q.Item[:n], TimeMS: q.TimeMS[:n], Action: q.Action[:n]}
-}
-
-// predictTerms returns what the terms of the score predict for member k.
-func (p *population) predictTerms(c *scoring.Catalogue, k int) *scoring.Prediction {
-	return c.Predict(p.readActions(k), p.members[k].endMS)
 }

@@ -33,6 +33,7 @@ func topItems(to []int32, scores []float64, k int) []int32 {
 type hits struct {
 	k      int
 	scores []float64
+	twins  []int32 // see scoring.Shortlist; may be nil
 	top    []int32 // the k best
 	last   float64 // score of the k-th
 	better int     // number of items with a higher score than last
@@ -71,7 +72,7 @@ func (h *hits) findPlace(item int32) (better, equal int) {
 		return 0, 0
 	case s == h.last && s != removed:
 		if h.equal == 0 {
-			h.equal = countEqual(h.scores, s)
+			h.equal = h.countEqual(s)
 		}
 		return h.better, h.equal
 	}
@@ -87,10 +88,12 @@ func (h *hits) findPlace(item int32) (better, equal int) {
 	return better, equal
 }
 
-func countEqual(scores []float64, score float64) (n int) {
-	for _, s := range scores {
+func (h *hits) countEqual(score float64) (n int) {
+	for i, s := range h.scores {
 		if s == score {
-			n++
+			if n++; h.twins != nil {
+				n += int(h.twins[i])
+			}
 		}
 	}
 	return n

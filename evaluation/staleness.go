@@ -126,6 +126,7 @@ func (r *Report) addStaleness(ctx context.Context, o *Options, p *population, e 
 		if _, done := users[s]; done {
 			continue
 		}
+		p.beginStage(o, string(s))
 		stale, err := rankStale(ctx, p, e, s, o.Threads)
 		if err != nil {
 			return err

@@ -199,7 +199,7 @@ func TestPerUser(t *testing.T) {
 			want = append(want, float64(best)/float64(n))
 		}
 	}
-	by, err := rankCatalogue(t.Context(), p, scores.scoreItems, 2)
+	by, err := rankCatalogue(t.Context(), p, scorer(scores.scoreItems), 2)
 	check(t, err)
 	if got := listRecalls(by.all); !slices.Equal(got, want) {
 		t.Errorf("recalls %v, want %v", got, want)

@@ -47,6 +47,7 @@ func (e *embedder) setTerms(ctx context.Context, o *Options) (err error) {
 	}
 	if e.terms != nil && err == nil {
 		e.catalogue, err = scoring.NewCatalogue(o.Data, o.Data.Meta().CutMS)
+		e.catalogue = e.catalogue.For(e.terms)
 	}
 	return err
 }
@@ -98,13 +99,16 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 	if err != nil {
 		return nil, err
 	}
-	towers, err := e.embedMembers(ctx, v.members)
+	towers, err := e.searchFor(ctx, v.population, catalogue, nil, recallAt)
 	if err != nil {
 		return nil, err
 	}
+	if err := towers.keepLists(ctx, v.population, v.threads); err != nil {
+		return nil, err
+	}
 	return chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
-		return v.measureSettings(ctx, towers, len(terms), func(k int) adjustScores {
-			prediction := v.predictTerms(catalogue, k)
+		return v.measureSettings(ctx, towers, len(terms), func(w *workspace, k int) adjustScores {
+			prediction := w.predictTerms(catalogue, k)
 			return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
 		})
 	})

@@ -25,6 +25,7 @@ func rankWithTermsAlone(ctx context.Context, o Options, p *population) (_ *ranki
 	if err := e.setTerms(ctx, &o); err != nil || e.terms == nil {
 		return nil, err
 	}
+	p.beginStage(&o, termsName)
 	return e.rankMembers(ctx, p, o.Threads, nil)
 }
 

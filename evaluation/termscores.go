@@ -69,7 +69,7 @@ func BestTerms(scores []TermScores) *scoring.Terms {
 func (d *Days) ScoreTerms(ctx context.Context, o Options) (TermScores, error) {
 	g := d.newGrid()
 	err := d.scoreWithTowers(ctx, o, func(w *workspace, k int, scores []float64) {
-		g.measureMember(w, k, scores, d.predictTerms(d.catalogue, k))
+		g.measureMember(w, k, scores, w.predictTerms(d.catalogue, k))
 	})
 	return g.sum(), err
 }
@@ -78,20 +78,10 @@ func (d *Days) ScoreTerms(ctx context.Context, o Options) (TermScores, error) {
 type grid struct {
 	*Days
 	all, newOnly [][]float64
-	byTrend      []int32 // all items, the highest trend first
 }
 
 func (d *Days) newGrid() *grid {
-	g := &grid{Days: d, all: make([][]float64, len(d.members)), newOnly: make([][]float64, len(d.members))}
-	if len(d.members) == 0 { // such days have no catalogue
-		return g
-	}
-	trends := d.catalogue.Trends
-	for item := range trends {
-		g.byTrend = append(g.byTrend, int32(item))
-	}
-	slices.SortStableFunc(g.byTrend, func(a, b int32) int { return cmp.Compare(trends[b], trends[a]) })
-	return g
+	return &grid{Days: d, all: make([][]float64, len(d.members)), newOnly: make([][]float64, len(d.members))}
 }
 
 func (g *grid) sum() TermScores {
@@ -119,6 +109,11 @@ func (g *grid) measureMember(w *workspace, k int, towers []float64, p *scoring.P
 		}
 		return places
 	}
+	trends, byTrend := p.Trends(), make([]int32, len(towers))
+	for place := range byTrend {
+		byTrend[place] = int32(place)
+	}
+	slices.SortFunc(byTrend, func(a, b int32) int { return cmp.Compare(trends[b], trends[a]) })
 	lists := map[scoring.Terms]*shortlist{} // by setting without its trend
 	measure := func(settings []scoring.Terms, places []int32) (recalls []float64) {
 		for _, t := range settings {
@@ -126,36 +121,42 @@ func (g *grid) measureMember(w *workspace, k int, towers []float64, p *scoring.P
 			if t.Trend = 0; lists[t] == nil {
 				scores := w.copyScores(towers)
 				p.AddTerms(scores, &t)
-				lists[t] = g.listContenders(scores, distinct)
+				lists[t] = listContenders(&shortlist{scores, trends, w.list.Twins}, byTrend, w.placesOf(distinct))
 			}
 			scores := w.copyScores(lists[t].scores)
 			floats.AddScaled(scores, trend, lists[t].trends)
-			recalls = append(recalls, w.measureRecall(scores, places))
+			recalls = append(recalls, w.measurePlaces(scores, lists[t].twins, places))
 		}
 		return recalls
 	}
 	g.all[k] = measure(allSettings, findPlaces(m.targets))
-	g.newOnly[k] = measure(newSettings, findPlaces(g.removeHistory(m, w.copyScores(towers))))
+	g.newOnly[k] = measure(newSettings, findPlaces(w.removeHistory(m, w.copyScores(towers))))
 }
 
 // shortlist has some items' scores without the trend term, and their trends.
-type shortlist struct{ scores, trends []float64 }
+type shortlist struct {
+	scores, trends []float64
+	twins          []int32 // may be nil
+}
 
 // listContenders returns the targets, which must be distinct and ascending, and then each other
 // item that can reach or tie the first ten places with some weight of the trend. An item cannot if
 // ten others have a higher score and at least its trend. So the shortlist has the same recall as
 // the whole catalogue, also with ties.
-func (g *grid) listContenders(scores []float64, targets []int32) *shortlist {
+func listContenders(all *shortlist, byTrend, targets []int32) *shortlist {
 	l := &shortlist{}
 	add := func(item int32) {
-		l.scores, l.trends = append(l.scores, scores[item]), append(l.trends, g.catalogue.Trends[item])
+		l.scores, l.trends = append(l.scores, all.scores[item]), append(l.trends, all.trends[item])
+		if all.twins != nil {
+			l.twins = append(l.twins, all.twins[item])
+		}
 	}
 	for _, item := range targets {
 		add(item)
 	}
 	best := slices.Repeat([]float64{removed}, recallAt) // the highest scores so far, ascending
-	for _, item := range g.byTrend {
-		score := scores[item]
+	for _, item := range byTrend {
+		score := all.scores[item]
 		if score < best[0] {
 			continue
 		}

@@ -79,7 +79,7 @@ func newTIFUKNN(ctx context.Context, o *Options, p *population, t *training) (*t
 		past := collectTraining(o.Data, v.endMS)
 		for _, setting := range tifuSettings {
 			x := fitTIFUKNN(setting, v.population, past) // with an alpha of 0
-			all, newOnly, err := v.measureSettings(ctx, x.scoreItems, len(tifuAlphas), func(k int) adjustScores {
+			all, newOnly, err := v.measureSettings(ctx, scorer(x.scoreItems), len(tifuAlphas), func(_ *workspace, k int) adjustScores {
 				own := x.memberVector(k)
 				return func(i int, scores []float64) { x.mixScores(scores, own, tifuAlphas[i]) }
 			})

@@ -42,6 +42,7 @@ func newValidation(o *Options) *validation {
 		return nil
 	}
 	p.members = thinOut(p.members, mostValidationUsers)
+	p.beginStage(o, "settings")
 	v := &validation{population: p, endMS: p.members[0].endMS, threads: o.Threads}
 	if protocol != Window {
 		v.endMS = p.meta.CutMS // the users have no common window
@@ -56,19 +57,19 @@ type adjustScores func(setting int, scores []float64)
 // computes the scores that all settings share. adjust returns the function for the scores of member
 // k.
 func (v *validation) measureSettings(
-	ctx context.Context, s scorer, settings int, adjust func(k int) adjustScores,
+	ctx context.Context, s source, settings int, adjust func(w *workspace, k int) adjustScores,
 ) (all, newOnly []float64, err error) {
 	recalls := make([][]float64, 2*settings) // on all targets, then on new ones
 	for i := range recalls {
 		recalls[i] = make([]float64, len(v.members))
 	}
 	err = scoreMembers(ctx, v.population, s, v.threads, func(w *workspace, k int, shared []float64) {
-		m, adjustMember := &v.members[k], adjust(k)
+		m, adjustMember := &v.members[k], adjust(w, k)
 		for i := range settings {
 			scores := w.copyScores(shared)
 			adjustMember(i, scores)
 			recalls[i][k] = w.measureRecall(scores, m.targets)
-			recalls[settings+i][k] = w.measureRecall(scores, v.removeHistory(m, scores))
+			recalls[settings+i][k] = w.measureRecall(scores, w.removeHistory(m, scores))
 		}
 	})
 	for i := range settings {
@@ -82,10 +83,16 @@ func findHighest(recalls []float64) int { return slices.Index(recalls, slices.Ma
 
 // measureRecall returns the recall of the targets, and 0 without targets.
 func (w *workspace) measureRecall(scores []float64, targets []int32) float64 {
+	return w.measurePlaces(scores, w.list.Twins, w.placesOf(targets))
+}
+
+// measurePlaces is measureRecall for any list of scores, and the places of targets in it.
+func (w *workspace) measurePlaces(scores []float64, twins, targets []int32) float64 {
 	if len(targets) == 0 {
 		return 0
 	}
 	w.top = topItems(w.top, scores, recallAt)
 	h := newHits(recallAt, scores, w.top)
+	h.twins = twins
 	return h.meanRecall(targets)
 }

@@ -89,7 +89,7 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 		Program: o.Program, Now: time.Now, Note: show.Note, Progress: showEmbedded(show),
 	}
 	if !o.TowersOnly {
-		if err := addTerms(ctx, opener, f, opened.sample, &options, warn); err != nil {
+		if err := addTerms(ctx, opener, f, opened.sample, &options, warn, show); err != nil {
 			return nil, err
 		}
 	}
@@ -129,8 +129,10 @@ func loadEmbeddingModel(ctx context.Context, opener backends.Opener, checkpointU
 }
 
 // addTerms adds the terms of the score, and what they know about items.
-func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) (err error) {
-	o.Terms, err = f.chooseTerms(ctx, opener, evaluation.Options{Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads}, warn)
+func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer, show *progress.Display) (err error) {
+	o.Terms, err = f.chooseTerms(ctx, opener, evaluation.Options{
+		Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads, Progress: showStages(show),
+	}, warn)
 	if err != nil {
 		return err
 	}
@@ -138,7 +140,8 @@ func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *da
 		o.Note("too few held-out users to choose the terms of the score: only the vectors are written")
 		return nil
 	}
-	o.Catalogue, err = scoring.NewCatalogue(sample, o.AsOfMS)
+	catalogue, err := scoring.NewCatalogue(sample, o.AsOfMS)
+	o.Catalogue = catalogue.For(o.Terms)
 	return err
 }
 

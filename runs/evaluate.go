@@ -7,8 +7,8 @@ import (
 	"io"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/evaluation"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // EvaluateOptions are the flags of ringleader evaluate.
@@ -20,6 +20,8 @@ type EvaluateOptions struct {
 	TowersOnly    bool // no terms for repeats, related items and trends
 	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
 	TermsBeforeCut bool
+	Device         backends.DeviceOptions // the zero value is the CPU
+	Show           *progress.Display      // may be nil
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
@@ -33,7 +35,11 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	if err != nil {
 		return nil, err
 	}
-	sample, err := data.OpenSample(ctx)
+	open := data.OpenSampleOfAll
+	if o.TowersOnly && o.SkipBaselines { // nothing is counted
+		open = data.OpenSample
+	}
+	sample, err := open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -41,14 +47,14 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	if all, used := data.Meta(), sample.Meta(); used.Users < all.Users && all.HasLeaveOneOut() {
 		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d users\n", used.Users, all.Users)
 	} else if used.Users < all.Users {
-		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d held-out users, and %d of %d training users for the baselines\n",
+		fmt.Fprintf(warn, "ringleader: note: the evaluation uses a random sample: %d of %d held-out users, and %d of %d training users for the fitted baselines\n",
 			used.HeldoutUsers, all.HeldoutUsers, used.Users-used.HeldoutUsers, all.Users-all.HeldoutUsers)
 	}
 	losses, err := ReadLosses(c.RunURL, c.State.Step)
 	if err != nil {
 		return nil, err
 	}
-	dev, err := cpu.Open(cpu.Options{})
+	dev, err := openDevice(o.Device, warn)
 	if err != nil {
 		return nil, err
 	}
@@ -59,9 +65,9 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	}
 	defer closeProgram()
 	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
-		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines}
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(o.Show)}
 	if !o.TermsBeforeCut {
-		if err := f.addStoredTerms(ctx, opener, &options); err != nil {
+		if err := f.addStoredTerms(ctx, opener, &options, warn); err != nil {
 			return nil, err
 		}
 	}

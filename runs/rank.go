@@ -7,14 +7,20 @@ import (
 	"io"
 
 	"github.com/ringleader-dev/ringleader/backends"
-	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/evaluation/ranking"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 )
 
 // EvaluateRanker compares the ranker of a checkpoint with popularity. c has the job of the
 // checkpoint. Notes go to warn.
-func EvaluateRanker(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dataURL string, warn io.Writer) (_ *ranking.Report, err error) {
+func EvaluateRanker(ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dataURL string, warn io.Writer) (*ranking.Report, error) {
+	return EvaluateRankerOn(ctx, opener, backends.DeviceOptions{}, c, dataURL, warn)
+}
+
+// EvaluateRankerOn is EvaluateRanker on a device.
+func EvaluateRankerOn(
+	ctx context.Context, opener backends.Opener, on backends.DeviceOptions, c *backends.Checkpoint, dataURL string, warn io.Writer,
+) (_ *ranking.Report, err error) {
 	data, closeData, err := opener.OpenAllData(ctx, dataURL)
 	if err != nil {
 		return nil, err
@@ -28,7 +34,7 @@ func EvaluateRanker(ctx context.Context, opener backends.Opener, c *backends.Che
 	if err != nil {
 		return nil, exitcode.With(exitcode.Input, fmt.Errorf("--data %s: %w", dataURL, err))
 	}
-	dev, err := cpu.Open(cpu.Options{})
+	dev, err := openDevice(on, warn)
 	if err != nil {
 		return nil, err
 	}

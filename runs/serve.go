@@ -31,6 +31,7 @@ type ServeOptions struct {
 	RankBy     string // LABEL=WEIGHT,...; empty: the first label
 	AsOf       string // end, cut, or a time
 	TowersOnly bool   // no terms for repeats, related items and trends
+	Index      bool   // search approximately
 	Listen     string // HOST:PORT
 	Password   string // file with the password; empty: none
 	Cert, Key  string // files of TLS; empty: plain HTTP
@@ -76,7 +77,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	first := e.current
 	options := server.Options{
 		Data: first.Data, AsOfMS: first.AsOfMS, Scoring: first.Scoring, Model: first.Model, Ranker: first.Ranker,
-		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload,
+		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
 		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log,
 	}
 	if o.Ranker != "" {

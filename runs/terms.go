@@ -11,9 +11,9 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
-	"github.com/ringleader-dev/ringleader/device/cpu"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -23,7 +23,11 @@ type StoredTerms struct {
 	Terms *scoring.Terms `json:"terms"` // nil: the days have too few users
 	// Days has the scores from which they were chosen, oldest first. The next model continues them.
 	Days []evaluation.TermScores `json:"days"`
+	// Version is 0 if the trends counted only a sample of the users, as before version 0.8.
+	Version int `json:"version,omitempty"`
 }
+
+const termsVersion = 2
 
 // maxTerms is the size of the largest file of terms that is read, in bytes.
 const maxTerms = 16 << 20
@@ -43,6 +47,9 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 	if err == nil {
 		err = json.Unmarshal(text, &t)
 	}
+	if t.Version > termsVersion {
+		err = fmt.Errorf("version %d, want at most %d: %w", t.Version, termsVersion, checkpoints.ErrVersion)
+	}
 	if err != nil && !errors.Is(err, checkpoints.ErrNotExist) {
 		return t, backends.WithStoreCode(fmt.Errorf("read %s of %s: %w", termsName(c), store.URL(), err))
 	}
@@ -50,9 +57,14 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 }
 
 // addStoredTerms tells an evaluation which terms a model has, or else on which days to choose them.
-func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options) error {
+func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options, warn io.Writer) error {
 	stored, err := readTerms(ctx, opener, f.Checkpoint)
 	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
+	if o.Terms != nil && stored.Version == 0 && o.Data.Whole() != o.Data {
+		o.Terms.Sampled = true
+		fmt.Fprintf(warn, "ringleader: note: the stored terms are from before version 0.8, so trends count a sample of %d of %d users; "+
+			"`ringleader checkpoint choose-terms` makes them count all\n", o.Data.Users(), o.Data.Whole().Users())
+	}
 	return err
 }
 
@@ -60,7 +72,7 @@ func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *
 // choose them. o has the sample of users, the device, the threads and the towers of a program.
 func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o evaluation.Options, warn io.Writer) (*scoring.Terms, error) {
 	o.Job, o.Params = f.Job.What, f.params
-	if err := f.addStoredTerms(ctx, opener, &o); err != nil {
+	if err := f.addStoredTerms(ctx, opener, &o, warn); err != nil {
 		return nil, err
 	}
 	if o.Terms == nil && f.trainedUntilMS >= o.Data.Meta().LastMS {
@@ -77,6 +89,8 @@ type TermsOptions struct {
 	// Previous is the model that scores the days after its training. Empty: the one from which
 	// Checkpoint started, or else Checkpoint itself.
 	Previous string
+	Device   backends.DeviceOptions // the zero value is the CPU
+	Show     *progress.Display      // may be nil
 }
 
 // StoreTerms chooses the terms of a model's score on days that no model had seen when it scored
@@ -97,7 +111,7 @@ func StoreTerms(ctx context.Context, opener backends.Opener, o TermsOptions, war
 	if err != nil {
 		return nil, err
 	}
-	t.Days, err = scoreNewDays(ctx, opener, previous, o.Data, t.Days, warn)
+	t.Days, err = scoreNewDays(ctx, opener, previous, o, &t, warn)
 	switch {
 	case errors.Is(err, errNoNewDay) && o.Previous == "" && previous != c: // a day without actions
 		fmt.Fprintln(warn, "ringleader: note:", err)
@@ -123,10 +137,9 @@ var errNoNewDay = errors.New("no later action")
 
 // scoreNewDays adds the days of a data set that follow both a model's training and the scored days.
 func scoreNewDays(
-	ctx context.Context, opener backends.Opener, c *backends.Checkpoint, dataURL string, days []evaluation.TermScores,
-	warn io.Writer,
+	ctx context.Context, opener backends.Opener, c *backends.Checkpoint, flags TermsOptions, stored *StoredTerms, warn io.Writer,
 ) (_ []evaluation.TermScores, err error) {
-	data, err := openPresent(ctx, opener, dataURL, asOfEnd, !c.Job.What.HasProgram())
+	data, err := openPresent(ctx, opener, flags.Data, asOfEnd, !c.Job.What.HasProgram())
 	if err != nil {
 		return nil, err
 	}
@@ -137,6 +150,13 @@ func scoreNewDays(
 	}
 	m := data.Meta()
 	fromMS := max(f.trainedUntilMS, data.asOfMS-(m.EvalEndMS()-m.CutMS))
+	days := stored.Days
+	switch isSampled := stored.Version == 0 && data.sample.Whole() != data.sample; {
+	case !isSampled:
+		stored.Version = termsVersion
+	case fromMS < data.asOfMS: // scores of sampled trends do not add up with new ones
+		stored.Version, days = termsVersion, nil
+	}
 	if n := len(days); n > 0 {
 		fromMS = max(fromMS, days[n-1].UntilMS)
 	}
@@ -146,7 +166,7 @@ func scoreNewDays(
 	} else if fromMS >= data.asOfMS {
 		return days, nil
 	}
-	dev, err := cpu.Open(cpu.Options{})
+	dev, err := openDevice(flags.Device, warn)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +176,7 @@ func scoreNewDays(
 		return nil, err
 	}
 	defer closeProgram()
-	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers}
+	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers, Progress: showStages(flags.Show)}
 	unseen, err := evaluation.OpenDays(o, o.Data, fromMS, data.asOfMS)
 	if err != nil {
 		return nil, err

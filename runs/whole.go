@@ -66,7 +66,7 @@ func openPresent(ctx context.Context, opener backends.Opener, dataURL, asOf stri
 	if err := p.LoadAll(ctx); err != nil {
 		return nil, err
 	}
-	if p.sample, err = p.OpenSample(ctx); err != nil {
+	if p.sample, err = p.OpenSampleOfAll(ctx); err != nil {
 		return nil, err
 	}
 	p.closers = append(p.closers, p.sample.Close)

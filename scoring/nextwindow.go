@@ -220,18 +220,19 @@ func summarizeHistory(q *dataset.Sequence, positive []bool, atMS int64) []pastIt
 	return distinct
 }
 
-// predict returns the predicted number of positives of each item of the catalogue.
-func (n *NextWindow) predict(past []pastItem) []float64 {
-	all, sum := make([]float64, len(n.row)), make([]float64, len(n.Items))
+// predict returns the predicted number of positives of each item.
+func (n *NextWindow) predict(items selection, past []pastItem) []float64 {
+	sum := make([]float64, len(n.Items))
 	for _, x := range past {
 		if r := int(n.row[x.item]); r >= 0 {
 			floats.AddScaled(sum, x.value, n.Weights[r*len(sum):][:len(sum)])
-		} else {
-			all[x.item] = n.Repeat * x.value
 		}
 	}
-	for r, item := range n.Items {
-		all[item] = sum[r]
+	all := items.spread(sum, n.Items, n.row)
+	for _, x := range past {
+		if place, found := items.findPlace(x.item); found && n.row[x.item] < 0 {
+			all[place] = n.Repeat * x.value
+		}
 	}
 	return all
 }

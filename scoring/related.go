@@ -93,7 +93,11 @@ func addPairs(gram *mat.SymDense, rows []int32) {
 // Predict returns r of each item of the catalogue. The history has the user's actions up to atMS.
 // The last positive on an item determines its age.
 func (r *Related) Predict(history *dataset.Sequence, positive []bool, atMS int64) []float64 {
-	all, size := make([]float64, len(r.row)), len(r.Items)
+	return r.predict(selection{all: len(r.row)}, history, positive, atMS)
+}
+
+func (r *Related) predict(items selection, history *dataset.Sequence, positive []bool, atMS int64) []float64 {
+	size := len(r.Items)
 	sum, seen := make([]float64, size), make([]bool, size)
 	for i, item := range slices.Backward(history.Item) {
 		if row := r.row[item]; row >= 0 && !seen[row] && positive[history.Action[i]] {
@@ -101,8 +105,5 @@ func (r *Related) Predict(history *dataset.Sequence, positive []bool, atMS int64
 			floats.AddScaled(sum, Decay(atMS-history.TimeMS[i], HalfLifeDays), r.Weights[int(row)*size:][:size])
 		}
 	}
-	for row, item := range r.Items {
-		all[item] = sum[row]
-	}
-	return all
+	return items.spread(sum, r.Items, r.row)
 }

@@ -14,10 +14,12 @@
 // Only this list uses r.
 //
 // Begin with NewCatalogue. A catalogue makes a Prediction for a user, which adds the terms.
+// NewSearch finds the items to which they are worth adding.
 package scoring
 
 import (
 	"math"
+	"slices"
 
 	"gonum.org/v1/gonum/floats"
 
@@ -42,6 +44,9 @@ type Terms struct {
 	// NewOnly replaces these terms in a list of items that the user did not have. nil: the list has
 	// the same weights, as in files of earlier versions.
 	NewOnly *Terms `json:"new_only,omitempty"`
+	// Sampled marks weights that a version before 0.8 has stored. They fit trends that count only a
+	// sample of the users: see Catalogue.For.
+	Sampled bool `json:"-"`
 }
 
 // ForNewItems returns the terms of a list of items that the user did not have.
@@ -54,14 +59,18 @@ func (t *Terms) ForNewItems() *Terms {
 
 // Catalogue holds what the terms know about items at a time.
 type Catalogue struct {
-	Trends   []float64 // by item: log(1 + p)
-	Next     *NextWindow
-	Related  *Related
-	positive []bool
+	Trends  []float64 // by item: log(1 + p)
+	Next    *NextWindow
+	Related *Related
+	// TrendUsers is the number of users that Trends counts if Next and Related have only a sample of
+	// them, and otherwise 0.
+	TrendUsers   int
+	sampleTrends []float64
+	positive     []bool
 }
 
 // NewCatalogue computes a catalogue from the actions of the training users up to a time. All
-// training users must be loaded.
+// training users must be loaded. The trends are those of d.Whole().
 func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
 	n, err := fitNextWindow(d, atMS)
 	if err != nil {
@@ -71,48 +80,108 @@ func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Catalogue{Trends: countTrends(d, atMS), Next: n, Related: r, positive: d.Meta().Positive}, nil
+	c := &Catalogue{Trends: countTrends(d, atMS), Next: n, Related: r, positive: d.Meta().Positive}
+	if all := d.Whole(); all != d {
+		c.Trends, c.sampleTrends, c.TrendUsers = countTrends(all, atMS), c.Trends, all.Users()-all.Meta().HeldoutUsers
+	}
+	return c, nil
+}
+
+// For returns the catalogue that some weights were chosen for, and nil without weights.
+func (c *Catalogue) For(t *Terms) *Catalogue {
+	switch {
+	case t == nil || c == nil:
+		return nil
+	case t.Sampled && c.sampleTrends != nil:
+		return &Catalogue{Trends: c.sampleTrends, Next: c.Next, Related: c.Related, positive: c.positive}
+	}
+	return c
 }
 
 // Prediction holds what the catalogue predicts for a user.
 type Prediction struct {
-	catalogue     *Catalogue
-	history       *dataset.Sequence
-	atMS          int64
-	next, related []float64 // n and r of each item; nil until a term needs them
+	catalogue *Catalogue
+	history   *dataset.Sequence
+	atMS      int64
+	items     selection
+	// n, r and log(1 + p) by place; nil until a term needs them
+	next, related, trends []float64
 }
 
 // Predict returns the prediction for a user with these actions up to atMS.
 func (c *Catalogue) Predict(history *dataset.Sequence, atMS int64) *Prediction {
-	return &Prediction{catalogue: c, history: history, atMS: atMS}
+	return &Prediction{catalogue: c, history: history, atMS: atMS, items: selection{all: len(c.Trends)}, trends: c.Trends}
+}
+
+// PredictAmong is Predict for the scores of some items, which must be distinct and ascending.
+func (c *Catalogue) PredictAmong(items []int32, history *dataset.Sequence, atMS int64) *Prediction {
+	return &Prediction{catalogue: c, history: history, atMS: atMS, items: selection{some: items}}
+}
+
+// selection is all items of a catalogue, or some. Each has a place in a list of scores.
+type selection struct {
+	all  int
+	some []int32
+}
+
+func (s selection) findPlace(item int32) (place int, found bool) {
+	if s.all > 0 {
+		return int(item), true
+	}
+	return slices.BinarySearch(s.some, item)
+}
+
+// spread returns the values of a matrix's rows by place. rowOf has the row of each item, or -1.
+func (s selection) spread(values []float64, items, rowOf []int32) []float64 {
+	byPlace := make([]float64, s.all+len(s.some))
+	for place, item := range s.some {
+		if row := rowOf[item]; row >= 0 {
+			byPlace[place] = values[row]
+		}
+	}
+	for row := 0; s.all > 0 && row < len(items); row++ {
+		byPlace[items[row]] = values[row]
+	}
+	return byPlace
+}
+
+// Trends returns log(1 + p) of the prediction's items.
+func (p *Prediction) Trends() []float64 {
+	if p.trends == nil {
+		p.trends = make([]float64, len(p.items.some))
+		for place, item := range p.items.some {
+			p.trends[place] = p.catalogue.Trends[item]
+		}
+	}
+	return p.trends
 }
 
 // leftOut is the penalty of an item that is left out. Cosines and the other terms are far smaller,
 // so the item ranks after all items that the user did not have.
 const leftOut = 1000
 
-// AddTerms adds the terms to the scores of all items.
+// AddTerms adds the terms to the scores of the prediction's items.
 func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 	c := p.catalogue
 	if t.Next != 0 {
 		if p.next == nil {
-			p.next = c.Next.predict(summarizeHistory(p.history, c.positive, p.atMS))
+			p.next = c.Next.predict(p.items, summarizeHistory(p.history, c.positive, p.atMS))
 		}
 		floats.AddScaled(scores, t.Next, p.next)
 	}
 	if t.Related != 0 {
 		if p.related == nil {
-			p.related = c.Related.Predict(p.history, c.positive, p.atMS)
+			p.related = c.Related.predict(p.items, p.history, c.positive, p.atMS)
 		}
 		floats.AddScaled(scores, t.Related, p.related)
 	}
 	if t.Trend != 0 {
-		floats.AddScaled(scores, t.Trend, c.Trends)
+		floats.AddScaled(scores, t.Trend, p.Trends())
 	}
 	if t.LeaveOut {
 		for _, item := range p.history.Item {
-			if scores[item] > -leftOut/2 {
-				scores[item] -= leftOut
+			if place, found := p.items.findPlace(item); found && scores[place] > -leftOut/2 {
+				scores[place] -= leftOut
 			}
 		}
 	}

@@ -41,6 +41,8 @@ type Identity struct {
 	Actions   []string        `json:"actions_vocabulary"`
 	Surfaces  []string        `json:"surfaces_vocabulary"`
 	Terms     *scoring.Terms  `json:"terms,omitempty"` // nil: the towers score alone
+	// TrendUsers is scoring.Catalogue.TrendUsers. It keeps trends of all users apart from sampled ones.
+	TrendUsers int `json:"trend_users,omitempty"`
 }
 
 // Generation returns the name of the directory. Names sort by as-of time. A name does not depend on

@@ -175,7 +175,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 	x.id = Identity{
 		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest,
 		Numerics: o.Device.Class(), AsOfMS: o.AsOfMS, Dim: x.towers.Dim, PartUsers: o.PartUsers,
-		Actions: x.meta.Types, Surfaces: x.meta.Surfaces, Terms: o.Terms,
+		Actions: x.meta.Types, Surfaces: x.meta.Surfaces, Terms: o.Terms, TrendUsers: cmp.Or(o.Catalogue, &scoring.Catalogue{}).TrendUsers,
 	}
 	return x, nil
 }

@@ -69,9 +69,11 @@ first have a label, such as a click, beside popularity.`,
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
 			if c.Job.What.Task == job.TaskRank {
-				return evaluateRanker(cmd, c, o.Data, jsonFile, htmlFile)
+				return evaluateRanker(cmd, c, o, jsonFile, htmlFile)
 			}
+			o.Show = newDisplay(cmd.ErrOrStderr())
 			report, err := runs.Evaluate(cmd.Context(), opener, c, o, cmd.ErrOrStderr())
+			_ = o.Show.Done() // the report does not depend on it
 			if err != nil {
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
@@ -88,6 +90,7 @@ first have a label, such as a click, beside popularity.`,
 	f.BoolVar(&o.SkipBaselines, "no-baselines", false, "evaluate only the model, which is faster")
 	addTowersFlag(cmd, &o.TowersOnly)
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "choose the weights of the terms on the window before the cut, so that the score knows nothing of later days")
+	addDeviceFlags(cmd, &o.Device)
 	addProgramsFlag(cmd)
 	addJSONFlag(cmd, &jsonFile)
 	f.StringVar(&htmlFile, "html", "", "FILE: write the report with plots to this file")
@@ -95,12 +98,12 @@ first have a label, such as a click, beside popularity.`,
 }
 
 // evaluateRanker prints how a ranking model sorts the items that were shown to users.
-func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, data, jsonFile, htmlFile string) error {
+func evaluateRanker(cmd *cobra.Command, c *backends.Checkpoint, o runs.EvaluateOptions, jsonFile, htmlFile string) error {
 	if htmlFile != "" {
 		return exitcode.With(exitcode.Usage, errors.New("--html: a ranker's report has no page; want --json or neither"))
 	}
 	noteUnused(cmd, "on a ranking model", "staleness", "protocol", "towers-only", "no-baselines", "terms-before-cut")
-	report, err := runs.EvaluateRanker(cmd.Context(), opener, c, data, cmd.ErrOrStderr())
+	report, err := runs.EvaluateRankerOn(cmd.Context(), opener, o.Device, c, o.Data, cmd.ErrOrStderr())
 	if err != nil {
 		return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 	}

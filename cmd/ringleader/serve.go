@@ -51,6 +51,7 @@ Other machines can reach the server only with --tls-cert, --tls-key and
 	f.StringVar(&o.Cert, "tls-cert", "", "FILE: certificate of the server, as PEM")
 	f.StringVar(&o.Key, "tls-key", "", "FILE: key of the certificate, as PEM")
 	f.StringVar(&o.Password, "password-file", "", "FILE: a password that clients must send (HTTP basic authentication)")
+	f.BoolVar(&o.Index, "index", false, "search a large catalogue approximately, and log the measured recall at the start")
 	addDeviceFlags(cmd, &o.Device)
 	addLogFormat(cmd)
 	addArgumentFlag(cmd, &o.Checkpoint, "[RUN]", "checkpoint")

@@ -15,15 +15,16 @@ const dayMS = 24 * 60 * 60 * 1000
 
 // catalogue finds the items and users of the data set by their ids.
 type catalogue struct {
-	data      *dataset.Dataset
-	scoring   *scoring.Catalogue // nil if no model has terms
-	counters  *dataset.Counters  // for the ranker; nil before the first one
-	readers   sync.WaitGroup     // handlers that read the data set
-	popular   []float64          // by item: its score for a user without known items
-	interests map[string][]int32 // the items of each interest
-	meta      dataset.Meta
-	asOfMS    int64
-	items     map[string]int32
+	data         *dataset.Dataset
+	scoring      *scoring.Catalogue // nil if no model has terms
+	counters     *dataset.Counters  // for the ranker; nil before the first one
+	readers      sync.WaitGroup     // handlers that read the data set
+	popular      []float64          // by item: its score for a user without known items
+	byPopularity []int32
+	interests    map[string][]int32 // the items of each interest
+	meta         dataset.Meta
+	asOfMS       int64
+	items        map[string]int32
 	// places where items are shown; nil: the data set has no ranking requests
 	surfaces []string
 	// The server has a model that finds items, and one that ranks them.
@@ -44,6 +45,10 @@ func newCatalogue(d *dataset.Dataset, asOfMS int64) *catalogue {
 		c.items[id], c.interests[interest] = int32(i), append(c.interests[interest], int32(i))
 	}
 	c.popular = c.countPopular()
+	for item := range int32(c.meta.Items) {
+		c.byPopularity = append(c.byPopularity, item)
+	}
+	slices.SortFunc(c.byPopularity, func(a, b int32) int { return cmp.Or(cmp.Compare(c.popular[b], c.popular[a]), cmp.Compare(a, b)) })
 	c.examples = c.findExamples()
 	return c
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/model"
+	"github.com/ringleader-dev/ringleader/scoring"
 )
 
 // tasksAtATime is the largest number of tasks that a worker answers together, so that parameters
@@ -58,10 +59,9 @@ type worker struct {
 	*pool
 	// for the retriever
 	towers model.Towers
-	search *search
+	search *scoring.Searcher
 	batch  dataset.Batch
 	users  []float32 // embeddings, tasksAtATime x dim
-	terms  []float64 // of the score, for all items and one user
 	// for the ranker
 	scorer   *model.Scorer
 	requests dataset.RequestBatch
@@ -96,6 +96,11 @@ func (s *server) startPool(ctx context.Context, c *catalogue, m models) (_ *pool
 			return nil, err
 		}
 	}
+	if s.Index && p.retriever != nil {
+		if err := p.workers[0].tuneIndex(ctx, s.Log); err != nil {
+			return nil, err
+		}
+	}
 	for _, w := range p.workers {
 		p.running.Go(w.answerTasks)
 	}
@@ -107,9 +112,9 @@ func (p *pool) addWorker(dev device.Device, lane int) (err error) {
 	w := &worker{pool: p}
 	p.workers = append(p.workers, w)
 	if r := p.retriever; r != nil {
-		w.users, w.terms = make([]float32, tasksAtATime*r.towers.Dim), make([]float64, p.meta.Items)
+		w.users = make([]float32, tasksAtATime*r.towers.Dim)
 		w.towers = r.towers.Towers[lane]
-		w.search, err = newSearch(dev, r.columns)
+		w.search, err = r.search.NewSearcher()
 	}
 	if r := p.ranker; r != nil && err == nil {
 		w.scorer, err = r.network.NewScorer(dev, r.Params, r.items)
@@ -141,7 +146,7 @@ func (p *pool) close() error {
 			err = errors.Join(err, w.scorer.Close())
 		}
 		if w.search != nil {
-			err = errors.Join(err, w.search.close())
+			err = errors.Join(err, w.search.Close())
 		}
 	}
 	if p.retriever != nil {

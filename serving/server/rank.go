@@ -12,32 +12,37 @@ import (
 // removed is the score of an item that must not be recommended.
 var removed = math.Inf(-1)
 
-// candidate is an item with its score.
-type candidate struct {
-	item  int32
-	score float64
+// countFound returns how many items a query needs: as many as the ranker sorts if there is one.
+func (w *worker) countFound(q *query) int {
+	switch {
+	case w.ranker == nil:
+		return q.count
+	case q.candidates:
+		return max(q.count, candidatesToRank, len(q.allowed))
+	}
+	return max(q.count, candidatesToRank)
 }
 
-// selectItems returns the best items of a query, as many as the ranker sorts if there is one. found
-// has the scores of the search for all items.
-func (w *worker) selectItems(q *query, user, found []float32) (best []Recommendation) {
-	count := q.count
-	if w.ranker != nil {
-		count = max(count, candidatesToRank)
-		if q.candidates {
-			count = max(count, len(q.allowed))
+// selectItems returns the best items of a shortlist. Equal items keep the order of the catalogue.
+func (w *worker) selectItems(q *query, list scoring.Shortlist) (best []Recommendation) {
+	type scored struct {
+		item  int32
+		score float64
+	}
+	var top []scored
+	count, last := w.countFound(q), removed
+	for place, terms := range w.computeTerms(q, list.Items) {
+		score := list.Products[place] + terms
+		if score <= last {
+			continue
+		}
+		at := sort.Search(len(top), func(k int) bool { return top[k].score < score })
+		if top = slices.Insert(top, at, scored{list.Items[place], score}); len(top) >= count && count > 0 {
+			top, last = top[:count], top[count-1].score
 		}
 	}
-	w.fillTerms(q)
-	candidates := selectCandidates(found, w.terms, count)
-	for k := range candidates {
-		c := &candidates[k]
-		c.score = float64(scoring.DotProduct(user, w.retriever.embeddingOf(c.item))) + w.terms[c.item]
-	}
-	// Equal items keep the order of the catalogue.
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
-	for _, c := range candidates[:min(len(candidates), count)] {
-		best = append(best, Recommendation{index: c.item, Score: c.score})
+	for _, x := range top {
+		best = append(best, Recommendation{index: x.item, Score: x.score})
 	}
 	return best
 }
@@ -64,58 +69,32 @@ func (w *worker) describeFound(q *query, items []Recommendation) *Response {
 	return r
 }
 
-// fillTerms writes the terms of package scoring for each item, or removed if the item must not be
-// recommended.
-func (w *worker) fillTerms(q *query) {
-	terms, h := w.terms, &q.history
-	clear(terms)
-	if q.allowed != nil {
-		for i := range terms {
-			terms[i] = removed
-		}
-		for _, i := range q.allowed {
-			terms[i] = 0
-		}
+// weightsOf returns the weights of a query's terms, which are 0 if the towers score alone.
+func (w *worker) weightsOf(q *query) *scoring.Terms {
+	weights := cmp.Or(w.retriever.Terms, &scoring.Terms{})
+	if q.newOnly {
+		return weights.ForNewItems()
 	}
-	for _, i := range q.hidden {
-		terms[i] = removed
-	}
-	if len(h.Item) == 0 { // the embedding of such a user is 0
-		for i, x := range w.popular {
-			terms[i] += x
-		}
-	} else if weights := w.retriever.Terms; weights != nil {
-		if q.newOnly {
-			weights = weights.ForNewItems()
-		}
-		w.scoring.Predict(h, w.timeOf(h)).AddTerms(terms, weights)
-	}
+	return weights
 }
 
-// selectCandidates returns all items that may be among the best ones after the errors of the search
-// are removed, in the order of the catalogue.
-func selectCandidates(found []float32, terms []float64, count int) []candidate {
-	var candidates []candidate
-	best := make([]float64, 0, count) // highest scores so far, descending
-	limit := removed
-	for i, x := range found {
-		s := float64(x) + terms[i]
-		if s <= limit {
-			continue
-		}
-		candidates = append(candidates, candidate{int32(i), s})
-		if len(best) == count {
-			if s <= best[count-1] {
-				continue
-			}
-			best = best[:count-1]
-		}
-		at := sort.Search(len(best), func(k int) bool { return best[k] < s })
-		if best = slices.Insert(best, at, s); len(best) == count {
-			limit = best[count-1] - 2*searchError
+// computeTerms returns the terms of package scoring for ascending items, or removed for those that
+// must not be recommended.
+func (w *worker) computeTerms(q *query, items []int32) []float64 {
+	terms, h := make([]float64, len(items)), &q.history
+	for _, item := range q.hidden {
+		if place, found := slices.BinarySearch(items, item); found {
+			terms[place] = removed
 		}
 	}
-	return slices.DeleteFunc(candidates, func(c candidate) bool { return c.score <= limit })
+	if len(h.Item) == 0 {
+		for place, item := range items {
+			terms[place] += w.popular[item]
+		}
+	} else if known := w.retriever.known; known != nil {
+		known.PredictAmong(items, h, w.timeOf(h)).AddTerms(terms, w.weightsOf(q))
+	}
+	return terms
 }
 
 func countItem(items []int32, item int32) (n int) {

@@ -17,10 +17,11 @@ import (
 // share it.
 type retriever struct {
 	*Model
-	towers  *model.TowerSet // for each lane of the device
-	dev     device.Device
-	items   []float32  // embeddings, items x dim
-	columns device.Mat // the same on the device, dim x items, which is faster for few users
+	towers *model.TowerSet    // for each lane of the device
+	items  []float32          // embeddings, items x dim
+	known  *scoring.Catalogue // what the terms know; nil without terms
+	search *scoring.Search
+	lists  int // of the index that a request searches; 0: all
 }
 
 // openRetriever loads a model onto the device, and embeds all items.
@@ -28,7 +29,7 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 	if err := device.CheckPrecision(s.Device, m.Job.Precision); err != nil {
 		return nil, err
 	}
-	r := &retriever{Model: m, dev: s.Device}
+	r := &retriever{Model: m, known: c.scoring.For(m.Terms)}
 	r.towers, err = model.OpenTowers(ctx, model.TowerOptions{
 		Data: c.data, AsOfMS: c.asOfMS, Program: m.OpenTowers, Job: m.Job, Params: m.Params,
 		Device: s.Device, Host: s.Host, Placement: s.Placement,
@@ -36,7 +37,7 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 	if err != nil {
 		return nil, err
 	}
-	if err = r.embedItems(ctx, c); err == nil {
+	if err = r.embedItems(ctx, c, s.Options); err == nil {
 		err = r.towers.Resize(ctx, s.Device.Lanes())
 	}
 	if err != nil {
@@ -46,7 +47,7 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 }
 
 // embedItems computes the embeddings of all items, on the host and on the device.
-func (r *retriever) embedItems(ctx context.Context, c *catalogue) (err error) {
+func (r *retriever) embedItems(ctx context.Context, c *catalogue, server *Options) (err error) {
 	if r.items, err = r.towers.EmbedItems(ctx); err != nil {
 		return err
 	}
@@ -55,15 +56,12 @@ func (r *retriever) embedItems(ctx context.Context, c *catalogue) (err error) {
 		return fmt.Errorf("the embedding of item %s has the element %g; want finite numbers",
 			c.itemID(int32(i/dim)), r.items[i])
 	}
-	lane, err := r.dev.NewLane(nil)
-	if err != nil {
-		return err
+	o := scoring.SearchOptions{Device: server.Device, Embeddings: r.items, Dim: dim, Catalogue: r.known, Index: server.Index}
+	if t := r.Terms; t != nil {
+		o.IndexTrend = max(t.Trend, t.ForNewItems().Trend)
 	}
-	if r.columns, err = allocateMatrix(r.dev, dim, c.meta.Items); err == nil {
-		device.Upload(lane, r.columns.Data, scoring.NewColumns(r.items, dim).Elements())
-		err = lane.Sync()
-	}
-	return errors.Join(err, lane.Close())
+	r.search, err = scoring.NewSearch(ctx, o)
+	return err
 }
 
 func isNotFinite[T float32 | float64](x T) bool {
@@ -72,7 +70,9 @@ func isNotFinite[T float32 | float64](x T) bool {
 
 // close releases the device memory.
 func (r *retriever) close() error {
-	freeMatrices(r.dev, r.columns)
+	if r.search != nil {
+		r.search.Close()
+	}
 	return r.towers.Close()
 }
 
@@ -86,15 +86,29 @@ func (w *worker) retrieveItems(tasks []*task, found [][]Recommendation) error {
 	if err != nil {
 		return err
 	}
-	scores, err := w.search.scoreItems(users)
-	if err != nil {
-		return err
-	}
-	dim, items := w.retriever.towers.Dim, w.meta.Items
+	var queries []scoring.Query
+	var searched []int
 	for k, t := range tasks {
-		found[k] = w.selectItems(t.query, users[k*dim:(k+1)*dim], scores[k*items:(k+1)*items])
+		q, user := t.query, users[k*w.retriever.towers.Dim:][:w.retriever.towers.Dim]
+		switch {
+		case q.allowed != nil:
+			found[k] = w.selectItems(q, w.search.ListItems(user, q.allowed))
+		case len(q.history.Item) == 0: // the embedding of such a user is 0
+			found[k] = w.selectItems(q, w.search.ListItems(user, w.byPopularity[:min(w.countFound(q)+len(q.hidden), w.meta.Items)]))
+		default:
+			queries, searched = append(queries, w.makeQuery(q, user, w.retriever.lists)), append(searched, k)
+		}
 	}
-	return nil
+	lists, err := w.search.Find(queries)
+	for j, list := range lists {
+		found[searched[j]] = w.selectItems(tasks[searched[j]].query, list)
+	}
+	return err
+}
+
+func (w *worker) makeQuery(q *query, user []float32, lists int) scoring.Query {
+	own := slices.Concat(q.history.Item, q.hidden)
+	return scoring.Query{User: user, Count: w.countFound(q), Own: own, Trend: w.weightsOf(q).Trend, Lists: lists}
 }
 
 // embedUsers returns the embeddings of users with these histories. They are valid until the next

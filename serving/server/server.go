@@ -77,6 +77,8 @@ type Options struct {
 	// Scoring has what the terms of the score know about items as of AsOfMS. nil is allowed if no
 	// model has terms.
 	Scoring *scoring.Catalogue
+	// Index makes the search approximate. The log has its recall for each model.
+	Index bool
 
 	// NextModel returns a model that is newer than the last one, or nil if there is no newer model.
 	// The server calls NextModel after each ReloadEvery. nil: the server keeps the first model.
