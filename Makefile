@@ -251,6 +251,11 @@ bench-serve: build ## compare the server with ONNX Runtime behind FastAPI, and w
 bench-data: build ## measure imports and a worker's share by the size of the log, and write docs/records/data.md; 10 minutes
 	python3 scripts/bench/data.py --ringleader $(BIN) $(BENCH)
 
+.PHONY: bench-catalogue
+bench-catalogue: build ## measure import, evaluation and serving with a million items or users, and write docs/records/catalogue.md
+	python=$$(scripts/python-venv.sh scripts/bench/catalogue-requirements.txt) && $$python scripts/bench/catalogue.py --ringleader $(BIN) \
+		--before $$(scripts/released-build.sh) --minio $$(scripts/minio.sh) $(BENCH)
+
 .PHONY: bench
 bench: build ## compare training steps with PyTorch's, and write docs/records/steps.md; an hour, and 6 GB the first time
 	python=$$(scripts/python-venv.sh scripts/bench/requirements.txt) && $$python scripts/bench/run.py --ringleader $(BIN) $(BENCH)

@@ -6,7 +6,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/device/cpu"
 )
@@ -112,10 +114,17 @@ func BenchmarkSearch(b *testing.B) {
 	for user := range slices.Chunk(drawVectors(random, MaxQueries, 32), 32) {
 		queries = append(queries, Query{User: user, Count: 50})
 	}
+	before := readCPUTime()
 	for b.Loop() {
 		if _, err := x.Find(queries); err != nil {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(b.Elapsed().Seconds()*1000/float64(b.N*MaxQueries), "ms/user")
+	b.ReportMetric((readCPUTime()-before).Seconds()*1000/float64(b.N*MaxQueries), "cpu-ms/user")
+}
+
+func readCPUTime() time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for wrong arguments
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
