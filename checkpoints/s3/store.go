@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"path"
 	"slices"
@@ -25,6 +24,7 @@ type Store struct {
 	prefix    string // empty, or ends with a slash
 	partSize  int64
 	parallel  int
+	attempts  int
 }
 
 var (
@@ -57,6 +57,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	}
 	s := &Store{
 		core: minio.Core{Client: client}, transport: transport, bucket: c.Bucket, partSize: c.PartSize, parallel: c.Parallel,
+		attempts: c.Attempts,
 	}
 	if c.Prefix != "" {
 		s.prefix = c.Prefix + "/"
@@ -81,40 +82,6 @@ func checkRequest(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-// Open implements checkpoints.Store.
-func (s *Store) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	err := checkRequest(ctx, name)
-	var body io.ReadCloser
-	if err == nil {
-		body, _, _, err = s.core.GetObject(ctx, s.bucket, s.objectKey(name), minio.GetObjectOptions{})
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", name, wrapError(s.findMissing(ctx, name, err)))
-	}
-	return &reader{body, ctx, name}, nil
-}
-
-// reader wraps the errors of a body. The length is known in advance, so an early end is a
-// connection error.
-type reader struct {
-	io.ReadCloser
-	ctx  context.Context
-	name string
-}
-
-func (r *reader) Read(p []byte) (int, error) {
-	// The client closes the connection a little after its context has ended. Data that arrived by
-	// then must not be returned.
-	n, err := 0, r.ctx.Err()
-	if err == nil {
-		n, err = r.ReadCloser.Read(p)
-	}
-	if err != nil && err != io.EOF {
-		err = fmt.Errorf("read %s: %w", r.name, wrapError(err))
-	}
-	return n, err
-}
-
 // Stat implements checkpoints.Store.
 func (s *Store) Stat(ctx context.Context, name string) (checkpoints.Info, error) {
 	err := checkRequest(ctx, name)
@@ -131,6 +98,12 @@ func (s *Store) Stat(ctx context.Context, name string) (checkpoints.Info, error)
 // List implements checkpoints.Store. It omits objects with names that CheckName refuses, such as
 // placeholders of folders.
 func (s *Store) List(ctx context.Context, prefix string) ([]checkpoints.Info, error) {
+	list, err := s.ListAll(ctx, prefix)
+	return slices.DeleteFunc(list, func(o checkpoints.Info) bool { return checkpoints.CheckName(o.Name) != nil }), err
+}
+
+// ListAll is List with the objects that cannot be opened, for readers that must not miss one.
+func (s *Store) ListAll(ctx context.Context, prefix string) ([]checkpoints.Info, error) {
 	err := errors.Join(checkpoints.CheckPrefix(prefix), ctx.Err())
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", prefix, wrapError(err))
@@ -140,9 +113,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]checkpoints.Info, er
 		if o.Err != nil {
 			return nil, fmt.Errorf("list %s: %w", prefix, wrapError(o.Err))
 		}
-		if name := strings.TrimPrefix(o.Key, s.prefix); checkpoints.CheckName(name) == nil {
-			list = append(list, checkpoints.Info{Name: name, Size: o.Size, Modified: o.LastModified})
-		}
+		list = append(list, checkpoints.Info{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified})
 	}
 	// The client's listing ends without an error when the context ends.
 	if err := ctx.Err(); err != nil {
