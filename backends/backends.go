@@ -38,6 +38,9 @@ type Opener struct {
 	Environments string // directory for the environments of programs; empty: the user's cache
 	// EnvironmentsSize bounds the bytes of Environments; 0: a quarter of the disk.
 	EnvironmentsSize int64
+	// Cache keeps decoded data sets, like the cache of a worker; empty: each opening fetches its
+	// own.
+	Cache string
 	// Resumed is the run that a job continues, if any. PinData takes over its packages, and its
 	// what.start, whose source may be gone.
 	Resumed string

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/checkpoints/file"
@@ -19,27 +20,44 @@ import (
 	"github.com/ringleader-dev/ringleader/training"
 )
 
-// OpenData opens a data set with a cache in a temporary directory, without users. closeData closes
-// the data set and removes the cache.
-func (o Opener) OpenData(ctx context.Context, dataURL string) (data *dataset.Dataset, closeData func() error, err error) {
+// DataCache returns the directory of decoded data sets in Cache, or "" without one.
+func (o Opener) DataCache() string {
+	if o.Cache == "" {
+		return ""
+	}
+	return filepath.Join(o.Cache, "data")
+}
+
+// openDataSource opens the store of a data set, and a directory for its decoded files.
+func (o Opener) openDataSource(ctx context.Context, dataURL string) (_ dataset.Source, cache string, release func() error, err error) {
 	store, err := o.OpenStore(ctx, dataURL)
 	if err != nil {
+		return nil, "", nil, err
+	}
+	cache = o.DataCache()
+	clean := func() error { return dataset.PruneCache(cache, dataset.CacheLimit{}, time.Now()) }
+	if cache == "" {
+		temp, err := scratch.CreateTemp("ringleader-data-")
+		if err != nil {
+			store.Close()
+			return nil, "", nil, err
+		}
+		cache, clean = temp.Path, temp.Remove
+	}
+	return store, cache, func() error { store.Close(); return clean() }, nil
+}
+
+// OpenData opens a data set without users. closeData closes it, and removes its decoded files
+// unless they are in Cache.
+func (o Opener) OpenData(ctx context.Context, dataURL string) (data *dataset.Dataset, closeData func() error, err error) {
+	src, cache, release, err := o.openDataSource(ctx, dataURL)
+	if err != nil {
 		return nil, nil, err
 	}
-	cache, err := scratch.CreateTemp("ringleader-data-")
-	if err != nil {
-		store.Close()
-		return nil, nil, err
+	if data, err = dataset.Open(ctx, src, cache); err != nil {
+		return nil, nil, errors.Join(explainDataError("data set", dataURL, err), release())
 	}
-	data, err = dataset.Open(ctx, store, cache.Path)
-	if err != nil {
-		store.Close()
-		return nil, nil, errors.Join(explainDataError("data set", dataURL, err), cache.Remove())
-	}
-	return data, func() error {
-		defer store.Close()
-		return errors.Join(data.Close(), cache.Remove())
-	}, nil
+	return data, func() error { return errors.Join(data.Close(), release()) }, nil
 }
 
 // OpenAllData is OpenData, and loads all users and the texts of the items.

@@ -97,10 +97,13 @@ func (o Opener) readInputs(ctx context.Context, w job.What) (*dataset.Inputs, er
 	if w.Data == "" {
 		return nil, nil
 	}
-	data, closeData, err := o.OpenData(ctx, w.Data)
+	src, cache, release, err := o.openDataSource(ctx, w.Data)
 	if err != nil {
 		return nil, err
 	}
-	inputs, err := data.Inputs(ctx, w)
-	return inputs, errors.Join(err, closeData())
+	inputs, err := dataset.ReadInputs(ctx, src, cache, w)
+	if err != nil {
+		err = explainDataError("data set", w.Data, err)
+	}
+	return inputs, errors.Join(err, release())
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // AddUserVectors writes a copy of a data set to an empty folder, in which each request has one more
-// user vector. d was opened from the folder from. vectors has a row for each request, and items the
+// user vector. from has no effect. vectors has a row for each request, and items the
 // vectors of the items in the same space.
 func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vectors, items Vectors) (Meta, error) {
 	m, r := d.meta, d.meta.Ranking
@@ -29,7 +29,7 @@ func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vect
 			"want one for each of %d requests and %d items, of the same length",
 			vectors.Rows, vectors.Cols, items.Rows, items.Cols, r.Requests, m.Items)
 	}
-	if err := copyFiles(ctx, from, to, &m); err != nil {
+	if err := copyFiles(ctx, d.src, to, &m); err != nil {
 		return m, err
 	}
 	next := *r
@@ -51,7 +51,7 @@ func AddUserVectors(ctx context.Context, d *Dataset, from, to, name string, vect
 
 // CutRequests writes a copy of a data set to an empty folder, in which rankers train up to cutMS,
 // and are judged on the requests from then on to the earlier cut. The copy has no later requests,
-// so that settings can be chosen without them. d was opened from the folder from.
+// so that settings can be chosen without them. from has no effect.
 func CutRequests(ctx context.Context, d *Dataset, from, to string, cutMS int64) (Meta, error) {
 	m := d.meta
 	if m.Ranking == nil {
@@ -63,7 +63,7 @@ func CutRequests(ctx context.Context, d *Dataset, from, to string, cutMS int64) 
 			formatTime(cutMS), formatTime(m.CutMS), formatTime(r.CutMS))
 	}
 	r.CutMS, r.UntilMS = cutMS, r.CutMS
-	err := copyFiles(ctx, from, to, &m)
+	err := copyFiles(ctx, d.src, to, &m)
 	if err == nil {
 		m.Ranking, err = d.rewriteRequests(ctx, to, r, Vectors{})
 	}
@@ -101,7 +101,7 @@ func (d *Dataset) rewriteRequests(ctx context.Context, dir string, r Ranking, ve
 
 // copyFiles copies the files that do not change. Item vectors of other representations are files of
 // requests, too.
-func copyFiles(ctx context.Context, from, to string, m *Meta) error {
+func copyFiles(ctx context.Context, src Source, to string, m *Meta) error {
 	files := slices.Concat(m.Files, m.growthFiles())
 	for _, v := range m.Ranking.Users {
 		if v.Items != nil {
@@ -122,7 +122,7 @@ func copyFiles(ctx context.Context, from, to string, m *Meta) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(copyFile(ctx, out, Dir(from), f), out.Close()); err != nil {
+		if err := errors.Join(copyFile(ctx, out, src, f), out.Close()); err != nil {
 			return fmt.Errorf("copy %s: %w", f.Name, err)
 		}
 	}

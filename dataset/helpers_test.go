@@ -42,7 +42,7 @@ func inMemory(m Meta, users []Sequence) *Dataset {
 	for i := range popularity {
 		popularity[i] /= float32(max(m.TrainableUsers, 1))
 	}
-	all := &Dataset{meta: m, vectors: &mapping{sections: [][]byte{nil, littleendian.Bytes(popularity)}}, first: []int{0}, sequence: make([]atomic.Pointer[sequences], 1)}
+	all := &Dataset{meta: m, popularity: &mapping{sections: [][]byte{littleendian.Bytes(popularity)}}, first: []int{0}, sequence: make([]atomic.Pointer[sequences], 1)}
 	all.sequence[0].Store(d)
 	return all
 }

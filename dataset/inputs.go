@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/job"
@@ -36,6 +37,22 @@ type RankerInputs struct {
 	// UserSpace has the item embeddings of the model that made the user vectors. It is empty if no
 	// model made them.
 	UserSpace Space `json:"user_space,omitempty"`
+}
+
+// ReadInputs is Open and Inputs, but fetches no item vectors if dataset.json has their fingerprint.
+func ReadInputs(ctx context.Context, src Source, cacheDir string, w job.What) (_ *Inputs, err error) {
+	d := &Dataset{src: src, cacheDir: cacheDir}
+	defer func() { err = errors.Join(err, d.Close()) }()
+	if d.meta, err = ReadMeta(ctx, src); err == nil {
+		err = makeCacheDir(cacheDir)
+	}
+	if err == nil && d.meta.Space == "" {
+		err = d.openVectors(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d.Inputs(ctx, w)
 }
 
 // Inputs returns what the model of a job reads of the data set.

@@ -31,19 +31,25 @@ func (t *texts) item(i int) (id, text, interest string) {
 	return string(t.column(i, 0)), string(t.column(i, 1)), string(t.column(i, 2))
 }
 
+// itemsFlatName names the flat file of a table of items by its content, so that data sets share it.
+func itemsFlatName(content string, rows, columns int) string {
+	return fmt.Sprintf("%s-%dx%d%s", content, rows, columns, flatSuffix)
+}
+
 // openVectors fetches and maps the vectors and the popularity of the items. The vectors keep the
 // precision of their file, and may be larger than the memory.
 func (d *Dataset) openVectors(ctx context.Context) (err error) {
-	name := d.flatName(d.meta.findFile(VectorsName))
-	d.vectors, err = flatFile{d.cacheDir, name, 2, func(write func(...[]byte) error) error {
+	d.popularity, err = flatFile{d.cacheDir, d.flatName(d.meta.findFile(PopularityName)), 1, func(write func(...[]byte) error) error {
 		return d.meta.withItemMatrix(ctx, d.src, PopularityName, 1, d.cacheDir, func(popularity Vectors) error {
-			return d.meta.withItemMatrix(ctx, d.src, VectorsName, d.meta.VectorDim, d.cacheDir, func(v Vectors) error {
-				if v.Half != nil {
-					return write(littleendian.Bytes(v.Half), littleendian.Bytes(popularity.flatten()))
-				}
-				return write(littleendian.Bytes(v.Data), littleendian.Bytes(popularity.flatten()))
-			})
+			return write(littleendian.Bytes(popularity.flatten()))
 		})
+	}}.open(ctx)
+	if err != nil {
+		return err
+	}
+	name := itemsFlatName(d.meta.findFile(VectorsName).Content, d.meta.Items, d.meta.VectorDim)
+	d.vectors, err = flatFile{d.cacheDir, name, 1, func(write func(...[]byte) error) error {
+		return d.fetchVectors(ctx, func(v Vectors) error { return write(v.bytes()) })
 	}}.open(ctx)
 	if err != nil || !d.meta.hasRecent() {
 		return err
@@ -61,7 +67,7 @@ func (d *Dataset) loadTexts(ctx context.Context) (err error) {
 	if d.texts != nil {
 		return nil
 	}
-	name := d.flatName(d.meta.findFile(ItemsName))
+	name := itemsFlatName(d.meta.findFile(ItemsName).Content, d.meta.Items, len(itemColumns))
 	d.texts, err = flatFile{d.cacheDir, name, 2, func(write func(...[]byte) error) error {
 		t, err := readItems(ctx, d.src, &d.meta)
 		if err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // Dataset is an open data set: the vectors of all items, and the users whose files were loaded.
@@ -26,9 +28,10 @@ type Dataset struct {
 	loading  sync.Mutex                  // held while files are loaded
 	sequence []atomic.Pointer[sequences] // by file; nil before the file is loaded
 
-	vectors *mapping  // and popularity of the items
-	recent  []float32 // see Vectors.Recent
-	texts   *mapping  // of the items; nil before they are loaded
+	vectors    *mapping
+	popularity *mapping
+	recent     []float32 // see Vectors.Recent
+	texts      *mapping  // of the items; nil before they are loaded
 
 	requests []atomic.Pointer[RequestPart] // by file; nil before the file is loaded
 }
@@ -104,6 +107,7 @@ func (d *Dataset) Load(ctx context.Context, from, to int) error {
 		if d.sequence[i].Load() != nil {
 			continue
 		}
+		progress.Report(ctx, "loading: users", d.first[i]+d.files[i].Users, d.meta.Users)
 		group.Go(func() error {
 			s, err := openSequences(ctx, d.src, d.files[i], &d.meta, d.cacheDir, d.flatName(d.files[i]))
 			if err == nil {
@@ -158,7 +162,7 @@ func (d *Dataset) find(user int) (*sequences, int) {
 
 // Close unmaps the data set.
 func (d *Dataset) Close() error {
-	return errors.Join(d.vectors.close(), d.texts.close(), d.unloadFiles(func(_, _ int) bool { return false }))
+	return errors.Join(d.vectors.close(), d.popularity.close(), d.texts.close(), d.unloadFiles(func(_, _ int) bool { return false }))
 }
 
 // Meta returns the content of dataset.json.
@@ -208,4 +212,4 @@ func (d *Dataset) Vectors() Vectors {
 
 // Popularity returns, by item, the probability that a random one of the items of a random trainable
 // user is this item. A user's items are those of the user's positives up to the cut, each once.
-func (d *Dataset) Popularity() []float32 { return sectionAs[float32](d.vectors, 1) }
+func (d *Dataset) Popularity() []float32 { return sectionAs[float32](d.popularity, 0) }

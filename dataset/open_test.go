@@ -177,8 +177,8 @@ func TestManyOpenAtOnce(t *testing.T) {
 	}
 	wg.Wait()
 	files, err := os.ReadDir(cache)
-	if err != nil || len(files) != 3 {
-		t.Errorf("cache holds %v (%v), want items, vectors and sequences", files, err)
+	if err != nil || len(files) != 4 {
+		t.Errorf("cache holds %v (%v), want items, vectors, popularity and sequences", files, err)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestDamagedCacheIsBuiltAnew(t *testing.T) {
 		cache := t.TempDir()
 		want, _, _ := all(mustOpen(t, src, cache))
 		files, err := filepath.Glob(filepath.Join(cache, "*.flat"))
-		if err != nil || len(files) != 3 {
+		if err != nil || len(files) != 4 {
 			t.Fatalf("cache files %v, %v", files, err)
 		}
 		for _, path := range files {
@@ -275,7 +275,7 @@ func TestSharedCache(t *testing.T) {
 	}
 	defer d.Close()
 	files, err := filepath.Glob(filepath.Join(cache, "*.flat"))
-	if err != nil || len(files) != 3 {
+	if err != nil || len(files) != 4 {
 		t.Fatalf("cache files %v, %v", files, err)
 	}
 	for path, want := range map[string]os.FileMode{cache: 0o777 | os.ModeSticky, files[0]: 0o644} {

@@ -44,8 +44,8 @@ func TestPruneCache(t *testing.T) {
 	cache := t.TempDir()
 	open := mustOpen(t, dataset.Dir(write(t, synth.Options{})), cache)
 	inUse := cacheNames(t, cache)
-	if len(inUse) != 3 || !strings.HasPrefix(inUse[0], open.Meta().Digest[:32]) {
-		t.Fatalf("the cache holds %q, want items, vectors and sequences", inUse)
+	if len(inUse) != 4 || !strings.HasPrefix(inUse[0], open.Meta().Digest[:32]) {
+		t.Fatalf("the cache holds %q, want items, vectors, popularity and sequences", inUse)
 	}
 	cacheFile(t, cache, "a.flat", 9*day)
 	cacheFile(t, cache, "b.flat", 3*day)
@@ -116,7 +116,7 @@ func TestFullDisk(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
-	if left := cacheNames(t, cache); len(left) != 3 {
+	if left := cacheNames(t, cache); len(left) != 4 {
 		t.Errorf("the cache holds %q, want only the new data set", left)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // Seal completes a folder that has the sequences, the items and their vectors. It reads all files,
@@ -23,6 +24,7 @@ func Seal(ctx context.Context, dir string, m Meta) (Meta, error) { return seal(c
 
 // seal is Seal. It reads the sequences only if their survey is nil.
 func seal(ctx context.Context, dir string, m Meta, s *survey) (Meta, error) {
+	progress.Report(ctx, "checking the files", 0, 0)
 	m, err := describeFolder(ctx, dir, m, s)
 	if err != nil {
 		return m, fmt.Errorf("complete data set: %w", err)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringleader-dev/ringleader/dataset/internal/contextio"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // Dir is a local folder as a Source.
@@ -52,6 +53,9 @@ func copyFile(ctx context.Context, to io.Writer, src Source, f File) (err error)
 	}
 	defer func() { err = errors.Join(err, body.Close()) }()
 	h := sha256.New()
+	if isItemFile(f.Name) { // the others are small, and many are read at a time
+		to = io.MultiWriter(to, progress.NewTransfer(ctx, "reading "+f.Name, f.Size))
+	}
 	size, err := io.Copy(io.MultiWriter(to, h), contextio.NewReader(ctx, io.LimitReader(body, f.Size+1)))
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
+	"github.com/ringleader-dev/ringleader/internal/littleendian"
 )
 
 // VectorsTensor is the name of the tensor in item_vectors.safetensors.
@@ -50,6 +51,14 @@ func (v Vectors) ReadCandidate(i int, scratch []float32) []float32 {
 	}
 	row = append(scratch[:0], row[:v.Cols-DegreeColumns]...)
 	return append(row, v.Recent[i*DegreeColumns:][:DegreeColumns]...)
+}
+
+// bytes returns the memory of the numbers.
+func (v Vectors) bytes() []byte {
+	if v.Half != nil {
+		return littleendian.Bytes(v.Half)
+	}
+	return littleendian.Bytes(v.Data)
 }
 
 // flatten returns a copy of the numbers in single precision, row by row.

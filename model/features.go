@@ -27,6 +27,7 @@ func (m *Model) chooseFeatures(meta dataset.Meta) {
 	if m.features.absolute && meta.FirstMS < 0 {
 		m.notes = append(m.notes, "the data set has actions before 1970: the feature absolute_time treats them as actions at the start of 1970")
 	}
+	m.noteItemTable(meta.Items, meta.VectorDim)
 }
 
 // columns are the first columns of the features in the token matrix, and the number of columns.

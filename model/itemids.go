@@ -97,3 +97,17 @@ func appendItemRows(params []checkpoints.Tensor, n int) {
 		}
 	}
 }
+
+const (
+	// bytesPerParameter is about what a worker holds: values, moments, gradients and their sums.
+	bytesPerParameter = 32
+	largeTable        = 2e9 // bytes
+)
+
+// noteItemTable names the cost of a large table. A job does not know its workers' memory.
+func (m *Model) noteItemTable(items, columns int) {
+	if size := bytesPerParameter * float64(items) * float64(columns); m.what.Model.ItemIDs && size > largeTable {
+		m.notes = append(m.notes, fmt.Sprintf("what.model.item_ids: the table of %d items needs about %.0f GB on each worker, and each step sums all of it; "+
+			"if that does not fit, train without it, or write a program with sparse tables", items, size/1e9))
+	}
+}

@@ -2,6 +2,7 @@ package model
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,6 +77,23 @@ func TestAdaptRefusesOtherItems(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "it has other items") {
 				t.Errorf("catalogue %+v, rows %d: %v", c, rows, err)
 			}
+		}
+	}
+}
+
+func TestLargeTableHasANote(t *testing.T) {
+	for _, c := range []struct {
+		items        int
+		learns, want bool
+	}{{1e6, true, true}, {1e5, true, false}, {1e6, false, false}} {
+		spec, _ := job.Default("tiny")
+		spec.What.Model.ItemIDs = c.learns
+		m, err := New(spec.What, dataset.Meta{Items: c.items, VectorDim: 256, Types: []string{"buy"}, Positive: []bool{true}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := fmt.Sprint(m.Notes()); strings.Contains(notes, "GB on each worker") != c.want {
+			t.Errorf("%+v: %s", c, notes)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 )
 
@@ -104,6 +105,7 @@ func (s *TowerSet) Resize(ctx context.Context, n int) error {
 
 // EmbedItems returns the embeddings of the whole catalogue: items x Dim. It uses the first towers.
 func (s *TowerSet) EmbedItems(ctx context.Context) ([]float32, error) {
+	progress.Report(ctx, "embedding the items", 0, 0)
 	out := make([]float32, s.data.Meta().Items*s.Dim)
 	return out, s.Towers[0].Items(ctx, out)
 }
@@ -118,6 +120,7 @@ func (s *TowerSet) EmbedUsers(ctx context.Context, users []int32, endMS []int64,
 			return nil, err
 		}
 		hi := min(lo+atATime, len(users))
+		progress.Report(ctx, "embedding: users", hi, len(users))
 		if err := s.data.Windows(&b, s.Window, users[lo:hi], endMS[lo:hi]); err != nil {
 			return nil, fmt.Errorf("embed users: %w", err)
 		}

@@ -2,10 +2,9 @@ package runs
 
 import (
 	"cmp"
+	"context"
 	"io"
-	"time"
 
-	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/progress"
@@ -21,15 +20,7 @@ func openDevice(o backends.DeviceOptions, warn io.Writer) (device.Device, error)
 	return dev, err
 }
 
-// quietTime is how long an evaluation shows no progress, so that a short one shows none.
-const quietTime = 3 * time.Second
-
 // showStages returns an evaluation.Options.Progress.
-func showStages(show *progress.Display) func(stage string, done, users int) {
-	began := time.Now()
-	return func(stage string, done, users int) {
-		if time.Since(began) > quietTime {
-			show.Update(progress.State{Step: ringleader.Step(done), Steps: ringleader.Step(users), Unit: stage + ": users"})
-		}
-	}
+func showStages(ctx context.Context) func(stage string, done, users int) {
+	return func(stage string, done, users int) { progress.Report(ctx, stage+": users", done, users) }
 }

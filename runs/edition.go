@@ -14,7 +14,6 @@ import (
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/scoring"
 	"github.com/ringleader-dev/ringleader/serving/server"
 )
 
@@ -145,7 +144,7 @@ func (e *editions) openEdition(ctx context.Context, p places) (_ *edition, err e
 	if p.model != "" {
 		next.model = &modelSource{
 			opener: e.opener, flag: "checkpoint", runURL: p.model, towersOnly: o.TowersOnly, device: e.device, warn: e.warn,
-			serving: e.current != nil,
+			serving: e.current != nil, embeddings: o.Embeddings,
 		}
 		if first, err = next.model.readNewest(ctx); err != nil {
 			return nil, next.model.nameFlag(err)
@@ -199,17 +198,14 @@ func (e *editions) checkData(next *edition) error {
 // addModel loads the model that finds items, and what the terms of its score know.
 func (e *editions) addModel(ctx context.Context, next *edition, first *backends.Checkpoint) (err error) {
 	s := next.model
-	s.data, s.sample = next.Data, next.data.sample
-	if !s.towersOnly && e.current == nil {
+	s.data, s.sample, s.asOfMS = next.Data, next.data.sample, next.AsOfMS
+	if !s.towersOnly && e.current == nil && s.embeddings == "" {
 		fmt.Fprintln(e.warn, "ringleader: choosing the terms of the score, which takes some seconds (--towers-only leaves them out)")
 	}
 	if next.Model, err = s.loadModel(ctx, first); err != nil {
 		return s.nameFlag(err)
 	}
-	if !s.towersOnly {
-		next.Scoring, err = scoring.NewCatalogue(s.sample, next.AsOfMS)
-	}
-	return err
+	return nil
 }
 
 func (e *edition) close() error {

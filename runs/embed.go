@@ -1,10 +1,13 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringleader-dev/ringleader"
@@ -32,7 +35,8 @@ type EmbedOptions struct {
 	TowersOnly bool   // no terms for repeats, related items and trends
 	Device     backends.DeviceOptions
 	Threads    int
-	PartUsers  int // of a file
+	PartUsers  int    // of a file
+	Part       string // I/N; empty: all users
 	Program    string
 }
 
@@ -46,9 +50,25 @@ func (o *EmbedOptions) checkOptions() error {
 	return nil
 }
 
+// parsePart reads --part. Both numbers are 0 without the flag.
+func parsePart(text string) (i, n int, err error) {
+	if text == "" {
+		return 0, 0, nil
+	}
+	before, after, _ := strings.Cut(text, "/")
+	if i, err = strconv.Atoi(before); err == nil {
+		n, err = strconv.Atoi(after)
+	}
+	if err != nil || i < 0 || i >= n {
+		return 0, 0, fmt.Errorf("--part %q: want I/N with I from 0 to N-1, such as 0/8", text)
+	}
+	return i, n, nil
+}
+
 // Embed writes the embeddings of users and items. Notes go to warn, and progress to show.
 func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.Writer, show *progress.Display) (_ *serving.Report, err error) {
-	if err := o.checkOptions(); err != nil {
+	share, shares, err := parsePart(o.Part)
+	if err := cmp.Or(err, o.checkOptions()); err != nil {
 		return nil, exitcode.With(exitcode.Usage, err)
 	}
 	c, err := loadEmbeddingModel(ctx, opener, o.Checkpoint, warn)
@@ -85,11 +105,11 @@ func Embed(ctx context.Context, opener backends.Opener, o EmbedOptions, warn io.
 	defer closeProgram()
 	options := serving.Options{
 		Data: data, OpenTowers: towers, Job: c.Job.What, Params: f.params, State: c.State.Digest(), Step: c.State.Step, Device: dev,
-		Full: o.Full, AsOfMS: asOf, Scratch: spools.Path, Threads: o.Threads, PartUsers: o.PartUsers,
+		Full: o.Full, AsOfMS: asOf, Scratch: spools.Path, Threads: o.Threads, PartUsers: o.PartUsers, Share: share, Shares: shares,
 		Program: o.Program, Now: time.Now, Note: show.Note, Progress: showEmbedded(show),
 	}
 	if !o.TowersOnly {
-		if err := addTerms(ctx, opener, f, opened.sample, &options, warn, show); err != nil {
+		if err := addTerms(ctx, opener, f, opened.sample, &options, warn); err != nil {
 			return nil, err
 		}
 	}
@@ -129,9 +149,9 @@ func loadEmbeddingModel(ctx context.Context, opener backends.Opener, checkpointU
 }
 
 // addTerms adds the terms of the score, and what they know about items.
-func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer, show *progress.Display) (err error) {
+func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *dataset.Dataset, o *serving.Options, warn io.Writer) (err error) {
 	o.Terms, err = f.chooseTerms(ctx, opener, evaluation.Options{
-		Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads, Progress: showStages(show),
+		Data: sample, Device: o.Device, OpenTowers: o.OpenTowers, Threads: o.Threads, Progress: showStages(ctx),
 	}, warn)
 	if err != nil {
 		return err

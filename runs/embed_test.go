@@ -50,6 +50,15 @@ func TestEmbed(t *testing.T) {
 		t.Errorf("the files differ:\n%+v\n%+v\n%+v\n%+v", second, alone, from, full)
 	}
 
+	for asOf, want := range map[string]int{"end": exitcode.OK, "cut": exitcode.OK, "2100-01-01": exitcode.Input} {
+		e := &editions{opener: opener, warn: io.Discard, options: &ServeOptions{Checkpoint: run, Data: data, AsOf: asOf, Embeddings: defaults.Out, TowersOnly: true}}
+		if err := e.openFirst(t.Context()); exitcode.Of(t.Context(), err) != want || err == nil && e.current.Model.Items == nil {
+			t.Errorf("serve --embeddings --as-of %s: %v", asOf, err)
+		} else if err == nil {
+			noError(t, e.current.close())
+		}
+	}
+
 	other, ranker := t.TempDir(), t.TempDir()
 	writeNextState(t, run, other)
 	ranking, err := job.Parse([]byte("what: {task: rank, steps: 1}"), "/", "what.data="+data)
@@ -66,6 +75,8 @@ func TestEmbed(t *testing.T) {
 		{"unknown time", func(o *EmbedOptions) { o.AsOf = "spring" }, exitcode.Usage},
 		{"--full and --from", func(o *EmbedOptions) { o.Full, o.From = true, o.Out }, exitcode.Usage},
 		{"no users in a file", func(o *EmbedOptions) { o.PartUsers = 0 }, exitcode.Usage},
+		{"parts from 1", func(o *EmbedOptions) { o.Part = "2/2" }, exitcode.Usage},
+		{"no number of parts", func(o *EmbedOptions) { o.Part = "0" }, exitcode.Usage},
 		{"unknown device", func(o *EmbedOptions) { o.Device.Name = "abacus" }, exitcode.Usage},
 		{"before the first action", func(o *EmbedOptions) { o.AsOf = "2001-01-01" }, exitcode.Input},
 		{"--from without embeddings", func(o *EmbedOptions) { o.Out, o.From = filepath.Join(dir, "new"), t.TempDir() }, exitcode.Input},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/evaluation"
-	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // EvaluateOptions are the flags of ringleader evaluate.
@@ -21,7 +20,6 @@ type EvaluateOptions struct {
 	// TermsBeforeCut chooses the terms on the window before the cut, which the towers have seen.
 	TermsBeforeCut bool
 	Device         backends.DeviceOptions // the zero value is the CPU
-	Show           *progress.Display      // may be nil
 }
 
 // Evaluate evaluates a checkpoint that was loaded with its job. Notes go to warn.
@@ -65,7 +63,7 @@ func Evaluate(ctx context.Context, opener backends.Opener, c *backends.Checkpoin
 	}
 	defer closeProgram()
 	options := evaluation.Options{Data: sample, OpenTowers: towers, Job: c.Job.What, Params: f.params, Device: dev, Losses: losses,
-		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(o.Show)}
+		Staleness: o.Staleness, Protocol: o.Protocol, TowersOnly: o.TowersOnly, SkipBaselines: o.SkipBaselines, Progress: showStages(ctx)}
 	if !o.TermsBeforeCut {
 		if err := f.addStoredTerms(ctx, opener, &options, warn); err != nil {
 			return nil, err

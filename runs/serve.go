@@ -32,6 +32,7 @@ type ServeOptions struct {
 	AsOf       string // end, cut, or a time
 	TowersOnly bool   // no terms for repeats, related items and trends
 	Index      bool   // search approximately
+	Embeddings string // what Embed has written for the model; empty: the server computes it
 	Listen     string // HOST:PORT
 	Password   string // file with the password; empty: none
 	Cert, Key  string // files of TLS; empty: plain HTTP
@@ -76,7 +77,7 @@ func Serve(ctx context.Context, opener backends.Opener, o ServeOptions, log *slo
 	defer func() { err = errors.Join(err, e.current.close()) }()
 	first := e.current
 	options := server.Options{
-		Data: first.Data, AsOfMS: first.AsOfMS, Scoring: first.Scoring, Model: first.Model, Ranker: first.Ranker,
+		Data: first.Data, AsOfMS: first.AsOfMS, Model: first.Model, Ranker: first.Ranker,
 		Device: dev, Host: host, Placement: placement, ReloadEvery: o.Reload, Index: o.Index,
 		Queue: o.Queue, Deadline: o.Deadline, Drain: o.Drain, Password: password, Log: log,
 	}
@@ -162,6 +163,9 @@ func openServer(o *ServeOptions) (l net.Listener, password string, err error) {
 	}
 	if o.Checkpoint == "" && o.Ranker == "" {
 		return nil, "", usage("--checkpoint, --ranker: want a model that finds items, a ranking model that sorts them, or both")
+	}
+	if o.Checkpoint == "" && o.Embeddings != "" {
+		return nil, "", usage("--embeddings %s: want the run of their model too", o.Embeddings)
 	}
 	if (o.Cert == "") != (o.Key == "") {
 		return nil, "", usage("--tls-cert %q, --tls-key %q: want both or none", o.Cert, o.Key)

@@ -14,6 +14,8 @@ import (
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/program"
+	"github.com/ringleader-dev/ringleader/scoring"
+	"github.com/ringleader-dev/ringleader/serving"
 	"github.com/ringleader-dev/ringleader/serving/server"
 )
 
@@ -27,12 +29,15 @@ type modelSource struct {
 	serving    bool             // the server answers requests already
 	data       *dataset.Dataset // of the server
 	sample     *dataset.Dataset // users on which the terms of the score are chosen
+	asOfMS     int64
+	embeddings string // see ServeOptions
 	device     device.Device
 	warn       io.Writer
 
 	newest string // directory of the newest checkpoint when a model was loaded last
 	found  string // the same, when a checkpoint was read last
 	served *server.Model
+	known  *scoring.Catalogue // of the sample; nil until a model needs it
 
 	program *program.Program // of the run's job; nil before the first model, and for other jobs
 }
@@ -140,12 +145,47 @@ func (s *modelSource) loadModel(ctx context.Context, c *backends.Checkpoint) (*s
 		m.OpenTowers = backends.TowersOfState(s.program, c.State)
 	}
 	if s.served == nil || m.State != s.served.State {
+		if err := s.readEmbeddings(ctx, m); err != nil {
+			if err = fmt.Errorf("--embeddings %s: %w", s.embeddings, err); s.served == nil && !s.serving {
+				return nil, backends.WithStoreCode(err)
+			}
+			fmt.Fprintf(s.warn, "ringleader: note: the server computes the items and the terms itself: %v\n", err)
+		}
 		if err := s.chooseTerms(ctx, f, m, warn); err != nil {
 			return nil, err
 		}
 	}
 	s.newest, s.served = s.found, m
 	return m, nil
+}
+
+// readEmbeddings gives a model the items and the terms that Embed has written for it.
+func (s *modelSource) readEmbeddings(ctx context.Context, m *server.Model) error {
+	if s.embeddings == "" {
+		return nil
+	}
+	store, err := s.opener.OpenStore(ctx, s.embeddings)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	data := s.data.Meta()
+	g, err := serving.FindGeneration(ctx, store, serving.Identity{State: m.State.String(), Job: m.Job.Digest().String(), Data: data.Digest, AsOfMS: s.asOfMS})
+	if err != nil {
+		return err
+	}
+	items, err := g.ReadItems(ctx, store)
+	if err != nil {
+		return err
+	}
+	if g.Terms != nil && !s.towersOnly {
+		if m.Scoring, err = g.ReadCatalogue(ctx, store, &data); err != nil {
+			return err
+		}
+		m.Terms = g.Terms
+	}
+	m.Items = items
+	return nil
 }
 
 // close ends the program that the models have opened.
@@ -158,7 +198,7 @@ func (s *modelSource) close() {
 // chooseTerms chooses the terms of the model's score, as evaluate does. For a newer model, it uses
 // one thread, because the server answers requests at the same time.
 func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Model, warn io.Writer) (err error) {
-	if s.towersOnly || s.ranker {
+	if s.towersOnly || s.ranker || m.Terms != nil {
 		return nil
 	}
 	threads := 0
@@ -168,6 +208,9 @@ func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Mode
 	m.Terms, err = f.chooseTerms(ctx, s.opener, evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers, Threads: threads}, warn)
 	if err == nil && m.Terms == nil {
 		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: the model's towers score alone")
+	} else if err == nil && s.known == nil {
+		s.known, err = scoring.NewCatalogue(s.sample, s.asOfMS)
 	}
+	m.Scoring = s.known
 	return err
 }

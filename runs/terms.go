@@ -13,7 +13,6 @@ import (
 	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
-	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -90,7 +89,6 @@ type TermsOptions struct {
 	// Checkpoint started, or else Checkpoint itself.
 	Previous string
 	Device   backends.DeviceOptions // the zero value is the CPU
-	Show     *progress.Display      // may be nil
 }
 
 // StoreTerms chooses the terms of a model's score on days that no model had seen when it scored
@@ -176,7 +174,7 @@ func scoreNewDays(
 		return nil, err
 	}
 	defer closeProgram()
-	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers, Progress: showStages(flags.Show)}
+	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers, Progress: showStages(ctx)}
 	unseen, err := evaluation.OpenDays(o, o.Data, fromMS, data.asOfMS)
 	if err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/dataset"
-	"github.com/ringleader-dev/ringleader/device/cpu"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/model"
 )
@@ -18,38 +18,52 @@ const dayMS = 24 * 60 * 60 * 1000
 // statesAtATime is the number of user embeddings that are computed together.
 const statesAtATime = 256
 
-// AddUserVectors embeds the user of each ranking request of a local data set with the model of a
-// checkpoint, and writes a copy of the data set with these vectors. An embedding has the actions
-// before the day of the request (UTC), as a daily job would make it.
+// VectorOptions are the flags of ringleader data add-vectors.
+type VectorOptions struct {
+	Checkpoint string
+	Data       string
+	Out        string                 // a local folder
+	Name       string                 // of the vectors
+	Device     backends.DeviceOptions // the zero value is the CPU
+}
+
+// AddUserVectors is AddVectors on the CPU.
 func AddUserVectors(
 	ctx context.Context, opener backends.Opener, checkpointURL, dataURL, out, name string, warn io.Writer,
 ) (meta dataset.Meta, err error) {
-	from, err := backends.LocalPath(dataURL)
-	if err != nil {
-		return meta, exitcode.With(exitcode.Usage, fmt.Errorf("data %s: %w", dataURL, err))
-	}
-	c, err := loadEmbeddingModel(ctx, opener, checkpointURL, warn)
+	return AddVectors(ctx, opener, VectorOptions{Checkpoint: checkpointURL, Data: dataURL, Out: out, Name: name}, warn)
+}
+
+// AddVectors embeds the user of each ranking request of a data set with the model of a checkpoint,
+// and writes a copy of the data set with these vectors. An embedding has the actions before the day
+// of the request (UTC), as a daily job would make it.
+func AddVectors(ctx context.Context, opener backends.Opener, o VectorOptions, warn io.Writer) (dataset.Meta, error) {
+	return importer.WriteToFolder(o.Out, func(dir string) (dataset.Meta, error) { return o.writeCopy(ctx, opener, dir, warn) })
+}
+
+func (o *VectorOptions) writeCopy(ctx context.Context, opener backends.Opener, dir string, warn io.Writer) (meta dataset.Meta, err error) {
+	c, err := loadEmbeddingModel(ctx, opener, o.Checkpoint, warn)
 	if err != nil {
 		return meta, err
 	}
 	if c.Job.What.HasProgram() {
 		return meta, exitcode.With(exitcode.Input,
-			fmt.Errorf("--checkpoint %s: its network is a program; want a model of Ringleader", checkpointURL))
+			fmt.Errorf("--checkpoint %s: its network is a program; want a model of Ringleader", o.Checkpoint))
 	}
-	data, closeData, err := opener.OpenData(ctx, dataURL)
+	data, closeData, err := opener.OpenData(ctx, o.Data)
 	if err != nil {
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, closeData()) }()
 	if meta = data.Meta(); meta.Ranking == nil {
 		return meta, exitcode.With(exitcode.Input,
-			fmt.Errorf("data %s: it has no ranking requests; import it with --requests", dataURL))
+			fmt.Errorf("data %s: it has no ranking requests; import it with --requests", o.Data))
 	}
 	f, err := fitToData(ctx, opener, c, data, warn)
 	if err != nil {
 		return meta, err
 	}
-	dev, err := cpu.Open(cpu.Options{})
+	dev, err := openDevice(o.Device, warn)
 	if err != nil {
 		return meta, err
 	}
@@ -69,7 +83,7 @@ func AddUserVectors(
 	if items.Data, err = towers.EmbedItems(ctx); err != nil {
 		return meta, err
 	}
-	return dataset.AddUserVectors(ctx, data, from, out, name, users, items)
+	return dataset.AddUserVectors(ctx, data, "", dir, o.Name, users, items)
 }
 
 // embedRequests returns an embedding for each request. Requests of one user and day share it.

@@ -18,6 +18,7 @@
 package scoring
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -62,8 +63,8 @@ type Catalogue struct {
 	Trends  []float64 // by item: log(1 + p)
 	Next    *NextWindow
 	Related *Related
-	// TrendUsers is the number of users that Trends counts if Next and Related have only a sample of
-	// them, and otherwise 0.
+	// TrendUsers is the number of users that Trends counts if Next and Related have only a sample
+	// of them, and otherwise 0.
 	TrendUsers   int
 	sampleTrends []float64
 	positive     []bool
@@ -85,6 +86,29 @@ func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
 		c.Trends, c.sampleTrends, c.TrendUsers = countTrends(all, atMS), c.Trends, all.Users()-all.Meta().HeldoutUsers
 	}
 	return c, nil
+}
+
+// Restore checks and completes a catalogue of a data set whose exported fields come from a file.
+func (c *Catalogue) Restore(m *dataset.Meta) (err error) {
+	if c.positive = m.Positive; len(c.Trends) != m.Items {
+		return fmt.Errorf("%d trends: want %d, one for each item", len(c.Trends), m.Items)
+	}
+	if c.Next.row, err = findRows(c.Next.Items, len(c.Next.Weights), m.Items); err == nil {
+		c.Related.row, err = findRows(c.Related.Items, len(c.Related.Weights), m.Items)
+	}
+	return err
+}
+
+// findRows returns for each of all items its row in a square matrix, or -1.
+func findRows(items []int32, weights, all int) ([]int32, error) {
+	if n := len(items); weights != n*n || !slices.IsSorted(items) || n > 0 && (items[0] < 0 || int(items[n-1]) >= all) {
+		return nil, fmt.Errorf("%d weights between %d items: want a square, and ascending items below %d", weights, n, all)
+	}
+	row := slices.Repeat([]int32{-1}, all)
+	for r, item := range items {
+		row[item] = int32(r)
+	}
+	return row, nil
 }
 
 // For returns the catalogue that some weights were chosen for, and nil without weights.

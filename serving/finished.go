@@ -46,14 +46,20 @@ func (x *export) readFinishedPart(ctx context.Context, name string) (*part, chec
 	return p, info, err
 }
 
+// readVerified reads a file of at most a number of bytes, and checks its hash.
+func readVerified(ctx context.Context, store checkpoints.Store, name, sum string, most int64) ([]byte, error) {
+	file, err := checkpoints.ReadObject(ctx, store, name, most)
+	if have := sha256.Sum256(file); err == nil && hex.EncodeToString(have[:]) != sum {
+		return nil, fmt.Errorf("%s: %w: its SHA-256 is %x, want %s", name, checkpoints.ErrCorrupt, have, sum)
+	}
+	return file, err
+}
+
 // readVerifiedPart reads a part and checks its hash.
 func readVerifiedPart(ctx context.Context, store checkpoints.Store, name, sum string, dim int) (*part, int64, error) {
-	file, err := checkpoints.ReadObject(ctx, store, name, maxPart)
+	file, err := readVerified(ctx, store, name, sum, maxPart)
 	if err != nil {
 		return nil, 0, err
-	}
-	if have := sha256.Sum256(file); hex.EncodeToString(have[:]) != sum {
-		return nil, 0, fmt.Errorf("%s: %w: its SHA-256 is %x, want %s", name, checkpoints.ErrCorrupt, have, sum)
 	}
 	p, err := readPart(name, file, dim)
 	return p, int64(len(file)), err

@@ -41,7 +41,7 @@ type Identity struct {
 	Actions   []string        `json:"actions_vocabulary"`
 	Surfaces  []string        `json:"surfaces_vocabulary"`
 	Terms     *scoring.Terms  `json:"terms,omitempty"` // nil: the towers score alone
-	// TrendUsers is scoring.Catalogue.TrendUsers. It keeps trends of all users apart from sampled ones.
+	// TrendUsers is scoring.Catalogue.TrendUsers. It tells full trends from sampled ones.
 	TrendUsers int `json:"trend_users,omitempty"`
 }
 

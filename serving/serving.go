@@ -94,6 +94,10 @@ type Options struct {
 	Threads   int // 0 means one for each lane of the device
 	PartUsers int // 0 means PartUsers; the files depend on it
 
+	// The run is number Share of Shares that divide the files of users, from 0. Shares 0: it is
+	// alone.
+	Share, Shares int
+
 	Program  string            // version, for the manifest
 	Now      func() time.Time  // for the manifest
 	Progress func(p Progress)  // called after every user, by one goroutine at a time; may be nil
@@ -111,6 +115,8 @@ type Report struct {
 	Found int `json:"found"`
 	Kept  int `json:"kept"` // users whose vector was copied from an earlier generation
 	Made  int `json:"made"` // users whose vector was computed
+	// Missing lists the shares without which the generation is incomplete. It has no Files then.
+	Missing []int `json:"missing_parts,omitempty"`
 }
 
 // Run writes a generation. Errors of the stores are returned as they are; ErrOther means that the
@@ -133,6 +139,7 @@ type export struct {
 	meta   dataset.Meta
 	id     Identity
 	users  int      // users with an action up to AsOfMS
+	total  int      // users that the progress counts
 	inputs []uint64 // by item: what the model reads of it
 
 	mu     sync.Mutex // guards the report's numbers of users while goroutines compute a part
@@ -151,6 +158,9 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 	}
 	if o.PartUsers < 1 || o.Threads < 1 {
 		return nil, fmt.Errorf("%d users a part, %d threads: want at least 1 of each", o.PartUsers, o.Threads)
+	}
+	if o.Share < 0 || o.Shares < 0 || o.Share >= max(o.Shares, 1) {
+		return nil, fmt.Errorf("share %d of %d: want 0 <= share < shares", o.Share, o.Shares)
 	}
 	x := &export{Options: o, meta: o.Data.Meta()}
 	for u := range x.meta.Users {
@@ -171,7 +181,7 @@ func openExport(ctx context.Context, o *Options) (_ *export, err error) {
 	if err != nil {
 		return nil, err
 	}
-	x.inputs = x.hashItems()
+	x.inputs, x.total = x.hashItems(), x.users
 	x.id = Identity{
 		State: o.State.String(), Job: o.Job.Digest().String(), Step: o.Step, Data: x.meta.Digest,
 		Numerics: o.Device.Class(), AsOfMS: o.AsOfMS, Dim: x.towers.Dim, PartUsers: o.PartUsers,
@@ -192,6 +202,11 @@ func (x *export) writeGeneration(ctx context.Context) error {
 		return err
 	}
 	m, err := x.findFinishedGeneration(ctx)
+	if err == nil && m == nil && x.Shares > 0 {
+		if err = x.makeShare(ctx, previous); len(x.report.Missing) > 0 {
+			return err
+		}
+	}
 	if err == nil && m == nil {
 		m, err = x.makeGeneration(ctx, previous)
 	}
@@ -199,7 +214,9 @@ func (x *export) writeGeneration(ctx context.Context) error {
 		return err
 	}
 	x.report.Manifest = *m
-	x.report.Current, err = x.publishGeneration(ctx, m)
+	if x.report.Current, err = x.publishGeneration(ctx, m); err == nil && x.Shares > 0 {
+		x.releaseClaim(ctx)
+	}
 	return err
 }
 

@@ -1,7 +1,9 @@
 package serving
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/ringleader-dev/ringleader/checkpoints"
@@ -37,18 +39,44 @@ func writeCatalogue(w io.Writer, c *scoring.Catalogue) error {
 	return err
 }
 
-func toFloat32s(x []float64) safetensors.Float32s {
-	y := make(safetensors.Float32s, len(x))
-	for i := range x {
-		y[i] = float32(x[i])
+// readCatalogue reads the file of writeCatalogue.
+func readCatalogue(file *bytes.Reader) (*scoring.Catalogue, error) {
+	r, err := safetensors.NewReader(file, file.Size())
+	if err != nil {
+		return nil, err
 	}
-	return y
+	numbers, items := map[string][]float64{}, map[string][]int32{}
+	for _, e := range r.Entries() {
+		if e.Type == safetensors.I64 {
+			x := make(safetensors.Int64s, e.Len())
+			err = r.Read(x)
+			items[e.Name] = convert[int32](x)
+		} else {
+			x := make(safetensors.Float32s, e.Len())
+			err = r.Read(x)
+			numbers[e.Name] = convert[float64](x)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if n := len(numbers["next_repeat"]); n != 1 {
+		return nil, fmt.Errorf("next_repeat has %d numbers: want 1", n)
+	}
+	return &scoring.Catalogue{
+		Trends:  numbers["trends"],
+		Next:    &scoring.NextWindow{Items: items["next_items"], Weights: numbers["next_weights"], Repeat: numbers["next_repeat"][0]},
+		Related: &scoring.Related{Items: items["related_items"], Weights: numbers["related_weights"]},
+	}, nil
 }
 
-func toInt64s(x []int32) safetensors.Int64s {
-	y := make(safetensors.Int64s, len(x))
+func toFloat32s(x []float64) safetensors.Float32s { return convert[float32](x) }
+func toInt64s(x []int32) safetensors.Int64s       { return convert[int64](x) }
+
+func convert[To, From int32 | int64 | float32 | float64](x []From) []To {
+	y := make([]To, len(x))
 	for i := range x {
-		y[i] = int64(x[i])
+		y[i] = To(x[i])
 	}
 	return y
 }

@@ -33,12 +33,7 @@ func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []che
 			return err
 		}
 		for k := 0; k*x.PartUsers < x.meta.Users; k++ {
-			p, info, err := x.readFinishedPart(ctx, partName(k))
-			if err == nil && p == nil {
-				p, info, err = x.makePart(ctx, v, k)
-			} else if err == nil && len(p.ids) > 0 {
-				x.countUsers(&x.report.Found, len(p.ids))
-			}
+			p, info, err := x.finishPart(ctx, v, k, x.isOwnPart(k))
 			if err != nil {
 				return err
 			}
@@ -51,6 +46,18 @@ func (x *export) makeUsers(ctx context.Context, v *previousVectors) (files []che
 	})
 	// The items need the memory of the other towers.
 	return append(files, matrix), errors.Join(err, x.towers.Resize(ctx, 1))
+}
+
+// finishPart returns part k, which it makes unless a run has finished it.
+func (x *export) finishPart(ctx context.Context, v *previousVectors, k int, isCounted bool) (*part, checkpoints.FileInfo, error) {
+	p, info, err := x.readFinishedPart(ctx, partName(k))
+	if err == nil && p == nil {
+		return x.makePart(ctx, v, k)
+	}
+	if err == nil && len(p.ids) > 0 && !isCounted {
+		x.countUsers(&x.report.Found, len(p.ids))
+	}
+	return p, info, err
 }
 
 // makePart computes part k and stores it.
@@ -88,7 +95,7 @@ func (x *export) countUsers(number *int, users int) {
 	defer x.mu.Unlock()
 	*number += users
 	r := &x.report
-	x.Progress(Progress{Done: r.Found + r.Kept + r.Made, Found: r.Found, Total: x.users})
+	x.Progress(Progress{Done: r.Found + r.Kept + r.Made, Found: r.Found, Total: x.total})
 }
 
 // computePart fills in the rows of a part, with a goroutine for each of the towers.

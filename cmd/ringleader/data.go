@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -34,8 +33,8 @@ func dataImport() *cobra.Command {
 		Short: "Make a data set from a log of actions: CSV, JSON lines or Parquet files",
 		Long: `
 Each row of the log is an action of a user on an item. SOURCE is a file, a folder,
-or a pattern in quotes. COLUMN is the name of a column, or a DuckDB expression over
-columns.
+or a pattern in quotes, here or at s3://BUCKET/KEY. COLUMN is the name of a column,
+or a DuckDB expression over columns.
 
 The command prints its decisions, such as the format of times. "data describe" shows
 these lines again. The import fails if it cannot read a row, unless --skip-bad is set.
@@ -69,7 +68,7 @@ The same files and options always give the same bytes.`,
 			if o.Items == "" && o.Vectors == "" {
 				noteUnused(cmd, "without --items or --vectors", "items-csv")
 			}
-			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
+			meta, err := writeData(cmd, o.Out, func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
 				return importer.Import(cmd.Context(), o)
@@ -138,14 +137,17 @@ func completeOptions(cmd *cobra.Command, o *importer.Options, sources []string, 
 				"--where leaves out later actions", "eval-days")
 		}
 	}
-	o.Sources, o.Now = sources, time.Now()
+	o.Sources, o.Now, o.OpenStore = sources, time.Now(), opener.OpenStore
 	o.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }
 	return nil
 }
 
 // writeData calls write with the folder of a new data set, and the last part of out as its name. If
 // out is no local folder, the data set is then copied to that store.
-func writeData(ctx context.Context, out string, write func(folder, name string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+func writeData(cmd *cobra.Command, out string, write func(folder, name string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+	_, stop := showStages(cmd)
+	defer stop()
+	ctx := cmd.Context()
 	if backends.IsLocal(out) {
 		folder, err := backends.LocalPath(out)
 		if err != nil {
@@ -159,6 +161,11 @@ func writeData(ctx context.Context, out string, write func(folder, name string) 
 	}
 	defer store.Close()
 	return importer.WriteToStore(ctx, store, func(folder string) (dataset.Meta, error) { return write(folder, path.Base(store.URL())) })
+}
+
+// addCacheFlag is for commands that read a whole data set.
+func addCacheFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&opener.Cache, "cache", "", "DIR: keep the decoded data set here, where other commands and workers find it (default: a temporary directory)")
 }
 
 // printMeta reports a new data set. The JSON is that of its dataset.json.
@@ -231,7 +238,8 @@ func dataDescribe() *cobra.Command {
 
 func dataAddVectors() *cobra.Command {
 	var asJSON bool
-	var checkpoint, out, name string
+	var o runs.VectorOptions
+	var out string
 	cmd := &cobra.Command{
 		Use:   "add-vectors DATA",
 		Short: "Give each ranking request the embedding of its user, from a trained model",
@@ -241,7 +249,10 @@ embedding of its user as of the start of the day, so that ranking jobs can use i
 set what.ranker.user to the --name.`,
 		Example: "  ringleader data add-vectors shop --checkpoint run --name pinnerformer --out shop-ranking",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			meta, err := runs.AddUserVectors(cmd.Context(), opener, checkpoint, args[0], out, name, cmd.ErrOrStderr())
+			meta, err := writeData(cmd, out, func(folder, _ string) (dataset.Meta, error) {
+				o.Data, o.Out = args[0], folder
+				return runs.AddVectors(cmd.Context(), opener, o, cmd.ErrOrStderr())
+			})
 			if err != nil {
 				return err
 			}
@@ -249,9 +260,11 @@ set what.ranker.user to the --name.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&checkpoint, "checkpoint", "", "RUN: a model of embeddings (required)")
-	f.StringVar(&name, "name", "pinnerformer", "NAME: name of the new vectors")
-	f.StringVar(&out, "out", "", "FOLDER: folder to write the copy to (required)")
+	f.StringVar(&o.Checkpoint, "checkpoint", "", "RUN: a model of embeddings (required)")
+	f.StringVar(&o.Name, "name", "pinnerformer", "NAME: name of the new vectors")
+	f.StringVar(&out, "out", "", "URL: the copy: a directory, or s3://BUCKET/PREFIX (required)")
+	addCacheFlag(cmd)
+	addDeviceFlags(cmd, &o.Device)
 	return addJSONSwitch(cmd, &asJSON)
 }
 
@@ -295,7 +308,7 @@ old data set fit the new one. To import the log again would change all three.`,
 				return err
 			}
 			defer old.Close()
-			meta, err := writeData(cmd.Context(), out, func(folder, _ string) (dataset.Meta, error) { return importer.Upgrade(cmd.Context(), old, folder) })
+			meta, err := writeData(cmd, out, func(folder, _ string) (dataset.Meta, error) { return importer.Upgrade(cmd.Context(), old, folder) })
 			if err != nil {
 				return backends.WithStoreCode(err)
 			}

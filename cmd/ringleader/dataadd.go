@@ -47,9 +47,10 @@ recommended before their first action.`,
 			if _, err := opener.ReadDataMeta(cmd.Context(), args[0]); err != nil {
 				return err
 			}
-			meta, err := writeData(cmd.Context(), o.Out, func(folder, name string) (dataset.Meta, error) {
+			meta, err := writeData(cmd, o.Out, func(folder, name string) (dataset.Meta, error) {
 				o := o
 				o.Out, o.Name = folder, cmp.Or(o.Name, name)
+				o.Cache = opener.DataCache()
 				return importer.Add(cmd.Context(), old, o)
 			})
 			if err != nil {
@@ -64,5 +65,7 @@ recommended before their first action.`,
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC (default: the last action, or --eval-days before it)")
 	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated")
 	f.IntVar(&o.MinItemUsers, "min-item-users", 0, "N: a new item waits until N users have chosen it; 0 takes all items (default: as in the import)")
+	f.BoolVar(&o.RoundVectors, "round-vectors", false, "from now on, round the vectors of new items to half precision, so that the data set keeps that precision")
+	addCacheFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)
 }

@@ -30,8 +30,9 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 			"  ringleader embed run --data shop --out s3://bucket/vectors --as-of 2026-03-01\n" +
 			"  ringleader embed new-run --data shop --out vectors --full",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			show := newDisplay(cmd.ErrOrStderr())
+			show, stop := showStages(cmd)
 			report, err := runs.Embed(cmd.Context(), opener, o, cmd.ErrOrStderr(), show)
+			stop()
 			err = errors.Join(err, show.Done())
 			if err != nil {
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
@@ -47,7 +48,9 @@ the files have the same bytes as after an uninterrupted run with --full.`,
 	addTowersFlag(cmd, &o.TowersOnly)
 	addProgramsFlag(cmd)
 	f.StringVar(&o.From, "from", "", "URL: earlier embeddings of the same model (default: --out)")
+	f.StringVar(&o.Part, "part", "", "I/N: compute only part I of N of the users, from 0; the part that ends last completes the files (default: all users)")
 	f.IntVar(&o.PartUsers, "part-users", serving.PartUsers, "N: users in a file; an interrupted run loses at most one file")
+	addCacheFlag(cmd)
 	addDeviceFlags(cmd, &o.Device)
 	f.IntVar(&o.Threads, "threads", 0, "N: threads that compute (default: one for each CPU)")
 	addJSONFlag(cmd, &jsonFile)
@@ -58,6 +61,8 @@ func printEmbeddings(w io.Writer, out string, r *serving.Report) error {
 	current := "no: there is a later generation"
 	if r.Current {
 		current = "yes"
+	} else if len(r.Missing) > 0 {
+		current = fmt.Sprintf("not yet: the parts %v are missing", r.Missing)
 	}
 	_, err := fmt.Fprintf(w, "generation     %s\ncurrent        %s\nas of          %s\nstate digest   %s (step %d)\n"+
 		"users          %d (%d computed, %d kept, %d in files that were finished)\nitems          %d\ndimension      %d\n",

@@ -71,9 +71,9 @@ first have a label, such as a click, beside popularity.`,
 			if c.Job.What.Task == job.TaskRank {
 				return evaluateRanker(cmd, c, o, jsonFile, htmlFile)
 			}
-			o.Show = newDisplay(cmd.ErrOrStderr())
+			_, stop := showStages(cmd)
 			report, err := runs.Evaluate(cmd.Context(), opener, c, o, cmd.ErrOrStderr())
-			_ = o.Show.Done() // the report does not depend on it
+			stop()
 			if err != nil {
 				return errors.Join(err, writeFailure(cmd.OutOrStdout(), jsonFile, err))
 			}
@@ -90,6 +90,7 @@ first have a label, such as a click, beside popularity.`,
 	f.BoolVar(&o.SkipBaselines, "no-baselines", false, "evaluate only the model, which is faster")
 	addTowersFlag(cmd, &o.TowersOnly)
 	f.BoolVar(&o.TermsBeforeCut, "terms-before-cut", false, "choose the weights of the terms on the window before the cut, so that the score knows nothing of later days")
+	addCacheFlag(cmd)
 	addDeviceFlags(cmd, &o.Device)
 	addProgramsFlag(cmd)
 	addJSONFlag(cmd, &jsonFile)

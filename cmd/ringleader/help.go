@@ -86,7 +86,7 @@ var rareFlags = []string{
 	// embed
 	"from", "part-users",
 	// data import
-	"sql", "items-csv", "min-item-users", "allow-future", "memory", "requests", "labels", "rank-cut", "rank-until",
+	"sql", "items-csv", "min-item-users", "allow-future", "round-vectors", "memory", "requests", "labels", "rank-cut", "rank-until",
 	// reproduce
 	"coverage-users", "scores", "validation-days",
 }

@@ -26,6 +26,15 @@ func newDisplay(w io.Writer) *progress.Display {
 	return progress.New(w, ok && term.IsTerminal(int(f.Fd())), time.Now)
 }
 
+// showStages shows the stages of a long command below its notes, until stop.
+func showStages(cmd *cobra.Command) (show *progress.Display, stop func()) {
+	show = newDisplay(cmd.ErrOrStderr())
+	ctx, stop := show.FollowStages(cmd.Context())
+	cmd.SetContext(ctx)
+	cmd.SetErr(&printable.Writer{To: show})
+	return show, stop
+}
+
 // writeJSON writes v to a file, or to stdout if the file is "-".
 func writeJSON(stdout io.Writer, file string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")

@@ -25,9 +25,10 @@ including those that were stored with that model.
 embed, serve and evaluate use the stored weights.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Checkpoint, o.Show = args[0], newDisplay(cmd.ErrOrStderr())
+			o.Checkpoint = args[0]
+			_, stop := showStages(cmd)
 			t, err := runs.StoreTerms(cmd.Context(), opener, o, cmd.ErrOrStderr())
-			_ = o.Show.Done() // the terms do not depend on it
+			stop()
 			if err != nil {
 				return err
 			}
@@ -39,6 +40,7 @@ embed, serve and evaluate use the stored weights.`,
 	}
 	cmd.Flags().StringVar(&o.Data, "data", "", "URL: data set (required)")
 	cmd.Flags().StringVar(&o.Previous, "previous", "", "RUN: the model before RUN (default: the one from which RUN started, or else RUN itself)")
+	addCacheFlag(cmd)
 	addDeviceFlags(cmd, &o.Device)
 	addProgramsFlag(cmd)
 	return addJSONSwitch(cmd, &asJSON)

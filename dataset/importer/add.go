@@ -21,6 +21,9 @@ type AddOptions struct {
 	Options
 	// Add drops each action that is at least KeepDays days older than the last one. 0 keeps all.
 	KeepDays float64
+	// RoundVectors rounds the vectors of new items to half precision. The data set stores it.
+	RoundVectors bool
+	Cache        string // of dataset.Open, for the old data set; empty: a temporary one
 }
 
 // Add writes a new data set with all of an old one, and the actions of further logs. Items, action
@@ -48,7 +51,16 @@ func Add(ctx context.Context, old dataset.Source, o AddOptions) (meta dataset.Me
 		return meta, err
 	}
 	defer func() { err = errors.Join(err, out.close(err == nil)) }()
-	data, err := dataset.Open(ctx, old, filepath.Join(out.work.Path, "cache"))
+	var copies fetched
+	defer func() { err = copies.close(err) }()
+	if err := copies.fetchInputs(ctx, &a.Options); err != nil {
+		return meta, err
+	}
+	cache := cmp.Or(o.Cache, filepath.Join(out.work.Path, "cache"))
+	if err := dataset.PruneCache(cache, dataset.CacheLimit{}, a.Now); err != nil {
+		return meta, err
+	}
+	data, err := dataset.Open(ctx, old, cache)
 	if err != nil {
 		return meta, err
 	}
@@ -92,6 +104,7 @@ func newAddition(old *dataset.Meta, o AddOptions) (_ *addition, err error) {
 	}
 	a.options = storedOf(&o.Options)
 	a.options.FoundFormat, a.options.strict = had.FoundFormat, strict
+	a.options.RoundVectors = o.RoundVectors || had.RoundVectors
 	if old.Growth != nil { // an exception for one day must not hide the faults of later days
 		a.options.SkipBad, a.options.AllowFuture = had.SkipBad, had.AllowFuture
 	}

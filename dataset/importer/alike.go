@@ -10,8 +10,11 @@ import (
 // alikeSQL returns an expression with the same value for ids that people take for the same one,
 // such as 7 and 007.0, Buy and buy, or an accent in the two forms of Unicode.
 func alikeSQL(id string) string {
-	// A cast that fails is slow, and no number begins with a letter.
-	return fmt.Sprintf(`coalesce(CASE WHEN %[1]s < 'A' THEN CAST(TRY_CAST(%[1]s AS DECIMAL(38, 10)) AS VARCHAR) END,
+	// The cast is slow, above all if it fails. Whole numbers need none, and no number begins with a
+	// letter, or has those of a hash.
+	return fmt.Sprintf(`coalesce(CASE WHEN %[1]s >= 'A' THEN NULL
+		WHEN regexp_full_match(%[1]s, '0*[1-9][0-9]{0,27}') THEN ltrim(%[1]s, '0') || '.0000000000'
+		WHEN NOT regexp_matches(%[1]s, '[a-df-zA-DF-Z]') THEN CAST(TRY_CAST(%[1]s AS DECIMAL(38, 10)) AS VARCHAR) END,
 		regexp_replace(lower(nfc_normalize(%[1]s)), '[\pZ\s\pC]+', '', 'g'))`, id)
 }
 

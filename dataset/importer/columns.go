@@ -57,6 +57,13 @@ func (db *database) bindColumn(ctx context.Context, option, text, relation strin
 	if c, ok := findColumn(have, text); ok {
 		return quoteName(c.name), c.kind, nil
 	}
+	for _, c := range have {
+		hasField := strings.Contains(c.kind, text+" ") || strings.Contains(c.kind, quoteName(text))
+		if relation == "src" && identifier.MatchString(text) && hasField && strings.HasSuffix(c.kind, ")[]") {
+			return "", "", fmt.Errorf("%s %q: there is no such column; the columns are: %s. If the list %q has the rows, the option sql reads them: SELECT unnest(%[4]q, recursive := true) FROM src1",
+				option, text, columnNames(have), c.name)
+		}
+	}
 	if identifier.MatchString(text) {
 		return "", "", fmt.Errorf("%s %q: there is no such column; the columns are: %s. The option %s names a column or an expression; a CSV file without a line of names needs the option csv with header=false, lines above the names need skip=1, and another delimiter delim='::'",
 			option, text, columnNames(have), option)

@@ -36,6 +36,8 @@ type database struct {
 
 	hasTexts, hasVectors bool // the tables described and vectors exist
 
+	spool spool // has the user's vectors of the catalogue
+
 	keepsOrder bool // the rowids of the table actions follow the sources
 
 	options stored // of an import
@@ -78,7 +80,9 @@ func openDatabase(ctx context.Context, dir string, o *Options) (*database, error
 	return db, nil
 }
 
-func (db *database) close() error { return errors.Join(db.conn.Close(), db.pool.Close()) }
+func (db *database) close() error {
+	return errors.Join(db.spool.close(), db.conn.Close(), db.pool.Close())
+}
 
 // exec runs statements until one fails.
 func (db *database) exec(ctx context.Context, statements ...string) error {

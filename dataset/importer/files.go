@@ -68,7 +68,7 @@ func findFiles(sources ...string) (out []string, err error) {
 // begin with "_" or ".".
 func findFilesOf(source string) (out []string, err error) {
 	if strings.Contains(source, "://") {
-		return nil, fmt.Errorf("%s: want a file, a folder or a pattern on this machine: copy the files here first, or mount their store", source)
+		return nil, fmt.Errorf("%s: want a file, a folder or a pattern on this machine or at s3://: copy the files here first, or mount their store", source)
 	}
 	matches := []string{source}
 	if _, err := os.Stat(source); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // growth writes a data set that has all of an older one, its late actions, and a further log. It
@@ -94,7 +95,7 @@ func (g *growth) writeFolder(ctx context.Context, dir string, lines func() []str
 	extension := standin.NewExtension(&g.meta, vectors, open)
 	err = g.writeUsers(ctx, w, log.Users, extension)
 	if err == nil {
-		err = g.writeItems(w, log.Items, extension)
+		err = g.writeItems(ctx, w, log.Items, extension)
 	}
 	if err == nil {
 		err = errors.Join(w.Late(late), g.options.writeTo(w))
@@ -168,7 +169,7 @@ func listPositive(m *dataset.Meta) (types []string) {
 func (g *growth) writeUsers(
 	ctx context.Context, w *dataset.Writer, added []dataset.Sequence, extension *standin.Extension,
 ) error {
-	m, users := &g.meta, 0
+	m, users, read := &g.meta, 0, 0
 	write := func(s dataset.Sequence, had int) error {
 		g.added += int64(len(s.Item) - had)
 		from := s.Past(g.keepMS)
@@ -189,6 +190,8 @@ func (g *growth) writeUsers(
 				return err
 			}
 		}
+		read++
+		progress.Report(ctx, "merging: users", read, g.old.Users())
 		had := len(s.Item)
 		if len(added) > 0 && added[0].ID == s.ID {
 			rows = appendRows(appendRows(rows[:0], &s), &added[0])
@@ -208,7 +211,7 @@ func (g *growth) writeUsers(
 }
 
 // writeItems writes the catalogue, its vectors, and what the next growth needs to know about them.
-func (g *growth) writeItems(w *dataset.Writer, items []dataset.Item, extension *standin.Extension) error {
+func (g *growth) writeItems(ctx context.Context, w *dataset.Writer, items []dataset.Item, extension *standin.Extension) error {
 	old, given := g.old.Meta(), false
 	for i, x := range items {
 		if err := w.Item(x.ID, x.Text, x.Interest); err != nil {
@@ -222,12 +225,16 @@ func (g *growth) writeItems(w *dataset.Writer, items []dataset.Item, extension *
 		!g.pool.changed && !given && slices.Equal(old.Positive, g.meta.Positive) {
 		vectors = g.old.Vectors()
 	} else {
-		vectors, g.space.unsettled = extension.Finish(items, g.space.words), extension.Unsettled()
+		vectors = extension.Finish(items, g.space.words)
+		if n := g.space.fitHalves(vectors, g.options.RoundVectors); n > 0 && g.space.vectors.Half != nil {
+			g.say("precision", "%d new vectors need single precision, which doubles the size of all; the option round-vectors rounds those within the range of half precision", n)
+		}
+		g.space.unsettled = extension.Unsettled()
 	}
 	waiting := "have less than a day of actions, so that their vectors will change once more"
 	if !standin.Made(&old) {
 		waiting = "have no vector in the option vectors, and get the mean of the items that their users chose"
 	}
 	g.say("items", "%d, before: %d; %d %s", len(items), old.Items, len(g.space.unsettled), waiting)
-	return errors.Join(w.Vectors(vectors, old.Vectors), g.space.writeTo(w))
+	return errors.Join(w.Vectors(vectors, old.Vectors), g.space.writeTo(w), w.Inherit(ctx, g.old, vectors))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // Import reads the sources and writes the folder of a data set. Readers see a complete data set or
@@ -26,6 +27,11 @@ func Import(ctx context.Context, o Options) (meta dataset.Meta, err error) {
 		return meta, fmt.Errorf("import: %w", err)
 	}
 	defer func() { err = errors.Join(err, out.close(err == nil)) }()
+	var copies fetched
+	defer func() { err = copies.close(err) }()
+	if err := copies.fetchInputs(ctx, &o); err != nil {
+		return meta, fmt.Errorf("import: %w", err)
+	}
 	db, err := openDatabase(ctx, out.work.Path, &o)
 	if err != nil {
 		return meta, fmt.Errorf("import: %w", err)
@@ -89,6 +95,7 @@ func listSources(o *Options) (names []string) {
 
 // readSources reads the rows of the sources into the tables of convertRows.
 func (db *database) readSources(ctx context.Context, o *Options) error {
+	progress.Report(ctx, "reading the log", 0, 0)
 	if err := db.loadSources(ctx, o); err != nil {
 		return err
 	}
@@ -137,7 +144,7 @@ func (db *database) writeFolder(ctx context.Context, o *Options, m dataset.Meta,
 	if err != nil {
 		return m, err
 	}
-	if err := db.writeData(ctx, o, w, out.dataDir(), &m, items); err != nil {
+	if err := errors.Join(db.writeData(ctx, o, w, out.dataDir(), &m, items), db.spool.close()); err != nil {
 		return m, errors.Join(err, w.Abort())
 	}
 	if m, err = w.Close(ctx); err != nil {
@@ -155,7 +162,7 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 	if m.Ranking != nil {
 		counters = dataset.NewCounterFit(m.Positive, m.Ranking)
 	}
-	users, heldout, evaluable, texts := 0, 0, 0, 0
+	actions, users, heldout, evaluable, texts := 0, 0, 0, 0, 0
 	for _, x := range items {
 		if err := w.Item(x.id, x.text, x.interest); err != nil {
 			return err
@@ -177,7 +184,8 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 		if counters != nil {
 			counters.CountActions(&s)
 		}
-		users++
+		users, actions = users+1, actions+len(s.Item)
+		progress.Report(ctx, "writing: actions", actions, int(m.Actions))
 		if dataset.HeldoutID(s.ID, m.Holdout) {
 			heldout++
 			if m.CanEvaluate(&s) {
@@ -189,7 +197,7 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 	if err != nil {
 		return err
 	}
-	v, origin, err := db.makeVectors(ctx, o, history, len(items))
+	v, origin, err := db.makeVectors(ctx, o, history, items)
 	if err != nil {
 		return err
 	}
@@ -202,6 +210,7 @@ func (db *database) writeData(ctx context.Context, o *Options, w *dataset.Writer
 	db.decide(o, "evaluation", "%d of %d held-out users have %d actions up to the cut and a positive one in the %g days after it%s",
 		evaluable, heldout, dataset.MinHistory, m.EvalDays, adviseEvaluation(evaluable))
 	if m.Ranking != nil {
+		progress.Report(ctx, "writing the requests", 0, 0)
 		r, err := db.writeRequests(ctx, dir, m, items, heldout, v, counters)
 		if err != nil {
 			return fmt.Errorf("write requests: %w", err)
@@ -223,10 +232,11 @@ func adviseEvaluation(users int) string {
 }
 
 // makeVectors returns the user's vectors, or computes vectors from texts and co-occurrence.
-func (db *database) makeVectors(ctx context.Context, o *Options, history *standin.History, items int) (dataset.Vectors, string, error) {
+func (db *database) makeVectors(ctx context.Context, o *Options, history *standin.History, items []item) (dataset.Vectors, string, error) {
 	if o.Vectors != "" {
 		return db.ownVectors(ctx, o, items)
 	}
+	progress.Report(ctx, "computing the vectors", 0, 0)
 	v, origin, err := history.Vectors(ctx)
 	if err != nil {
 		return v, "", fmt.Errorf("compute stand-in vectors: %w", err)

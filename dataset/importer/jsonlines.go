@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -19,6 +22,8 @@ func jsonFormat(head []byte) string {
 		return "'array'"
 	case err == nil && bytes.Contains(first, []byte("\n")):
 		return "'unstructured'"
+	case errors.Is(err, io.ErrUnexpectedEOF) && len(head) >= headBytes-len(byteOrderMark) && bytes.Contains(bytes.TrimSpace(head), []byte("\n")):
+		return "'unstructured'" // the first object is longer than the head
 	}
 	return "'newline_delimited'"
 }
@@ -34,7 +39,7 @@ func (db *database) addJSONColumns(ctx context.Context, c *readCall, skipBad boo
 	call := readCall{function: "read_json_objects", arguments: c.arguments, files: files}
 	query := "SELECT if(count(*) = 0, '', coalesce(CAST(json_group_structure(json) AS VARCHAR), '{}')) FROM " + call.sql()
 	if err := db.queryRow(ctx, query, &text); err != nil {
-		return db.nameBadLine(ctx, files, err)
+		return db.explainJSON(ctx, c, err)
 	}
 	if text == "" {
 		return fmt.Errorf("%s: %w", files[0].path, errEmptyFile)
@@ -73,6 +78,26 @@ func textType(structure any) string {
 		}
 	}
 	return "VARCHAR"
+}
+
+// listOfObjects matches a field in which a web API wraps its rows.
+var listOfObjects = regexp.MustCompile(`"(\w+)"\s*:\s*\[\s*\{`)
+
+// explainJSON names the cause of DuckDB's error about the files of a call.
+func (db *database) explainJSON(ctx context.Context, c *readCall, err error) error {
+	for _, f := range c.files {
+		if text := err.Error(); !strings.Contains(text, "maximum_object_size") || !strings.Contains(text, f.path) {
+			continue
+		}
+		f, _ = readHead(ctx, f.path) // without a head, DuckDB's error stays
+		if field := listOfObjects.FindSubmatch(f.head); field != nil {
+			return fmt.Errorf("%s has an object of more than 16 MB, with a list in the field %q: want a row on each line, as from jq -c '.%[2]s[]'", f.path, field[1])
+		}
+	}
+	if c.arguments.textOf("format") != "newline_delimited" {
+		return db.nameBadLine(ctx, nil, err) // a line of these files need not be JSON
+	}
+	return db.nameBadLine(ctx, c.files, err)
 }
 
 // nameBadLine adds the first line that is not JSON to an error of DuckDB, which counts lines

@@ -8,6 +8,7 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringleader-dev/ringleader/checkpoints"
 	"github.com/ringleader-dev/ringleader/dataset"
 )
 
@@ -99,7 +101,12 @@ type Options struct {
 	Memory  string // limit of DuckDB's memory: "4GB"; empty: 80 % of the machine's
 	Threads int    // of DuckDB; 0: one for each core
 
+	// OpenStore opens s3://BUCKET, for Sources, Items, Vectors and Requests. nil: all are local.
+	OpenStore func(ctx context.Context, url string) (checkpoints.Store, error)
+
 	Log func(line string) // receives lines about the data that were found and dropped; may be nil
+
+	copies fetched
 }
 
 // CutAtEnd is the value of Options.Cut with which a job trains up to the last action.
@@ -159,7 +166,7 @@ func (o *Options) checkTexts() error {
 		}
 	}
 	for _, file := range [][2]string{{"items", o.Items}, {"vectors", o.Vectors}, {"requests", o.Requests}} {
-		if file[1] == "" {
+		if file[1] == "" || o.isRemote(file[1]) {
 			continue
 		}
 		if _, err := findFiles(file[1]); err != nil {

@@ -31,6 +31,20 @@ var published = slices.Concat([]string{dataset.SequencesDir, dataset.ItemsName, 
 // optional lists those that a data set may lack.
 var optional = []string{dataset.RequestsDir, dataset.GrowthDir, dataset.LeaveOneOutDir, dataset.RecentName}
 
+// WriteToFolder moves the data set that write makes in a temporary directory into an empty folder.
+// It may be repeated after a kill.
+func WriteToFolder(folder string, write func(dir string) (dataset.Meta, error)) (meta dataset.Meta, err error) {
+	out, err := openOutput(folder)
+	if err != nil {
+		return meta, err
+	}
+	defer func() { err = errors.Join(err, out.close(err == nil)) }()
+	if meta, err = write(out.dataDir()); err != nil {
+		return meta, err
+	}
+	return meta, out.publish()
+}
+
 // openOutput creates the folder, or checks that an existing one is empty. It removes the files of
 // an import that was killed there.
 func openOutput(dir string) (_ *output, err error) {

@@ -243,7 +243,7 @@ func describeFormat(format string) string {
 
 // decide tells the user what the import has found or chosen. The data set keeps these lines.
 func (db *database) decide(o *Options, what, format string, args ...any) {
-	line := what + ": " + printable.Escape(fmt.Sprintf(format, args...))
+	line := what + ": " + printable.Escape(o.copies.nameObjects(fmt.Sprintf(format, args...)))
 	db.decisions = append(db.decisions, line)
 	o.Log(line)
 }

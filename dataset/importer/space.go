@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringleader-dev/ringleader/checkpoints/safetensors"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/dataset/importer/standin"
 	"github.com/ringleader-dev/ringleader/job"
@@ -92,6 +93,26 @@ func (s *space) extend(items []dataset.Item) (v dataset.Vectors, open []int32, e
 			"want vectors of the same model, or a new import and a training from nothing", moved, compared, example)
 	}
 	return v, open, nil
+}
+
+// fitHalves counts the vectors of new and unsettled items that half precision cannot hold. With
+// round, it first rounds those that neither overflow nor vanish.
+func (s *space) fitHalves(v dataset.Vectors, round bool) (unfit int) {
+	rounded := make([]float32, v.Cols)
+	for i := range v.Rows {
+		if s.isSettled(i) {
+			continue
+		}
+		for c, x := range v.Row(i) {
+			rounded[c] = safetensors.FromHalf(safetensors.ToHalf(x))
+		}
+		if round && !isFar(v.Row(i), rounded) {
+			copy(v.Row(i), rounded)
+		} else if !slices.Equal(v.Row(i), rounded) {
+			unfit++
+		}
+	}
+	return unfit
 }
 
 // isFar tells whether two vectors are more than a hundredth of their length apart.

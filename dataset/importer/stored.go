@@ -32,6 +32,7 @@ type stored struct {
 	MinItemUsers int      `json:"min_item_users,omitempty"`
 	AllItems     bool     `json:"all_items,omitempty"`
 	AllowFuture  bool     `json:"allow_future,omitempty"`
+	RoundVectors bool     `json:"round_vectors,omitempty"` // of AddOptions
 	// FoundFormat is the format of times that the import has found. The dates of one day often fit
 	// several.
 	FoundFormat string `json:"found_time_format,omitempty"`

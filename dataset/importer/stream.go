@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // The code of an action has the indices of its item, type and surface in one number, in the order
@@ -20,6 +21,7 @@ const (
 // order of dataset.CompareUsers. sorted(u, t, code) has these actions, and d if there are
 // durations.
 func (db *database) sortActions(ctx context.Context, o *Options, m *dataset.Meta) error {
+	progress.Report(ctx, "sorting the actions", 0, 0)
 	columns := "t, code"
 	if m.Durations {
 		columns += ", d"

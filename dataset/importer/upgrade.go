@@ -2,8 +2,7 @@ package importer
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"path/filepath"
 
 	"github.com/ringleader-dev/ringleader/dataset"
 )
@@ -11,13 +10,5 @@ import (
 // Upgrade writes a data set of version 1 to a new folder in the present version; see
 // dataset.Upgrade.
 func Upgrade(ctx context.Context, src dataset.Source, folder string) (meta dataset.Meta, err error) {
-	out, err := openOutput(folder)
-	if err != nil {
-		return meta, fmt.Errorf("upgrade: %w", err)
-	}
-	defer func() { err = errors.Join(err, out.close(err == nil)) }()
-	if meta, err = dataset.Upgrade(ctx, src, out.dataDir(), out.work.Path); err != nil {
-		return meta, err
-	}
-	return meta, out.publish()
+	return WriteToFolder(folder, func(dir string) (dataset.Meta, error) { return dataset.Upgrade(ctx, src, dir, filepath.Dir(dir)) })
 }

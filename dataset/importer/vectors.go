@@ -2,14 +2,19 @@ package importer
 
 import (
 	"context"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/internal/progress"
 )
 
 // ownVectors reads the user's vectors of the catalogue's items.
-func (db *database) ownVectors(ctx context.Context, o *Options, items int) (v dataset.Vectors, origin string, err error) {
+func (db *database) ownVectors(ctx context.Context, o *Options, items []item) (v dataset.Vectors, origin string, err error) {
 	if err := db.loadVectors(ctx, o); err != nil {
 		return v, "", err
 	}
@@ -25,6 +30,7 @@ func (db *database) loadVectors(ctx context.Context, o *Options) error {
 		return nil
 	}
 	db.hasVectors = true
+	progress.Report(ctx, "reading the vectors", 0, 0)
 	reads, err := db.loadItemFile(ctx, "vector_rows", o.Vectors, o)
 	if err != nil {
 		return fmt.Errorf("vectors: %w", err)
@@ -87,30 +93,66 @@ func (db *database) checkVectors(ctx context.Context) error {
 	return nil
 }
 
-func (db *database) fillVectors(ctx context.Context, items int) (v dataset.Vectors, err error) {
+// batchNumbers is how many numbers of vectors one query reads. The driver holds a whole result.
+const batchNumbers = 1 << 20
+
+// fillVectors moves the vectors of the catalogue from the table vectors to the spool.
+func (db *database) fillVectors(ctx context.Context, items []item) (v dataset.Vectors, err error) {
 	if err := db.checkVectors(ctx); err != nil {
 		return v, err
 	}
-	// One number a row: a list would arrive as a slice of boxed numbers.
-	var row, dim int
-	var x float32
-	v.Rows = items
-	err = db.queryRows(ctx, "SELECT idx, len(v), coalesce(v[k], 'nan'::FLOAT) FROM (SELECT idx, v, unnest(range(1, len(v) + 1)) AS k FROM vectors JOIN items USING (id)) ORDER BY idx, k",
-		[]any{&row, &dim, &x}, func() error {
-			switch {
-			case v.Cols == 0:
-				v.Cols = dim
-			case v.Cols != dim:
-				return fmt.Errorf("item %d has %d numbers, item 0 has %d", row, dim, v.Cols)
-			}
-			if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
-				return fmt.Errorf("item %d holds %g: want finite numbers", row, x)
-			}
-			v.Data = append(v.Data, x)
-			return nil
-		})
-	if err == nil && len(v.Data) != v.Rows*v.Cols {
-		err = fmt.Errorf("%d numbers for %d items: some have none", len(v.Data), items)
+	var columns, rows int
+	query := "SELECT max(len(v)) FILTER (id = (SELECT id FROM items WHERE idx = 0)), max(rowid) + 1 FROM vectors"
+	if err := db.queryRow(ctx, query, &columns, &rows); err != nil {
+		return v, err
 	}
-	return v, err
+	if err := db.spool.open(db.dir, len(items), columns); err != nil {
+		return v, err
+	}
+	// The rows have no fixed order, so the error is that of the first item.
+	row, firstBad, problem := make([]float32, columns), len(items), error(nil)
+	take := func(values []driver.Value) error {
+		i, found := slices.BinarySearchFunc(items, values[0].(string), func(x item, id string) int { return strings.Compare(x.id, id) })
+		if !found || i > firstBad {
+			return nil
+		}
+		if err := unboxVector(row, values[1].([]any)); err != nil {
+			firstBad, problem = i, fmt.Errorf("id %q: item %d %w", items[i].id, i, err)
+			return nil
+		}
+		return db.spool.writeRow(i, row)
+	}
+	for from, batch := 0, batchNumbers/max(columns, 16)+1; from < rows && firstBad > 0; from += batch {
+		query := fmt.Sprintf("SELECT id, v FROM vectors WHERE rowid >= %d AND rowid < %d AND id IS NOT NULL", from, from+batch)
+		if err := db.queryValues(ctx, query, take); err != nil {
+			return v, err
+		}
+		progress.Report(ctx, "writing: vectors", min(from+batch, rows), rows)
+	}
+	if problem != nil {
+		return v, problem
+	}
+	if err := db.exec(ctx, "CREATE OR REPLACE TABLE vectors AS FROM vectors WHERE id IN (SELECT i FROM late)"); err != nil {
+		return v, err
+	}
+	return db.spool.mapRows()
+}
+
+// unboxVector fills a row with a list of the driver. The error continues the name of the item.
+func unboxVector(row []float32, list []any) error {
+	if len(list) == 0 {
+		return errors.New("has an empty list: want numbers for all items, but some have none")
+	} else if len(list) != len(row) {
+		return fmt.Errorf("has %d numbers, item 0 has %d: want vectors of one length", len(list), len(row))
+	}
+	for c, value := range list {
+		x, ok := value.(float32)
+		if !ok {
+			x = float32(math.NaN())
+		}
+		if row[c] = x; math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
+			return fmt.Errorf("holds %g: want finite numbers", x)
+		}
+	}
+	return nil
 }

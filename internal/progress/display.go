@@ -37,6 +37,8 @@ type State struct {
 	// reason why the job makes no progress: "waiting: 3 of min 4 workers". It replaces speed and
 	// remaining time.
 	Waiting string
+
+	isStage bool // from Report
 }
 
 // Display shows States. Its methods may be called from several goroutines and block only on the
@@ -51,7 +53,8 @@ type Display struct {
 	w     io.Writer
 	err   error // first error of the writer, after which nothing more is written
 	state State
-	fresh bool // state has changed since it was last shown
+	stage State // the newest report, unless Update came later
+	fresh bool  // state has changed since it was last shown
 	drawn time.Time
 	speed speed
 	done  bool
@@ -83,8 +86,16 @@ func (d *Display) Update(s State) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.stage = State{}
+	d.setState(s)
+}
+
+func (d *Display) setState(s State) {
 	if d.done {
 		return
+	}
+	if d.state.isStage && s.Unit != d.state.Unit {
+		d.speed = speed{}
 	}
 	now := d.now()
 	d.state, d.fresh = s, true
@@ -104,18 +115,26 @@ func (d *Display) Note(text string) {
 	if d == nil {
 		return
 	}
+	var lines []byte
+	for line := range strings.Lines(text) {
+		lines = append(lines, removeControls(line)+"\n"...)
+	}
+	_, _ = d.Write(lines) // Done returns the error
+}
+
+// Write prints whole lines as they are, above the status line of a terminal.
+func (d *Display) Write(lines []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	inPlace := d.terminal && !d.done && !d.drawn.IsZero()
 	if inPlace {
 		d.writeText("\r\x1b[K")
 	}
-	for line := range strings.Lines(text) {
-		d.writeText(removeControls(line) + "\n")
-	}
+	d.writeText(string(lines))
 	if inPlace {
 		d.drawLine(d.now())
 	}
+	return len(lines), d.err
 }
 
 // Done shows the last state, unless it has already been shown, and moves the cursor to a new line.

@@ -62,6 +62,11 @@ func fieldsOf(s State, eta time.Duration) []field {
 
 func formatSteps(s State) string {
 	unit := cmp.Or(s.Unit, "step")
+	if s.isStage {
+		if unit = removeControls(unit); s.Steps <= 0 {
+			return unit
+		}
+	}
 	if s.Steps <= 0 {
 		return fmt.Sprintf("%s %d", unit, s.Step)
 	}

@@ -14,13 +14,13 @@ import resource
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-import catalogue_log
 import faiss
 import numpy as np
 import page
@@ -97,8 +97,8 @@ def serve(binary: str, *flags: str) -> tuple[list[str], list[set[str]]]:
 
 def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dict[str, list[str]]:
     """Returns a cell for each binary, by stage. The last one's results are the next stage's input."""
-    catalogue_log.write_log(Path("log"), items, users)
-    catalogue_log.write_vectors(Path("vectors"), items)
+    # In a process of its own, because a child's peak memory begins at that of its parent.
+    subprocess.check_call([sys.executable, Path(__file__).with_name("catalogue_log.py"), str(items), str(users)])
     Path("job.yaml").write_text(JOB)
     *earlier, today = binaries
     rows = {}
@@ -120,6 +120,7 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
     recall = np.mean([len(a & b) / len(b) for a, b in zip(found, served[-1][1], strict=True)])
     rows["start with `--index`"] = [*("" for _ in earlier), start]
     rows["a request with `--index`"] = [*("" for _ in earlier), f"{request}, recall {recall:.3f}"]
+    rows["start with `--embeddings`"] = [*("" for _ in earlier), serve(today, "--embeddings=data")[0][0]]
     return rows
 
 
@@ -163,6 +164,7 @@ def main() -> None:
                 MINIO_ROOT_PASSWORD=KEY,
                 MINIO_UPDATE="off",
                 MINIO_BROWSER="off",
+                AWS_REGION="us-east-1",
                 GOMAXPROCS="1",
                 TMPDIR=folder,
                 XDG_CACHE_HOME=folder,

@@ -1,5 +1,6 @@
 """Makes up a shop with a large catalogue: a year of actions, and a content vector for each item."""
 
+import sys
 from pathlib import Path
 
 import numpy as np
@@ -46,3 +47,8 @@ def write_vectors(folder: Path, items: int) -> None:
         vectors = pa.FixedSizeListArray.from_arrays(numbers.astype(np.float32).ravel(), DIM)
         table = pa.table({"id": ids, "vector": vectors})
         pq.write_table(table, folder / f"{first:09}.parquet", use_dictionary=False)
+
+
+if __name__ == "__main__":
+    write_log(Path("log"), items=int(sys.argv[1]), users=int(sys.argv[2]))
+    write_vectors(Path("vectors"), items=int(sys.argv[1]))

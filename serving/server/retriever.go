@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 	if err := device.CheckPrecision(s.Device, m.Job.Precision); err != nil {
 		return nil, err
 	}
-	r := &retriever{Model: m, known: c.scoring.For(m.Terms)}
+	r := &retriever{Model: m, known: cmp.Or(m.Scoring, c.scoring).For(m.Terms)}
 	r.towers, err = model.OpenTowers(ctx, model.TowerOptions{
 		Data: c.data, AsOfMS: c.asOfMS, Program: m.OpenTowers, Job: m.Job, Params: m.Params,
 		Device: s.Device, Host: s.Host, Placement: s.Placement,
@@ -48,10 +49,15 @@ func (s *server) openRetriever(ctx context.Context, c *catalogue, m *Model) (_ *
 
 // embedItems computes the embeddings of all items, on the host and on the device.
 func (r *retriever) embedItems(ctx context.Context, c *catalogue, server *Options) (err error) {
-	if r.items, err = r.towers.EmbedItems(ctx); err != nil {
-		return err
+	if r.items = r.Items; r.items == nil {
+		if r.items, err = r.towers.EmbedItems(ctx); err != nil {
+			return err
+		}
 	}
 	dim := r.towers.Dim
+	if len(r.items) != c.meta.Items*dim {
+		return fmt.Errorf("the embeddings of the items have %d elements; want %d x %d", len(r.items), c.meta.Items, dim)
+	}
 	if i := slices.IndexFunc(r.items, isNotFinite[float32]); i >= 0 {
 		return fmt.Errorf("the embedding of item %s has the element %g; want finite numbers",
 			c.itemID(int32(i/dim)), r.items[i])

@@ -49,6 +49,9 @@ type Model struct {
 	State  ringleader.Digest
 	Step   ringleader.Step
 	Terms  *scoring.Terms // weights of the score's terms; nil: the towers score alone
+	// Items has the embeddings of all items, items x dim. nil: the server computes them.
+	Items   []float32
+	Scoring *scoring.Catalogue // nil: that of Options
 	// OpenTowers opens what computes the embeddings of a job with a program, for one goroutine. It
 	// is nil for the other jobs.
 	OpenTowers func(ctx context.Context) (model.Towers, error)

@@ -1,0 +1,116 @@
+package serving
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringleader-dev/ringleader/checkpoints"
+)
+
+// Runs that divide a generation write the same files of users as one run. None waits for another:
+// a run that finds all files after its own completes the generation. If several do, they write the
+// same bytes. The command line calls a share a part.
+
+func (x *export) isOwnPart(k int) bool { return x.Shares > 0 && k%x.Shares == x.Share }
+
+// makeShare writes this run's files of users, and reports the shares whose files are missing.
+func (x *export) makeShare(ctx context.Context, v *previousVectors) error {
+	if err := x.claimGeneration(ctx); err != nil {
+		return err
+	}
+	if err := x.towers.Resize(ctx, x.Threads); err != nil {
+		return err
+	}
+	files := (x.meta.Users-1)/x.PartUsers + 1
+	if x.Share >= files {
+		x.Note(fmt.Sprintf("part %d has no users, since they fill only %d files; a smaller --part-users makes more", x.Share, files))
+	}
+	x.total = 0
+	for u := range x.meta.Users {
+		if x.isOwnPart(u/x.PartUsers) && x.Data.User(u).TimeMS[0] <= x.AsOfMS {
+			x.total++
+		}
+	}
+	for k := range files {
+		if !x.isOwnPart(k) {
+			continue
+		}
+		if _, _, err := x.finishPart(ctx, v, k, false); err != nil {
+			return err
+		}
+	}
+	x.total = x.users
+	x.report.Manifest = Manifest{Version: Version, Identity: x.id, Generation: x.id.Generation(), Users: x.users, Items: x.meta.Items}
+	return x.findMissing(ctx, files)
+}
+
+// findMissing asks for each file, because a listing may lag behind.
+func (x *export) findMissing(ctx context.Context, files int) error {
+	r := &x.report
+	for k := range files {
+		if x.isOwnPart(k) || slices.Contains(r.Missing, k%x.Shares) {
+			continue
+		}
+		if _, err := x.Out.Stat(ctx, r.Generation+"/"+partName(k)+sumSuffix); errors.Is(err, checkpoints.ErrNotExist) {
+			r.Missing = append(r.Missing, k%x.Shares)
+		} else if err != nil {
+			return err
+		}
+	}
+	slices.Sort(r.Missing)
+	return nil
+}
+
+// claimName names the object with the identity of the first share. All runs with one model, data
+// set and time have the same name. Without it, unequal shares would each wait in a generation of
+// their own.
+func (x *export) claimName() string {
+	common := Identity{State: x.id.State, Job: x.id.Job, Data: x.id.Data, AsOfMS: x.id.AsOfMS}
+	return "parts-" + common.Generation() + ".json"
+}
+
+// claimGeneration makes this run the first share, or compares it with that.
+func (x *export) claimGeneration(ctx context.Context) error {
+	text, err := json.Marshal(&x.id)
+	if err == nil {
+		err = checkpoints.WriteObject(ctx, x.Out, x.claimName(), text, true)
+	}
+	if errors.Is(err, checkpoints.ErrExist) {
+		return x.compareClaim(ctx)
+	}
+	return err
+}
+
+func (x *export) compareClaim(ctx context.Context) error {
+	text, err := checkpoints.ReadObject(ctx, x.Out, x.claimName(), maxManifest)
+	if errors.Is(err, checkpoints.ErrNotExist) {
+		return nil // the others have just finished
+	} else if err != nil {
+		return err
+	}
+	var first Identity
+	switch err = json.Unmarshal(text, &first); {
+	case err != nil:
+	case first.Numerics != x.id.Numerics:
+		err = fmt.Errorf("numerics class %s; want %s", x.id.Numerics, first.Numerics)
+	case first.PartUsers != x.id.PartUsers:
+		err = fmt.Errorf("%d users in a file; want %d", x.id.PartUsers, first.PartUsers)
+	case first.Generation() != x.id.Generation():
+		err = errors.New("other terms of the score; want the same stored terms and --towers-only")
+	default:
+		return nil
+	}
+	return fmt.Errorf("part %d/%d differs from the first part: %w. To begin again with all parts, delete %s/%s",
+		x.Share, x.Shares, err, x.Out.URL(), x.claimName())
+}
+
+// releaseClaim deletes the claim of this generation, which is complete.
+func (x *export) releaseClaim(ctx context.Context) {
+	if x.compareClaim(ctx) == nil {
+		// A writer may lack this right, and readers ignore the claim.
+		_ = x.Out.Delete(ctx, x.claimName())
+	}
+}

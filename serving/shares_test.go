@@ -1,0 +1,44 @@
+package serving
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/checkpoints/mem"
+	"github.com/ringleader-dev/ringleader/device"
+)
+
+type foreignDevice struct{ device.Device }
+
+func (foreignDevice) Class() string { return "abacus" }
+
+// Shares in any order, also repeated and idle ones, leave the files of one run.
+func TestShares(t *testing.T) {
+	alone, out := mem.New(), mem.New()
+	o := newUntrainedOptions(t, newSmallDataset(t), alone)
+	want := mustRun(t, o)
+	o.Out, o.Shares = out, 5 // for four files
+	for _, c := range []struct {
+		share   int
+		missing []int
+	}{{2, []int{0, 1, 3}}, {4, []int{0, 1, 3}}, {0, []int{1, 3}}, {2, []int{1, 3}}, {3, []int{1}}} {
+		o.Share = c.share
+		r, err := Run(t.Context(), o)
+		check(t, err)
+		if !slices.Equal(r.Missing, c.missing) || r.Current || r.Made > o.PartUsers || out.Bytes(ManifestName) != nil {
+			t.Fatalf("share %d: %+v", c.share, r)
+		}
+	}
+	o.Share = 1
+	other := o
+	other.PartUsers++
+	mustFail(t, other, "17 users in a file; want 16")
+	other.Device = foreignDevice{o.Device}
+	mustFail(t, other, "numerics class abacus")
+	for range 2 {
+		r := mustRun(t, o)
+		if !r.Current || r.Made+r.Found != r.Users || listHashes(r) != listHashes(want) || !sameObjects(copyObjects(t, out), copyObjects(t, alone)) {
+			t.Fatalf("%+v\nwant %+v", r, want)
+		}
+	}
+}
