@@ -43,6 +43,9 @@ func (d *Display) showStage() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stage.isStage && (d.fresh || d.stage != d.state) {
+		if d.fresh && !d.state.isStage { // the last Update must not be lost
+			d.drawLine(d.now())
+		}
 		d.setState(d.stage)
 	}
 }

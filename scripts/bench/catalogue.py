@@ -98,7 +98,9 @@ def serve(binary: str, *flags: str) -> tuple[list[str], list[set[str]]]:
 def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dict[str, list[str]]:
     """Returns a cell for each binary, by stage. The last one's results are the next stage's input."""
     # In a process of its own, because a child's peak memory begins at that of its parent.
-    subprocess.check_call([sys.executable, Path(__file__).with_name("catalogue_log.py"), str(items), str(users)])
+    subprocess.check_call(
+        [sys.executable, Path(__file__).with_name("catalogue_log.py"), str(items), str(users)]
+    )
     Path("job.yaml").write_text(JOB)
     *earlier, today = binaries
     rows = {}
@@ -120,14 +122,19 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
     recall = np.mean([len(a & b) / len(b) for a, b in zip(found, served[-1][1], strict=True)])
     rows["start with `--index`"] = [*("" for _ in earlier), start]
     rows["a request with `--index`"] = [*("" for _ in earlier), f"{request}, recall {recall:.3f}"]
-    rows["start with `--embeddings`"] = [*("" for _ in earlier), serve(today, "--embeddings=data")[0][0]]
+    rows["start with `--embeddings`"] = [
+        *("" for _ in earlier),
+        serve(today, "--embeddings=data")[0][0],
+    ]
     return rows
 
 
 def compare_search() -> str:
     """Times the exact search of scoring.BenchmarkSearch, and FAISS's of the same size."""
     command = ["go", "test", "-vet=off", "-run=^$", "-bench=Search", "-benchtime=100x", "./scoring"]
-    ours = float(re.findall(r"([\d.]+) cpu-ms/user", subprocess.check_output(command, text=True))[0])
+    ours = float(
+        re.findall(r"([\d.]+) cpu-ms/user", subprocess.check_output(command, text=True))[0]
+    )
     faiss.omp_set_num_threads(1)
     faiss.cvar.distance_compute_blas_threshold = 20
     vectors = np.random.default_rng(0).standard_normal((95_000, 32), np.float32)
@@ -136,7 +143,9 @@ def compare_search() -> str:
     began = time.process_time()
     index.search(vectors[:3200], 50)
     theirs = (time.process_time() - began) * 1000 / 3200
-    return f"Ringleader needs {ours:.2f} ms for a user, and FAISS {faiss.__version__} {theirs:.2f} ms."
+    return (
+        f"Ringleader needs {ours:.2f} ms for a user, and FAISS {faiss.__version__} {theirs:.2f} ms."
+    )
 
 
 def main() -> None:
@@ -149,7 +158,10 @@ def main() -> None:
     options, out = parser.parse_args(), ROOT / "docs/records/catalogue.md"
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     binaries = [str(b.resolve()) for b in (options.before, options.ringleader) if b]
-    minio, method = options.minio.resolve(), f"Measured on {datetime.date.today()}: {page.machine()}."
+    minio, method = (
+        options.minio.resolve(),
+        f"Measured on {datetime.date.today()}: {page.machine()}.",
+    )
     with contextlib.chdir(ROOT):
         page.write(out, "search", f"{method} {compare_search()}")
     for size in options.sizes.split(","):
