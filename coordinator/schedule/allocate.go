@@ -92,7 +92,11 @@ func (x *share) level() int { return x.size - x.tried }
 func compareShares(a, b *share) int {
 	beyond := func(x *share) int { // 0 if the guarantee covers the turn
 		c := x.turns[0]
-		return min(1, max(0, x.level()+max(1, c.minSize()-c.size)-x.guarantee))
+		need := max(1, c.minSize()-c.size)
+		if x.level() < x.guarantee && !c.canFit() { // it takes nothing, and must not delay the next
+			need = 1
+		}
+		return min(1, max(0, x.level()+need-x.guarantee))
 	}
 	// A gang that waits for members is no further back than a queued job.
 	training := func(x *share) int {
@@ -104,6 +108,19 @@ func compareShares(a, b *share) int {
 	return cmp.Or(cmp.Compare(beyond(a), beyond(b)), cmp.Compare(training(a)*b.weight, training(b)*a.weight),
 		cmp.Compare(b.turns[0].Demand.Priority, a.turns[0].Demand.Priority),
 		cmp.Compare(a.turns[0].SubmittedIndex, b.turns[0].SubmittedIndex))
+}
+
+// canFit reports whether the cluster and the queue's limit have room for min workers of a job.
+func (c *claim) canFit() bool {
+	return c.minSize() <= c.share.limit && slices.ContainsFunc(c.listGroups(), func(group []*pool) bool {
+		present := 0
+		for _, p := range group {
+			if c.findObstacle(p.ability) == "" {
+				present += p.present
+			}
+		}
+		return present >= c.minSize()
+	})
 }
 
 // keepMembers gives a job its members, except those that leave in any case.

@@ -90,9 +90,9 @@ func (k *cluster) listPossibleGroups(c *claim) [][]*pool {
 }
 
 // requeueForOtherClass queues a job again whose gang lacks workers before the first step, if
-// another class has enough. It reports whether it did.
+// another class has enough. Workers that have refused it do not count. It reports whether it did.
 func (r *reconciler) requeueForOtherClass(c *claim) bool {
-	if c.size >= c.minSize() || r.awaitsMembers(c) || len(r.listPossibleGroups(c)) <= len(c.listGroups()) {
+	if !c.retries && (c.size >= c.minSize() || r.awaitsMembers(c)) || len(r.listPossibleGroups(c)) <= len(c.listGroups()) {
 		return false
 	}
 	r.finishJob(c, logpb.JobState_JOB_STATE_QUEUED, history.QueuedForOtherClass())

@@ -154,14 +154,24 @@ func (m *simulation) playAlone() {
 		for _, w := range m.workers {
 			truth.refusers[w.Id] = m.oneIn(4)
 		}
+	} else if m.machines > 0 && m.oneIn(4) {
+		for _, w := range m.workers {
+			truth.refusers[w.Id] = w.NumericsClass == m.workers[0].NumericsClass
+		}
 	}
 	id := m.submit(d, truth)
 	if m.checkProgress(id) && len(truth.refusers) == 0 {
 		m.checkPlacement(m.s.View().Job(id))
 	}
+	if truth.deadlines > 0 {
+		m.violate(pathsAreProved, "job %s has waited for a deadline before its first step", id)
+	}
 	for range 2 {
 		m.changePaths()
-		m.checkProgress(id)
+		truth.deadlines = 0
+		if m.checkProgress(id); truth.deadlines > 1 {
+			m.violate(pathsAreProved, "one fault has cost job %s %d deadlines", id, truth.deadlines)
+		}
 	}
 	if m.waitFor(20 * time.Second); m.checkProgress(id) {
 		m.checkFailedJoin(id)

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// ProbeLimit is how long a worker waits for the echo of a probe.
+	// ProbeLimit is how long a worker waits for the payload of a probe.
 	ProbeLimit = 5 * time.Second
 	// proofLife is how long a probe that has passed counts at most.
 	proofLife = 3 * ProbeLimit

@@ -31,17 +31,19 @@ const (
 	hopelessFail      = "a new job that no worker can train fails"
 	makesProgress     = "with enough able workers that reach each other, a step comes within three generations"
 	joinsAreCheap     = "a join that fails costs a gang at most one deadline"
+	pathsAreProved    = "no gang begins on a path whose fault it could have found"
 	gangsArePacked    = "a gang has the fewest machines"
 	decisionsAreValid = "the state accepts every command"
 )
 
 // failedSeeds have each shown a fault of the scheduler, or of a check.
 var failedSeeds = []uint64{
-	2198, // a gang was asked to end for a guarantee, which another job of the queue then used
+	246, 2198, // a gang was asked to end for a guarantee, which another job of the queue then used
 	2705, // a gang that ended for a guarantee named another job as the reason
 	4016, // a job took members only after a doubt and an exclusion had ended in a row
 	5730, // the check did not count the workers of a gang that waited for its probes
 	9004, // a join relied on a proof from before a fault
+	9168, // a job that could never fit kept its queue from its guarantee
 }
 
 func TestFailedSeeds(t *testing.T) {

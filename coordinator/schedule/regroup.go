@@ -43,6 +43,7 @@ func (r *reconciler) replaceGang(c *claim) {
 	case holdsSteps:
 		newest, holders := r.findHolders(c, slices.Concat(g.survivors, c.listCutOff()))
 		r.retryStoring(c, newest, holders, func(on []string) history.Line { return history.StoringForPause(newest, on) })
+	case c.retries && !pause && r.requeueForOtherClass(c):
 	case len(members) >= c.minSize() && complete:
 		r.resumeGang(c, members, failed, restarts)
 	case pause:
@@ -263,13 +264,14 @@ const (
 // countRestarts returns how many gangs in a row have failed. A gang whose members are all present
 // counts once in longestPause, so a job survives an outage of the network as long as one that kills
 // its workers. A gang that a member refuses counts only for a new job, and only for new refusals.
+// Workers that refuse while they prepare are no gang.
 func (k *cluster) countRestarts(c *claim) int32 {
 	g, since := c.gang, c.gang.CreatedMs
 	if g.gone == 0 && slices.ContainsFunc(g.members, func(m member) bool { return c.excluded[m.WorkerId].Unable != "" }) {
 		if k.hasTrained(c) {
 			return g.Restarts
 		}
-		return max(g.Restarts, int32(len(c.excluded)/len(g.members)))
+		return max(g.Restarts, min(g.Restarts+1, int32(len(c.excluded)/len(g.members))))
 	}
 	for _, old := range slices.Backward(c.Generations) {
 		if old.Restarts != g.Restarts {
