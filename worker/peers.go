@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/ringleader-dev/ringleader/allreduce/grpclink"
@@ -69,20 +66,6 @@ func (p *peers) conn(address string) (*grpc.ClientConn, error) {
 	}
 	p.conns[address] = c
 	return c, nil
-}
-
-// openProbe returns a connection that nothing else uses, and may take longer than limit to open.
-// dialled gets the result of connecting, before the handshake.
-func (p *peers) openProbe(address string, limit time.Duration) (c *grpc.ClientConn, dialled *atomic.Pointer[error], err error) {
-	dialled = new(atomic.Pointer[error])
-	c, err = grpc.NewClient("passthrough:///"+address, append(p.who.DialOptions(identity.Worker),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 2 * limit}),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			raw, err := p.dialNear(ctx, address)
-			dialled.Store(&err)
-			return raw, err
-		}))...)
-	return c, dialled, err
 }
 
 // close closes all connections. Each generation connects anew: a firewall may have forgotten an old

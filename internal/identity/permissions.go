@@ -55,7 +55,7 @@ var permissions = map[string][]Role{
 
 	rpcpb.CoordinatorService_Attach_FullMethodName: {Worker},
 	rpcpb.RingService_Ring_FullMethodName:          {Worker},
-	rpcpb.PathService_Echo_FullMethodName:          {Worker},
+	rpcpb.PathService_Ping_FullMethodName:          {Worker},
 	rpcpb.PeerService_FetchState_FullMethodName:    {Worker},
 }
 

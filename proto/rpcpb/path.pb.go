@@ -23,28 +23,28 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type EchoRequest struct {
+type PingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId      string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // that the caller expects at this address
-	Payload       []byte                 `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
+	Large         bool                   `protobuf:"varint,2,opt,name=large,proto3" json:"large,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *EchoRequest) Reset() {
-	*x = EchoRequest{}
+func (x *PingRequest) Reset() {
+	*x = PingRequest{}
 	mi := &file_rpcpb_path_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *EchoRequest) String() string {
+func (x *PingRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*EchoRequest) ProtoMessage() {}
+func (*PingRequest) ProtoMessage() {}
 
-func (x *EchoRequest) ProtoReflect() protoreflect.Message {
+func (x *PingRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_rpcpb_path_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -56,46 +56,46 @@ func (x *EchoRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use EchoRequest.ProtoReflect.Descriptor instead.
-func (*EchoRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
+func (*PingRequest) Descriptor() ([]byte, []int) {
 	return file_rpcpb_path_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *EchoRequest) GetWorkerId() string {
+func (x *PingRequest) GetWorkerId() string {
 	if x != nil {
 		return x.WorkerId
 	}
 	return ""
 }
 
-func (x *EchoRequest) GetPayload() []byte {
+func (x *PingRequest) GetLarge() bool {
 	if x != nil {
-		return x.Payload
+		return x.Large
 	}
-	return nil
+	return false
 }
 
-type EchoResponse struct {
+type PingResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *EchoResponse) Reset() {
-	*x = EchoResponse{}
+func (x *PingResponse) Reset() {
+	*x = PingResponse{}
 	mi := &file_rpcpb_path_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *EchoResponse) String() string {
+func (x *PingResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*EchoResponse) ProtoMessage() {}
+func (*PingResponse) ProtoMessage() {}
 
-func (x *EchoResponse) ProtoReflect() protoreflect.Message {
+func (x *PingResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_rpcpb_path_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -107,19 +107,19 @@ func (x *EchoResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use EchoResponse.ProtoReflect.Descriptor instead.
-func (*EchoResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use PingResponse.ProtoReflect.Descriptor instead.
+func (*PingResponse) Descriptor() ([]byte, []int) {
 	return file_rpcpb_path_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *EchoResponse) GetPayload() []byte {
+func (x *PingResponse) GetPayload() []byte {
 	if x != nil {
 		return x.Payload
 	}
 	return nil
 }
 
-// Probe tells a worker to open a new connection to each of some workers, and to call Echo with a
+// Probe tells a worker to open a new connection to each of some workers, and to call Ping for a
 // payload that is larger than a packet. The worker may be training.
 type Probe struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -194,7 +194,7 @@ type Probed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	Errors        map[string]string      `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by worker; empty if the payload came back
+	Errors        map[string]string      `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by worker; empty if the path works
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,11 +339,11 @@ var File_rpcpb_path_proto protoreflect.FileDescriptor
 
 const file_rpcpb_path_proto_rawDesc = "" +
 	"\n" +
-	"\x10rpcpb/path.proto\x12\x11ringleader.rpc.v1\"D\n" +
-	"\vEchoRequest\x12\x1b\n" +
-	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"(\n" +
-	"\fEchoResponse\x12\x18\n" +
+	"\x10rpcpb/path.proto\x12\x11ringleader.rpc.v1\"@\n" +
+	"\vPingRequest\x12\x1b\n" +
+	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x14\n" +
+	"\x05large\x18\x02 \x01(\bR\x05large\"(\n" +
+	"\fPingResponse\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"\xd6\x01\n" +
 	"\x05Probe\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
@@ -370,7 +370,7 @@ const file_rpcpb_path_proto_rawDesc = "" +
 	"\abusy_ms\x18\x05 \x01(\x03R\x06busyMs\x12\x1b\n" +
 	"\tperiod_ms\x18\x06 \x01(\x03R\bperiodMs2V\n" +
 	"\vPathService\x12G\n" +
-	"\x04Echo\x12\x1e.ringleader.rpc.v1.EchoRequest\x1a\x1f.ringleader.rpc.v1.EchoResponseB2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
+	"\x04Ping\x12\x1e.ringleader.rpc.v1.PingRequest\x1a\x1f.ringleader.rpc.v1.PingResponseB2Z0github.com/ringleader-dev/ringleader/proto/rpcpbb\x06proto3"
 
 var (
 	file_rpcpb_path_proto_rawDescOnce sync.Once
@@ -386,8 +386,8 @@ func file_rpcpb_path_proto_rawDescGZIP() []byte {
 
 var file_rpcpb_path_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_rpcpb_path_proto_goTypes = []any{
-	(*EchoRequest)(nil),  // 0: ringleader.rpc.v1.EchoRequest
-	(*EchoResponse)(nil), // 1: ringleader.rpc.v1.EchoResponse
+	(*PingRequest)(nil),  // 0: ringleader.rpc.v1.PingRequest
+	(*PingResponse)(nil), // 1: ringleader.rpc.v1.PingResponse
 	(*Probe)(nil),        // 2: ringleader.rpc.v1.Probe
 	(*Probed)(nil),       // 3: ringleader.rpc.v1.Probed
 	(*LinkLoad)(nil),     // 4: ringleader.rpc.v1.LinkLoad
@@ -397,8 +397,8 @@ var file_rpcpb_path_proto_goTypes = []any{
 var file_rpcpb_path_proto_depIdxs = []int32{
 	5, // 0: ringleader.rpc.v1.Probe.addresses:type_name -> ringleader.rpc.v1.Probe.AddressesEntry
 	6, // 1: ringleader.rpc.v1.Probed.errors:type_name -> ringleader.rpc.v1.Probed.ErrorsEntry
-	0, // 2: ringleader.rpc.v1.PathService.Echo:input_type -> ringleader.rpc.v1.EchoRequest
-	1, // 3: ringleader.rpc.v1.PathService.Echo:output_type -> ringleader.rpc.v1.EchoResponse
+	0, // 2: ringleader.rpc.v1.PathService.Ping:input_type -> ringleader.rpc.v1.PingRequest
+	1, // 3: ringleader.rpc.v1.PathService.Ping:output_type -> ringleader.rpc.v1.PingResponse
 	3, // [3:4] is the sub-list for method output_type
 	2, // [2:3] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name

@@ -21,17 +21,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	PathService_Echo_FullMethodName = "/ringleader.rpc.v1.PathService/Echo"
+	PathService_Ping_FullMethodName = "/ringleader.rpc.v1.PathService/Ping"
 )
 
 // PathServiceClient is the client API for PathService service.
 //
-// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to
+// https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // PathService is served by workers for workers.
 type PathServiceClient interface {
-	// Echo returns the payload.
-	Echo(ctx context.Context, in *EchoRequest, opts ...grpc.CallOption) (*EchoResponse, error)
+	// Ping answers, with 16 KiB if the caller asks for that.
+	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingResponse, error)
 }
 
 type pathServiceClient struct {
@@ -42,10 +43,10 @@ func NewPathServiceClient(cc grpc.ClientConnInterface) PathServiceClient {
 	return &pathServiceClient{cc}
 }
 
-func (c *pathServiceClient) Echo(ctx context.Context, in *EchoRequest, opts ...grpc.CallOption) (*EchoResponse, error) {
+func (c *pathServiceClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(EchoResponse)
-	err := c.cc.Invoke(ctx, PathService_Echo_FullMethodName, in, out, cOpts...)
+	out := new(PingResponse)
+	err := c.cc.Invoke(ctx, PathService_Ping_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +59,8 @@ func (c *pathServiceClient) Echo(ctx context.Context, in *EchoRequest, opts ...g
 //
 // PathService is served by workers for workers.
 type PathServiceServer interface {
-	// Echo returns the payload.
-	Echo(context.Context, *EchoRequest) (*EchoResponse, error)
+	// Ping answers, with 16 KiB if the caller asks for that.
+	Ping(context.Context, *PingRequest) (*PingResponse, error)
 	mustEmbedUnimplementedPathServiceServer()
 }
 
@@ -70,8 +71,8 @@ type PathServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedPathServiceServer struct{}
 
-func (UnimplementedPathServiceServer) Echo(context.Context, *EchoRequest) (*EchoResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Echo not implemented")
+func (UnimplementedPathServiceServer) Ping(context.Context, *PingRequest) (*PingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Ping not implemented")
 }
 func (UnimplementedPathServiceServer) mustEmbedUnimplementedPathServiceServer() {}
 func (UnimplementedPathServiceServer) testEmbeddedByValue()                     {}
@@ -94,20 +95,20 @@ func RegisterPathServiceServer(s grpc.ServiceRegistrar, srv PathServiceServer) {
 	s.RegisterService(&PathService_ServiceDesc, srv)
 }
 
-func _PathService_Echo_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(EchoRequest)
+func _PathService_Ping_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PingRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(PathServiceServer).Echo(ctx, in)
+		return srv.(PathServiceServer).Ping(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: PathService_Echo_FullMethodName,
+		FullMethod: PathService_Ping_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PathServiceServer).Echo(ctx, req.(*EchoRequest))
+		return srv.(PathServiceServer).Ping(ctx, req.(*PingRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -120,8 +121,8 @@ var PathService_ServiceDesc = grpc.ServiceDesc{
 	HandlerType: (*PathServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{
-			MethodName: "Echo",
-			Handler:    _PathService_Echo_Handler,
+			MethodName: "Ping",
+			Handler:    _PathService_Ping_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
