@@ -34,7 +34,7 @@ class Limits(NamedTuple):
     def describe(self) -> str:
         flow = f", each flow {self.flow:,}" if self.flow else ""
         flow += f", one flow {self.slow_flow}" if self.slow_flow else ""
-        return f"card {self.card:,}{flow}" if self.card else "no limit"
+        return f"NIC {self.card:,}{flow}" if self.card else "no limit"
 
     def list_rules(self) -> list[str]:
         """Returns the commands of tc."""

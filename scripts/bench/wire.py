@@ -109,7 +109,7 @@ def measure_sums(binaries: Binaries, laps: int) -> str:
         theirs = [f"{gloo:.3f} s ({gloo_sent:.2f})", str(flows)]
         rows.append([f"{count} x {each}", limits.describe(), *theirs, *cells, used])
     titles = ["machines x workers", "Mbit/s", "Gloo", "its connections"]
-    return format_table([*titles, *binaries, "of the card"], rows)
+    return format_table([*titles, *binaries, "of the NIC"], rows)
 
 
 @contextlib.contextmanager
