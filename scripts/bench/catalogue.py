@@ -65,8 +65,10 @@ def run_command(binary: str, line: str, limit: int) -> str:
             resource.prlimit(child.pid, resource.RLIMIT_CPU, (limit, limit))
         _, child.returncode, used = os.wait4(child.pid, 0)
     seconds = used.ru_utime + used.ru_stime
-    if limit and child.returncode == signal.SIGKILL:
-        return f"stopped at {seconds:.0f} s, {used.ru_maxrss * 1024e-9:.2f} GB"
+    if limit and child.returncode:
+        print(Path("command.log").read_text()[-300:])
+        end = "stopped" if child.returncode == signal.SIGKILL else "failed"
+        return f"{end} at {seconds:.0f} s, {used.ru_maxrss * 1024e-9:.2f} GB"
     if child.returncode:
         raise SystemExit(f"catalogue.py: {line}:\n{Path('command.log').read_text()}")
     return f"{seconds:.1f} s, {used.ru_maxrss * 1024e-9:.2f} GB"
@@ -111,7 +113,7 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
         "`choose-terms`": f"checkpoint choose-terms {MODEL}",
         "`embed`": f"embed {MODEL} --out {{}}",
     }.items():
-        is_compared = stage not in ("60 steps", "`embed`")
+        is_compared = stage == "import" or (items == users and stage not in ("60 steps", "`embed`"))
         cells = [run_command(b, line.format("old"), limit) if is_compared else "" for b in earlier]
         rows[stage] = [*cells, run_command(today, line.format("data"), 0)]
         print(stage, rows[stage], flush=True)
@@ -162,8 +164,9 @@ def main() -> None:
         options.minio.resolve(),
         f"Measured on {datetime.date.today()}: {page.machine()}.",
     )
-    with contextlib.chdir(ROOT):
-        page.write(out, "search", f"{method} {compare_search()}")
+    if "small" in options.sizes:
+        with contextlib.chdir(ROOT):
+            page.write(out, "search", f"{method} {compare_search()}")
     for size in options.sizes.split(","):
         with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
             address, chosen = find_address(), binaries[-1:] if size == "users" else binaries
