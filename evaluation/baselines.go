@@ -32,22 +32,22 @@ const (
 
 // newBaselines builds the baselines from the actions of the training users up to the cut. Only
 // tifu_knn reads earlier actions of held-out users as well, to choose its setting.
-func newBaselines(ctx context.Context, o *Options, p *population, related *scoring.Related) (map[string]scorer, error) {
+func newBaselines(ctx context.Context, o *Options, p *population, related *scoring.Related) (map[string]sparseScores, error) {
 	t := collectTraining(o.Data, p.meta.CutMS)
 	tie := scaleCounts(t.countSince(28), tieScale)
 	tifu, err := newTIFUKNN(ctx, o, p, t)
 	if err != nil {
 		return nil, err
 	}
-	return map[string]scorer{
-		"popular":          scoreAlike(t.countSince(math.Inf(1))),
-		"popular_28d":      scoreAlike(t.countSince(28)),
-		"popular_7d":       scoreAlike(addVectors(t.countSince(7), tie)),
-		"item_knn":         newKNN(p, t, tie).scoreItems,
+	return map[string]sparseScores{
+		"popular":          {common: t.countSince(math.Inf(1))},
+		"popular_28d":      {common: t.countSince(28)},
+		"popular_7d":       {common: addVectors(t.countSince(7), tie)},
+		"item_knn":         {tie, newKNN(p, t, tie).newWriter},
 		"ease_decayed_90d": scoreRelated(p, tie, related),
 		"own_repeats":      scoreOwn(p, tie, 0),
 		"own_decayed_45d":  scoreOwn(p, tie, ownHalfLifeDays),
-		"tifu_knn":         tifu.scoreItems,
+		"tifu_knn":         {tifu.tie, tifu.newWriter},
 	}, nil
 }
 
@@ -111,34 +111,24 @@ func scaleCounts(counts []float64, scale float64) []float64 {
 
 func addVectors(a, b []float64) []float64 { return floats.AddTo(make([]float64, len(a)), a, b) }
 
-// scoreAlike gives all users the same scores.
-func scoreAlike(scores []float64) scorer {
-	return func(_ int, dst [][]float64) {
-		for _, d := range dst {
-			copy(d, scores)
-		}
-	}
-}
-
 // scoreOwn scores an item by its positives in the user's own history. A positive counts 1, or half
 // as much after every halfLife days unless halfLife is 0.
-func scoreOwn(p *population, tie []float64, halfLife float64) scorer {
-	return func(first int, dst [][]float64) {
-		for j, scores := range dst {
-			copy(scores, tie)
-			items, times := p.pastPositives(first + j)
-			for i, item := range items {
-				scores[item] += scoring.Decay(p.members[first+j].endMS-times[i], halfLife)
-			}
+func scoreOwn(p *population, tie []float64, halfLife float64) sparseScores {
+	write := func(k int, s *sheet) {
+		items, times := p.pastPositives(k)
+		for i, item := range items {
+			*s.scoreOf(item, tie[item]) += scoring.Decay(p.members[k].endMS-times[i], halfLife)
 		}
 	}
+	return sparseScores{tie, func() func(int, *sheet) { return write }}
 }
 
 // scoreRelated scores items by EASE. Items outside of its matrix have only the tie-break.
-func scoreRelated(p *population, tie []float64, r *scoring.Related) scorer {
-	return func(first int, dst [][]float64) {
-		for j, scores := range dst {
-			floats.AddTo(scores, tie, r.Predict(p.readActions(first+j), p.meta.Positive, p.members[first+j].endMS))
+func scoreRelated(p *population, tie []float64, r *scoring.Related) sparseScores {
+	write := func(k int, s *sheet) {
+		for row, x := range r.PredictItems(p.readActions(k), p.meta.Positive, p.members[k].endMS) {
+			*s.scoreOf(r.Items[row], tie[r.Items[row]]) += x
 		}
 	}
+	return sparseScores{tie, func() func(int, *sheet) { return write }}
 }

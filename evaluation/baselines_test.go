@@ -21,7 +21,11 @@ func newScorers(t *testing.T, d *dataset.Dataset, p *population) map[string]scor
 	if got := slices.Sorted(maps.Keys(bs)); !slices.Equal(got, slices.Sorted(slices.Values(baselineNames))) {
 		t.Errorf("baselines %v, the table has %v", got, baselineNames)
 	}
-	return bs
+	all := map[string]scorer{}
+	for name, b := range bs {
+		all[name] = b.scoreAll
+	}
+	return all
 }
 
 // score returns the scores of some members that follow one another.

@@ -14,11 +14,6 @@ import (
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
-// scorer scores all items for some members of a population. It sets dst[j][i] to the score of item
-// i for member first+j, for all i. Several goroutines call it at the same time. The scores of a
-// member must not depend on the other members of the call.
-type scorer func(first int, dst [][]float64)
-
 // source scores the members of a population. open returns what one goroutine scores with.
 type source interface {
 	open(p *population) (blockScorer, error)
@@ -31,16 +26,6 @@ type blockScorer struct {
 	close func() error
 }
 
-func (s scorer) open(p *population) (blockScorer, error) {
-	memory := slices.Collect(slices.Chunk(make([]float64, blockMembers*p.items), p.items))
-	lists := make([]scoring.Shortlist, blockMembers)
-	for j := range lists {
-		lists[j].Products = memory[j]
-	}
-	score := func(first, n int) ([]scoring.Shortlist, error) { s(first, memory[:n]); return lists[:n], nil }
-	return blockScorer{blockMembers, score, func() error { return nil }}, nil
-}
-
 // outcome holds the figures of one member in one ranking.
 type outcome struct {
 	recall    float64
@@ -50,10 +35,6 @@ type outcome struct {
 	tops      int
 	entropy   float64 // NaN if no top item has an interest
 }
-
-// blockMembers is the number of members that are scored together, so that items are read from
-// memory once for all of them.
-const blockMembers = 8
 
 // rankCatalogue ranks the catalogue for every member.
 func rankCatalogue(ctx context.Context, p *population, s source, threads int) (*ranking, error) {

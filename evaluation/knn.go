@@ -39,32 +39,32 @@ func newKNN(p *population, t *training, tie []float64) *knn {
 // listDistinct lists each of the items once, ascending.
 func listDistinct(items []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(items))) }
 
-// scoreItems is a scorer.
-func (k *knn) scoreItems(first int, dst [][]float64) {
+// newWriter implements sparseScores.newWriter.
+func (k *knn) newWriter() func(int, *sheet) {
 	weight := make([]float64, len(k.ofUser)) // x w, by training user
-	for j, scores := range dst {
-		items, _ := k.p.pastPositives(first + j)
-		k.scoreHistory(listDistinct(items), weight, scores)
+	return func(member int, s *sheet) {
+		items, _ := k.p.pastPositives(member)
+		k.scoreHistory(listDistinct(items), weight, s)
 	}
 }
 
-func (k *knn) scoreHistory(items []int32, weight, dst []float64) {
+func (k *knn) scoreHistory(items []int32, weight []float64, s *sheet) {
 	clear(weight)
 	for _, h := range items {
 		for _, v := range k.ofItem[h] {
 			weight[v] += k.inverse[h]
 		}
 	}
-	clear(dst)
 	for v, w := range weight {
 		if w == 0 {
 			continue
 		}
 		for _, i := range k.ofUser[v] {
-			dst[i] += w
+			*s.scoreOf(i, 0) += w
 		}
 	}
-	for i := range dst {
+	dst := s.scores
+	for i := range s.eachItem {
 		dst[i] *= k.inverse[i]
 	}
 	for _, h := range items {
@@ -72,7 +72,7 @@ func (k *knn) scoreHistory(items []int32, weight, dst []float64) {
 			dst[h]-- // subtracts C[h,h] / n[h], as h != j
 		}
 	}
-	for i := range dst {
+	for i := range s.eachItem {
 		if math.Abs(dst[i]) < 1e-9 {
 			dst[i] = 0 // rounding error of an item that shares users only with itself
 		}

@@ -79,9 +79,9 @@ func newTIFUKNN(ctx context.Context, o *Options, p *population, t *training) (*t
 		past := collectTraining(o.Data, v.endMS)
 		for _, setting := range tifuSettings {
 			x := fitTIFUKNN(setting, v.population, past) // with an alpha of 0
-			all, newOnly, err := v.measureSettings(ctx, scorer(x.scoreItems), len(tifuAlphas), func(_ *workspace, k int) adjustScores {
+			all, newOnly, err := v.measureSettings(ctx, sparseScores{x.tie, x.newWriter}, len(tifuAlphas), func(w *workspace, k int) adjustScores {
 				own := x.memberVector(k)
-				return func(i int, scores []float64) { x.mixScores(scores, own, tifuAlphas[i]) }
+				return func(i int, scores []float64) { x.mixScores(w, scores, own, tifuAlphas[i]) }
 			})
 			if err != nil {
 				return nil, err
@@ -153,36 +153,40 @@ func (s *tifuSetting) weighBaskets(n int) []float64 {
 
 func (x *tifuKNN) memberVector(k int) sparseVector { return x.weighItems(x.p.pastPositives(k)) }
 
-// scoreItems is a scorer.
-func (x *tifuKNN) scoreItems(first int, dst [][]float64) {
+// newWriter implements sparseScores.newWriter.
+func (x *tifuKNN) newWriter() func(int, *sheet) {
 	distances, order := make([]float64, len(x.vectors)), make([]int32, len(x.vectors))
-	for j, scores := range dst {
-		own := x.memberVector(first + j)
-		clear(scores)
+	return func(k int, s *sheet) {
+		own := x.memberVector(k)
 		if x.alpha < 1 {
-			x.addMean(scores, x.findNearest(own, distances, order))
+			x.addMean(s, x.findNearest(own, distances, order))
 		}
-		x.mixScores(scores, own, x.alpha)
+		for item := range s.eachItem {
+			s.scores[item] = (1-x.alpha)*s.scores[item] + x.tie[item]
+		}
+		for _, e := range own {
+			*s.scoreOf(e.index, x.tie[e.index]) += x.alpha * float64(e.value)
+		}
 	}
 }
 
 // addMean adds the mean of the users' vectors.
-func (x *tifuKNN) addMean(scores []float64, users []int32) {
+func (x *tifuKNN) addMean(s *sheet, users []int32) {
 	weight := 1 / float64(len(users))
 	for _, u := range users {
 		for _, e := range x.vectors[u] {
-			scores[e.index] += weight * float64(e.value)
+			*s.scoreOf(e.index, 0) += weight * float64(e.value)
 		}
 	}
 }
 
-// mixScores mixes the neighbours' scores with the user's own vector.
-func (x *tifuKNN) mixScores(scores []float64, own sparseVector, alpha float64) {
-	for i := range scores {
-		scores[i] = (1-alpha)*scores[i] + x.tie[i]
+// mixScores mixes the neighbours' scores in a shortlist with the user's own vector.
+func (x *tifuKNN) mixScores(w *workspace, scores []float64, own sparseVector, alpha float64) {
+	for i, item := range w.list.Items {
+		scores[i] = (1-alpha)*scores[i] + x.tie[item]
 	}
 	for _, e := range own {
-		scores[e.index] += alpha * float64(e.value)
+		scores[w.placeOf(e.index)] += alpha * float64(e.value)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestTIFUKNNAgainstReference(t *testing.T) {
 				want[i] += .6 * u.vector[i] / 9
 			}
 		}
-		wantNear(t, "tifu_knn", score(t, x.scoreItems, p.items, k)[0], want, 1e-8)
+		wantNear(t, "tifu_knn", score(t, sparseScores{x.tie, x.newWriter}.scoreAll, p.items, k)[0], want, 1e-8)
 	}
 }
 

@@ -96,6 +96,11 @@ func (r *Related) Predict(history *dataset.Sequence, positive []bool, atMS int64
 	return r.predict(selection{all: len(r.row)}, history, positive, atMS)
 }
 
+// PredictItems is Predict for each of Items. All other items have 0.
+func (r *Related) PredictItems(history *dataset.Sequence, positive []bool, atMS int64) []float64 {
+	return r.predict(selection{some: r.Items}, history, positive, atMS)
+}
+
 func (r *Related) predict(items selection, history *dataset.Sequence, positive []bool, atMS int64) []float64 {
 	size := len(r.Items)
 	sum, seen := make([]float64, size), make([]bool, size)
