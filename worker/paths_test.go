@@ -5,13 +5,13 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/ringleader-dev/ringleader/internal/identity"
 	"github.com/ringleader-dev/ringleader/internal/identity/identitytest"
+	"github.com/ringleader-dev/ringleader/internal/testkit/faketime"
 	"github.com/ringleader-dev/ringleader/internal/testkit/memnet"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 )
@@ -45,7 +45,7 @@ func TestProbesTellSlowFromBroken(t *testing.T) {
 		"slow:2":    {6 * time.Second, 1 << 20, ""}, // its neighbour fills the link
 		"stalled:1": {0, 10_000, "small packets pass, but not 16 KiB"},
 	}
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		network, self, addresses := memnet.New(), identitytest.Worker(t, identity.New()), map[string]string{}
 		for address := range paths {
 			l, err := network.Listen(address)

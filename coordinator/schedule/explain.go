@@ -173,6 +173,7 @@ func (k *cluster) describeMachines(ids []string) (names []string) {
 	for _, id := range ids {
 		names = append(names, k.findMachine(id).String())
 	}
+	slices.Sort(names)
 	return slices.Compact(names)
 }
 

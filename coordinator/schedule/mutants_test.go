@@ -42,7 +42,7 @@ func TestPropertiesNeedTheirRules(t *testing.T) {
 		{"a fault voids earlier proofs", pathsAreProved, "prove.go", "x.began.Before(since)", "since.IsZero()", 1},
 		{"a broken path is probed again", makesProgress, "reconcile.go", "r.probeBroken(c)", "", 72},
 		{"a job takes the side that can train", makesProgress, "cutoff.go", "if sum.ready >= lacking {", "if true {", 1},
-		{"members that are cut off store their state", makesProgress, "regroup.go", "newest <= r.newestStep(c, others)+1", "true", 1873},
+		{"members that are cut off store their state", makesProgress, "regroup.go", "newest <= max(r.newestStep(c, others),", "newest <= max(newest,", 5899},
 		{"after two refusals workers prepare first", makesProgress, "reconcile.go", "refusals >= 2 &&", "false &&", 37},
 		{"only a step fixes the class", makesProgress, "move.go", "return len(c.Generations) > 0 &&", "return false &&", 1},
 		{"no gang stops for an unproved newcomer", joinsAreCheap, "reconcile.go", "due && proved &&", "due && (proved || true) &&", 10},

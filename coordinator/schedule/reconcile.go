@@ -112,7 +112,8 @@ func (r *reconciler) askToBuild(c *claim, g *logpb.Generation, newcomers []strin
 }
 
 // askAfterRefusals has newcomers prepare before a gang begins if two workers have refused the job,
-// and reports whether it waits for that. Each further refusal would cost a generation.
+// and reports whether it waits for that. Each further refusal would cost a generation. Once the job
+// has trained, so do those that try it again.
 func (r *reconciler) askAfterRefusals(c *claim, g *logpb.Generation, newcomers []string) bool {
 	refusals := 0
 	for _, x := range c.excluded {
@@ -121,7 +122,7 @@ func (r *reconciler) askAfterRefusals(c *claim, g *logpb.Generation, newcomers [
 		}
 	}
 	return refusals >= 2 && r.askFirst(c, g, history.WaitsForTrials, func(id string) bool {
-		return c.excluded[id].Unable == "" && !c.isReady(r.v.Workers[id]) && slices.Contains(newcomers, id)
+		return (c.excluded[id].Unable == "" || c.madeStep || r.hasTrained(c)) && !c.isReady(r.v.Workers[id]) && slices.Contains(newcomers, id)
 	})
 }
 

@@ -141,10 +141,11 @@ func (r *reconciler) chooseStorers(c *claim, holders []string) []string {
 }
 
 // storeCutOffState lets members that are cut off store their state, and reports whether it did.
-// That is needless if the others, which go on with the job, have to repeat at most one step.
+// That is needless if the others, which go on with the job, have that state, or if the fault has
+// interrupted the gang's last step for its survivors.
 func (r *reconciler) storeCutOffState(c *claim, others []string) bool {
 	newest, holders := r.findHolders(c, c.listCutOff())
-	if newest <= c.storedStep() || newest <= r.newestStep(c, others)+1 {
+	if newest <= c.storedStep() || newest <= max(r.newestStep(c, others), r.newestStep(c, c.gang.survivors)+1) {
 		return false
 	}
 	r.retryStoring(c, newest, holders, func(on []string) history.Line { return history.StoringCutOff(newest, on) })
