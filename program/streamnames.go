@@ -22,8 +22,8 @@ var valueInName = regexp.MustCompile(`[^"]+`)
 
 // alignNames gives the parts of an earlier record the names that they have in the listing. Version
 // 0.6 has stored fields of secrets in names, and a part may have a login or settings that have
-// changed since. A fork that inherits trains only what the record lacks.
-func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record, inherits bool) error {
+// changed since.
+func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record) error {
 	for _, sample := range r.Sampled {
 		r.Parts[sample.Part].Probe = parts.Probe{Seed: sample.Part, Hash: sample.Now}
 	}
@@ -42,25 +42,27 @@ func (s *streamOpening) alignNames(ctx context.Context, r *parts.Record, inherit
 	renames := s.listing.ProposeRenames(known)
 	doubted := slices.DeleteFunc(slices.Clone(renames), func(x parts.Rename) bool { return x.OnlySecrets })
 	areSame, err := s.haveSameExamples(ctx, known, doubted)
-	if areSame && inherits && s.listing.MayHaveGrown(known, renames) {
-		areSame = false
-		s.note("the fork may train rows again: %s begins like an earlier part, and counts as new, since its other values may select "+
-			"more rows; want parts that stay the same from day to day, and settings in read(part, config)", parts.Show(s.listing.Names[doubted[0].Place]))
-	}
-	var renamed []string
 	for _, x := range renames {
+		if !x.OnlySecrets && areSame {
+			s.renamed = append(s.renamed, renamedPart{x, known[x.Known].Name})
+		}
 		if x.OnlySecrets || areSame {
 			known[x.Known].Name = s.listing.Names[x.Place]
 		}
-		if !x.OnlySecrets && areSame {
-			renamed = append(renamed, known[x.Known].Name)
-		}
-	}
-	if len(renamed) > 0 {
-		s.note("%s had other settings in earlier jobs, and count as the same parts: those that were compared have the same "+
-			"first examples. Rows that the new settings add to them are not trained; want such rows in parts of their own", parts.Count(renamed))
 	}
 	return err
+}
+
+// noteRenamed is for a job that keeps the parts of a record.
+func (s *streamOpening) noteRenamed() {
+	var names []string
+	for _, x := range s.renamed {
+		names = append(names, s.listing.Names[x.Place])
+	}
+	if len(names) > 0 {
+		s.note("%s had other settings in earlier jobs, and count as the same parts: those that were compared have the same "+
+			"first examples", parts.Count(names))
+	}
 }
 
 // haveSameExamples reads up to four renamed parts, and compares their first examples with the

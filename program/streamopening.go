@@ -27,6 +27,7 @@ type streamOpening struct {
 	native []string // threads of libraries that a fork of the process lacks
 
 	listing parts.Listing
+	renamed []renamedPart // by alignNames
 	openedStream
 }
 
@@ -220,9 +221,10 @@ func (s *streamOpening) followRecord(ctx context.Context) (err error) {
 		return &Error{Local: true, Text: fmt.Sprintf("%s: the parts on this worker differ from those of the job (%v); "+
 			"give all workers the same data and files", filepath.Base(s.options.What.Program.File), cause)}
 	}
-	if err := s.alignNames(ctx, r, false); err != nil {
+	if err := s.alignNames(ctx, r); err != nil {
 		return err
 	}
+	s.noteRenamed()
 	s.record = r
 	if s.places, _, err = s.listing.Locate(r); err != nil {
 		// The job may be of one day among many, in a folder of this machine's own.

@@ -39,7 +39,7 @@ func (s *streamOpening) continueOrigin(ctx context.Context) error {
 		was, err = s.recoverOrigin(ctx)
 	}
 	if s.notes = nil; err == nil {
-		err = s.alignNames(ctx, was, inherits)
+		err = s.alignNames(ctx, was)
 	}
 	if err != nil {
 		return err
@@ -55,6 +55,7 @@ func (s *streamOpening) continueOrigin(ctx context.Context) error {
 	if inherits {
 		err = s.inheritParts(ctx, was, trained, isRepaired)
 	} else {
+		s.noteRenamed()
 		err = s.keepParts(ctx, was, trained, isRepaired)
 	}
 	if failure != nil {
@@ -253,6 +254,9 @@ func (s *streamOpening) compareSpots(ctx context.Context, spots []pyproc.Spot, h
 // inheritParts gives a fork with epochs the examples of the listing that no ancestor has trained.
 func (s *streamOpening) inheritParts(ctx context.Context, was *parts.Record, trained []parts.Part, isRepaired func(int, int64) bool) error {
 	o, known := s.options.Origin, slices.Concat(trained, was.Trained)
+	if err := s.forgetGrown(ctx, known); err != nil {
+		return err
+	}
 	in, err := parts.Inherit(&s.listing, known, s.order.Epochs, func(i int, size int64) bool {
 		return i < len(trained) && isRepaired(i, size)
 	})

@@ -116,33 +116,31 @@ func (l *Listing) ProposeRenames(known []Part) (renames []Rename) {
 	before, now := indexParts(known, isListed, telling), indexParts(listed, isKnown, telling)
 	for key, i := range before {
 		if at, found := now[key]; found && i >= 0 && at >= 0 && key != "" {
-			renames = append(renames, Rename{i, at, differsInSecrets(known[i].Name, listed[at].Name)})
+			renames = append(renames, Rename{i, at, DiffersInSecrets(known[i].Name, listed[at].Name)})
 		}
 	}
 	slices.SortFunc(renames, func(a, b Rename) int { return a.Known - b.Known })
 	return renames
 }
 
-// MayHaveGrown tells whether renamed parts may hold the new rows of a fork, as a query up to a
-// later day does. Equal first examples do not rule that out. So they may, unless the listing has
-// new parts beside them, or they are files with another collection of settings, such as the config.
-func (l *Listing) MayHaveGrown(known []Part, renames []Rename) bool {
-	isOld := map[string]bool{}
-	for _, p := range known {
-		isOld[p.Name] = true
+// EarlierField is a field of the name that a part had.
+type EarlierField struct {
+	Label, Value string
+	IsText       bool
+	IsSame       bool // the part still has it, or a secret in its place
+}
+
+// ListEarlier returns the fields from which recount.py makes the earlier part.
+func ListEarlier(was, now string) (fields []EarlierField) {
+	present := map[string]field{}
+	for _, f := range splitName(now) {
+		present[f.label] = f
 	}
-	for _, x := range renames {
-		isOld[l.Names[x.Place]] = true
+	for _, f := range splitName(was) {
+		p := present[f.label]
+		fields = append(fields, EarlierField{f.label, f.value, f.isText, p == f || p.value == printable.Hidden})
 	}
-	if slices.ContainsFunc(l.Names, func(name string) bool { return !isOld[name] }) {
-		return false
-	}
-	listOwn := func(name string) []field {
-		return slices.DeleteFunc(splitName(name), func(f field) bool { return strings.Count(f.label, "/") > 1 })
-	}
-	return slices.ContainsFunc(renames, func(x Rename) bool {
-		return !x.OnlySecrets && (l.Sizes[x.Place] == NoFile || !slices.Equal(listOwn(known[x.Known].Name), listOwn(l.Names[x.Place])))
-	})
+	return fields
 }
 
 // indexParts finds parts by their fields with some labels. Several with the same fields have the
@@ -167,7 +165,8 @@ func indexParts(list []Part, leftOut, labels map[string]bool) map[string]int {
 	return index
 }
 
-func differsInSecrets(was, now string) bool {
+// DiffersInSecrets tells whether two names are equal, except where the second hides a secret.
+func DiffersInSecrets(was, now string) bool {
 	return slices.EqualFunc(splitName(was), splitName(now), func(a, b field) bool {
 		return a.label == b.label && (a.value == b.value || b.value == printable.Hidden)
 	})

@@ -37,28 +37,6 @@ func TestProposeRenames(t *testing.T) {
 	}
 }
 
-// TestMayHaveGrown: a fork whose only news is a value in its parts must not end without a step.
-func TestMayHaveGrown(t *testing.T) {
-	for _, c := range []struct {
-		known, listed string
-		size          int64
-		want          bool
-	}{
-		{`("eu", 3)|("us", 3)`, `("eu", 4)|("us", 4)`, NoFile, true},
-		{`("db/eu", (last=3))`, `("db/eu", (last=4))`, NoFile, true},
-		{`(file="d/all.db", last="May")`, `(file="d/all.db", last="June")`, 9, true},
-		{`("d/a", (rate=1))`, `("d/a", (rate=2))`, 9, false},
-		{`("db/3", (rate=1))`, `("db/3", (rate=2))|("db/4", (rate=2))`, NoFile, false},
-		{`("db/3", "old")`, `("db/3", "****")`, NoFile, false},
-	} {
-		l, known := listNames(strings.Split(c.listed, "|")...), listTrained(strings.Split(c.known, "|")...)
-		l.Sizes = slices.Repeat([]int64{c.size}, len(l.Sizes))
-		if renames := l.ProposeRenames(known); len(renames) == 0 || l.MayHaveGrown(known, renames) != c.want {
-			t.Errorf("from %s to %s with the renames %v: want %v", c.known, c.listed, renames, c.want)
-		}
-	}
-}
-
 // TestForkNamesFilesThatItRepeats: files that come in other parts than before get a note.
 func TestForkNamesFilesThatItRepeats(t *testing.T) {
 	for _, c := range []struct {

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var allRequests = []Request{
 	DebugRequest{}, OpenRequest{}, ReferenceRequest{}, ModelRequest{}, ForgetRequest{}, forkRequest{}, waitRequest{},
-	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{},
+	ListPartsRequest{}, FindPartsRequest{}, ChoosePartsRequest{}, SurveyRequest{}, RecountRequest{},
 	InspectRequest{}, BindRequest{}, GradientRequest{}, EncodeRequest{}, ReadRequest{}, AddShardsRequest{},
 	ForeseeRequest{}, BlankRequest{},
 	StartRequest{}, DryRunRequest{}, RowsRequest{}, UpdateRequest{}, HashRequest{}, HashTablesRequest{}, DumpRequest{},

@@ -1,7 +1,9 @@
 package pyproc
 
+import "github.com/ringleader-dev/ringleader/job"
+
 // These requests choose the parts of a stream: see core/streammessages.py. A fork answers the
-// survey, and the interpreter the others.
+// survey and the recount, and the interpreter the others.
 
 // Stream is the part of an OpenRequest that only a stream has.
 type Stream struct {
@@ -74,7 +76,23 @@ type SurveyRequest struct {
 	Refills bool   `json:"refills"` // it must say whether read fills a buffer again
 }
 
+// RecountRequest reads a part with its earlier and its present values: see data/recount.py.
+type RecountRequest struct {
+	Place  int            `json:"place"` // in the listing
+	Fields []EarlierField `json:"fields"`
+	Config job.Values     `json:"config"` // the earlier one
+}
+
+// EarlierField is a parts.EarlierField.
+type EarlierField struct {
+	Label  string `json:"label"`
+	Value  string `json:"value"`
+	IsText bool   `json:"text"`
+	IsSame bool   `json:"same"`
+}
+
 func (ListPartsRequest) Op() string   { return "list_parts" }
 func (FindPartsRequest) Op() string   { return "find_parts" }
 func (ChoosePartsRequest) Op() string { return "choose_parts" }
 func (SurveyRequest) Op() string      { return "survey" }
+func (RecountRequest) Op() string     { return "recount" }

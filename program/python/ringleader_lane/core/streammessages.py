@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import Any, TypedDict
 
 
 class StreamOptions(TypedDict):
@@ -100,3 +100,24 @@ class Surveyed(TypedDict):
     form: dict[str, str]
     refills: bool
     tables: bool  # the sampled examples have rows, in a stream without columns
+
+
+class EarlierField(TypedDict):
+    """See parts.EarlierField."""
+
+    label: str  # the way to it, as in /1/path=
+    value: str
+    text: bool
+    same: bool
+
+
+class RecountRequest(TypedDict):
+    place: int  # in the listing
+    fields: list[EarlierField]
+    config: dict[str, Any] | None  # the earlier one
+
+
+class Recounted(TypedDict):
+    name: str  # of the earlier part, as it was made
+    before: int  # examples
+    now: int

@@ -41,9 +41,10 @@ from ..core.messages import (
     UpdateRequest,
 )
 from ..core.seeds import seed_libraries
-from ..core.streammessages import Surveyed, SurveyRequest
+from ..core.streammessages import Recounted, RecountRequest, Surveyed, SurveyRequest
 from ..core.tensorfile import write_file
 from ..core.trainermessages import BlankRequest, Foreseen, ForeseeRequest
+from ..data.recount import recount_part
 from ..data.streams import Stream
 from ..data.survey import survey_stream
 from ..runtime.keepers import open_keeper
@@ -119,6 +120,9 @@ class Lane:
 
     def survey(self, request: SurveyRequest) -> Surveyed:
         return survey_stream(cast("Stream", self.program.data), request)
+
+    def recount(self, request: RecountRequest) -> Recounted:
+        return recount_part(cast("Stream", self.program.data), request)
 
     def read(self, request: ReadRequest, batch: int) -> ReadAnswer:
         expand_indices(request)
