@@ -13,7 +13,6 @@ from ..core.errors import Refused
 from ..core.fingerprint import fingerprint
 from ..core.functions import Functions, Loss
 from ..core.messages import Proof, Published, ShardExtra, UpdateRequest
-from ..core.metrics import float_bits
 from ..core.patching import replace_attributes
 from ..core.tensorfile import Stored
 from ..state.carryover import Fork
@@ -150,11 +149,9 @@ class TrainerKeeper(TorchKeeper):
     def update(self, request: UpdateRequest) -> Published:
         self.was_full = self.hooks.state.is_full
         answer, hooks = super().update(request), self.hooks
-        figures = {
-            name_curve(n): x for n, x in hooks.state.figures.items() if abs(x) < float("inf")
-        }
-        logged = list_logged(hooks.state, request["step"] + 1)
-        answer["logged"] = {name: float_bits(x) for name, x in logged.items()}
+        numbers = {n: x for n, x in hooks.state.figures.items() if isinstance(x, (int, float))}
+        figures = {name_curve(n): x for n, x in numbers.items() if abs(x) < float("inf")}
+        answer["logged"] = list_logged(hooks.state, request["step"] + 1)
         answer["model_hash"] = super().combine(self.hashes)
         return {**answer, "view": self.view, "stopped": hooks.state.stopped, "figures": figures}
 

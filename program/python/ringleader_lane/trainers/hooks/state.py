@@ -33,7 +33,7 @@ class HookState:
         self.stopped = ""  # why the training ends early
         self.validated: tuple[int, dict[str, float]] | None = None  # a step and its numbers
         self.notes: list[str] = []  # that the job's history lacks
-        self.figures: dict[str, float] = {}  # that the hooks of the last update have logged
+        self.figures: dict[str, object] = {}  # that the hooks of the last update have logged
         self.report: ShardReport | None = None  # of the present shard
         self.has_computed = False  # shards have run in this process since the last scan
         # See checks/probe.py. Only the batches of a validation get these values.

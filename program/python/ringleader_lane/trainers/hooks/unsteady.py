@@ -8,6 +8,8 @@ from typing import Any
 
 import torch
 
+from ...core.fingerprint import checksum
+from ...core.metrics import float_bits
 from ...usercode.clocks import READINGS
 from .state import HookState
 
@@ -17,12 +19,13 @@ def strip_suffix(name: object) -> str:
     return str(name).removesuffix("_step").removesuffix("_epoch")
 
 
-def list_logged(state: HookState, step: int) -> dict[str, float]:
-    """Returns what the update before a step has logged, and nothing monitors."""
-    numbers = (state.figures if state.is_full else {}) | (state.find_numbers(step) or {})
-    logged = {n: x for n, x in numbers.items() if isinstance(x, (int, float))}
+def list_logged(state: HookState, step: int) -> dict[str, int]:
+    """Returns the bits of what the update before a step has logged, and nothing monitors."""
+    values = {**(state.figures if state.is_full else {}), **(state.find_numbers(step) or {})}
+    values = {n: checksum(x) if isinstance(x, str) else x for n, x in values.items()}
+    logged = {n: x for n, x in values.items() if isinstance(x, (int, float))}
     logged = {n: x for n, x in logged.items() if type(x) not in READINGS}
-    return {n: x for n, x in logged.items() if not state.adapter.is_monitored(n)}
+    return {n: float_bits(x) for n, x in logged.items() if not state.adapter.is_monitored(n)}
 
 
 def blank_values(value: Any, names: Collection[str], is_named: bool = False) -> Any:

@@ -72,10 +72,9 @@ class HuggingFaceLoop:
         plain(logs, *rest, **keywords)
         for entry in logs, *self.trainer.state.log_history[-1:]:
             mark_times(entry)
-        numbers = {n: x for n, x in logs.items() if isinstance(x, (int, float))}
         known = "loss", "epoch", "learning_rate", "grad_norm"
         adapter.hooks.state.figures |= {
-            name: x for name, x in numbers.items() if name not in known and "eval_" not in name
+            name: x for name, x in logs.items() if name not in known and "eval_" not in name
         }
 
     def save_checkpoint(self, *_: object, **__: object) -> None:
