@@ -96,7 +96,7 @@ def list_helpers(tracker: Tracker) -> dict[str, ModuleType]:
 def list_numbers(value: object) -> list[object]:
     """Returns a number, or those at the beginning of a plain dict or list."""
     parts = value.values() if type(value) is dict else value if type(value) is list else [value]
-    return [x for x in itertools.islice(parts, MAX_LISTED) if type(x) in (int, float)]
+    return [x for x in itertools.islice(parts, MAX_LISTED) if type(x) in (bool, int, float)]
 
 
 class Audit:
@@ -109,12 +109,12 @@ class Audit:
         self.numbers = self.read_numbers()
 
     def read_numbers(self) -> dict[AttributeKey, str]:
-        """Returns those in the public global variables of the helpers. Others may be caches."""
+        """Returns those in the helpers' global variables. A private collection may be a cache."""
         return {
             AttributeKey(name, variable): repr(numbers)
             for name, module in self.helpers.items()
             for variable, value in list(vars(module).items())
-            if (numbers := list_numbers(value)) and not variable.startswith("_")
+            if (numbers := list_numbers(value)) and (variable[0] != "_" or numbers[0] is value)
         }
 
     def hash_values(self, keys: Collection[AttributeKey]) -> dict[AttributeKey, int]:
