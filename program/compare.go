@@ -49,7 +49,7 @@ func admitsOwnershipByPath(w *job.What) bool {
 
 func (p *Program) noteRevision(w *job.What) {
 	if p.PathMatters && admitsOwnershipByPath(w) {
-		p.note("an earlier version has opened this job, so its installed packages may see one process, and its state may lack " +
+		p.note("an earlier version has opened this job, so its installed packages and its training step may see one process, and its state may lack " +
 			"what hooks change in them or in namespace packages; if the trainer depends on that, submit the job again, from its start")
 	}
 	if p.Outdated != "" && admitsOwnershipByPath(w) {

@@ -117,6 +117,32 @@ from torch.distributed import is_initialized"""
     assert not list_notes(BASE, **TWO)
 
 
+def test_late_question_to_torch_distributed_is_named() -> None:
+    rest = """
+    def training_step(self, batch, index):
+        gathers = self.current_epoch == 1 and torch.distributed.is_initialized()
+        return super().training_step(batch, index) * (1 + gathers)"""
+    assert "torch.distributed in program.py" in Run(BASE + rest, steps=6, **TWO).notes
+
+
+@pytest.mark.parametrize("rank", ["self.global_rank", "self.trainer.local_rank"])
+def test_question_for_the_rank_is_named(rank: str) -> None:
+    rest = f"\n    def training_step(self, b): return super().training_step(b, 0) * (1 + {rank})"
+    assert "reads its rank" in list_notes(BASE + rest, **TWO)
+    assert not list_notes(BASE + rest, nproc=1, shards=1, size=8)
+
+
+def test_logged_text_is_compared_between_processes() -> None:
+    rest = """
+class Host(T.TrainerCallback):
+    def on_log(self, *_, logs, **__): logs["host"] = NAME
+parts.update(callbacks=[Host()]); arguments.update(logging_steps=1)
+NAME = """
+    a, b = (Run(hf.BASE + rest + repr(name)) for name in "ab")
+    assert a.logged["host"] != b.logged["host"]
+    assert "host" not in a.figures
+
+
 def test_what_a_logger_loses_is_named() -> None:
     rest = """
     def on_train_epoch_end(self):

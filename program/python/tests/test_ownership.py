@@ -121,6 +121,13 @@ def test_a_global_of_another_package_is_kept_or_named(install: Install, place: s
         assert "changes team.parts.gain" in Run(source, **ONE_SHARD).notes
 
 
+@pytest.mark.parametrize(("name", "first"), [("_gain", 1.0), ("is_warm", True)])
+def test_a_private_number_or_a_flag_is_named(install: Install, name: str, first: float) -> None:
+    install("installed", f"{name} = {first}")
+    source = BASE + DECAY.replace("gain", name) + IMPORT
+    assert f"changes team.parts.{name}" in Run(source, **ONE_SHARD).notes
+
+
 def test_a_waived_package_is_a_library(install: Install) -> None:
     source = write_program(install, "installed", "a global of a callback")
     run = Run(source, waive=["team"], **ONE_SHARD)
@@ -173,6 +180,17 @@ class Late(T.TrainerCallback):
 parts.update(callbacks=[Late()])"""
     state = Run(source, owned_by_path=True, **TWO_PROCESSES).tree["trainer"]
     assert ["Late", "seen", 2] in state["attributes"]
+
+
+def test_a_training_step_sees_the_number_of_processes() -> None:
+    source = f"""{test_huggingface.BASE}
+rows = rows[:16]
+class Trainer(Trainer):
+    def compute_loss(self, *given, **options):
+        return super().compute_loss(*given, **options) * (FACTOR if self.model.training else 1)"""
+    asked, written = (source.replace("FACTOR", x) for x in ("self.args.world_size", "2"))
+    assert Run(asked, **TWO_PROCESSES).digest == Run(written, **TWO_PROCESSES).digest
+    assert inspect_source(asked, **TWO_PROCESSES)["path_matters"]
 
 
 def test_a_library_may_be_a_checkout(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -202,6 +202,7 @@ class Job:
             else {},
             "digest": self.keeper.call("hash_state", {})["hash"],
             "notes": "\n".join([text for _, text in self.program.network.notes] + notes).strip(),
+            "logged": published.get("logged"),
             **{"tree": state.tree, "steps": step, "sums": self.sums, "figures": figures},
         }
 
@@ -244,6 +245,7 @@ class Run:
     numbers: dict[str, float]  # of the last evaluation
     sums: dict[str, float]  # of the first shard
     figures: dict[str, float]  # that hooks have logged
+    logged: dict[str, int]  # what the workers compare after the last step
     tree: Any
     notes: str
     steps: int

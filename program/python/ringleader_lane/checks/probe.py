@@ -43,10 +43,10 @@ def probe_scaling(program: Program, shard: ShardRequest) -> list[str]:
         low = trials.compute([shard["indices"]])
         trials.scale = HIGH_SCALE
         tensors = list_differing(low, trials.compute([shard["indices"]]), HIGH_SCALE / LOW_SCALE)
-        if low.is_coarse and program.functions.is_script and adapter.batches.processes > 1:
+        if low.is_coarse and program.functions.is_script:
             unsupported.notes.append(
                 "trainer computes in 16 bits; the job's backward pass is of the loss's sum, not of "
-                "its mean, so its gradients may be rounded in another way than under torchrun"
+                "its mean, so its gradients may be rounded in another way than in the library"
             )
     want = "want that in a hook before the optimizer's step"
     if any(p.dtype == torch.float16 for p in adapter.network.parameters()):

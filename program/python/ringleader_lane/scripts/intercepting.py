@@ -116,6 +116,7 @@ class Interception:
         self.change(module.Trainer, train=train)
 
     def patch_lightning(self, module: Any) -> None:
+        patch_libraries()
         kind = module.Trainer
         plain_init, plain_fit = kind.__init__, kind.fit
 

@@ -50,6 +50,7 @@ from ..data.survey import survey_stream
 from ..runtime.keepers import open_keeper
 from ..runtime.program import Program, read_sequences
 from ..state.keeper import Keeper, read_state
+from ..usercode.world import tell_questions
 
 if TYPE_CHECKING:
     from ..arrays.program import ArrayProgram
@@ -133,13 +134,15 @@ class Lane:
 
     def add_shards(self, request: ShardsRequest, gradient: int, *files: int) -> ShardsAnswer:
         self._follow(request["shards"], gradient)
-        return self.shards.add_to_words(request, *files)
+        with tell_questions(self.program.functions):
+            return self.shards.add_to_words(request, *files)
 
     def gradient(
         self, request: ShardRequest, gradient: int, batch: int | None = None
     ) -> ShardAnswer:
         self._follow([request], gradient)
-        return self.shards.compute(request, batch)
+        with tell_questions(self.program.functions):
+            return self.shards.compute(request, batch)
 
     def encode(self, request: ShardRequest, gradient: int, batch: int | None = None) -> Encoded:
         self._follow([request], gradient)

@@ -33,6 +33,8 @@ SUPPLIERS = (
 )
 # These modules only pass on the question of their caller.
 RELAYS = "os", "collections.abc", "torch.distributed.distributed_c10d"
+# These watch the reads of attributes, and so stand between a property and its reader.
+WATCHERS = f"{PACKAGE}.trainers.attributes.tracker", f"{PACKAGE}.trainers.hooks.foreign"
 
 
 class Ownership:
@@ -82,6 +84,7 @@ class Origin(NamedTuple):
 
     package: str  # the top-level one
     path: str  # empty: it is built in
+    is_watched: bool = False  # a caller behind WATCHERS, which version 0.7 takes for a library
 
     def describe(self) -> str:
         """Names the file alike on all machines."""
@@ -113,7 +116,7 @@ class Origin(NamedTuple):
 
     def sees_processes(self) -> bool:
         """Tells whether the code gets the number of a trainer's processes, instead of 1."""
-        sees, by_path = not self.is_library(), self.is_users_by_path()
+        sees, by_path = not self.is_library(), self.is_users_by_path() and not self.is_watched
         Ownership.path_matters |= sees != by_path
         return by_path if Ownership.by_path else sees
 
@@ -137,11 +140,11 @@ def find_origin(module: object) -> Origin:
 
 
 def find_caller() -> Origin:
-    """Returns the code that has called the present function, also through RELAYS."""
-    frame = sys._getframe(2)
-    while frame.f_back and frame.f_globals.get("__name__") in RELAYS:
-        frame = frame.f_back
-    return Origin(str(frame.f_globals.get("__name__")).partition(".")[0], frame.f_code.co_filename)
+    """Returns the code that has called the present function, also through RELAYS and WATCHERS."""
+    frame, is_watched = sys._getframe(2), False
+    while (module := str(frame.f_globals.get("__name__"))) in RELAYS + WATCHERS and frame.f_back:
+        frame, is_watched = frame.f_back, is_watched or module in WATCHERS
+    return Origin(module.partition(".")[0], frame.f_code.co_filename, is_watched)
 
 
 def list_modules(value: object) -> list[object]:

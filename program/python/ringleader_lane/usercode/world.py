@@ -8,22 +8,34 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import itertools
 import os
 import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from ..core.libraries import LIGHTNING
 from ..core.patching import replace_attributes
 from .ownership import find_caller
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
 
+    from ..core.functions import Functions
+
 # Modules, their classes, and the property that has the number.
 PROPERTIES = {
     "transformers.training_args": ("TrainingArguments", "world_size"),
     "accelerate.accelerator": ("Accelerator", "num_processes"),
 }
+# Classes with properties that have the number of the process.
+RANKS = (
+    *((f"{name}.trainer.trainer", "Trainer") for name in LIGHTNING),
+    *((f"{name}.core.module", "LightningModule") for name in LIGHTNING),
+    *((module, kind) for module, (kind, _) in PROPERTIES.items()),
+)
+RANK_NAMES = ("global_rank", "local_rank", "process_index", "local_process_index")
+RANK = "its rank"
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 
 
@@ -67,6 +79,10 @@ def patch_libraries(_: object = None) -> None:
     for module, (kind, name) in PROPERTIES.items():
         if found := getattr(sys.modules.get(module), "__dict__", {}).get(kind):
             patch_property(found, name)
+    for (module, kind), name in itertools.product(RANKS, RANK_NAMES):
+        found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
+        if isinstance(getattr(found, name, None), property):
+            watch_calls(found, name, RANK)
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
         loader = sys.modules["accelerate.data_loader"].DataLoaderShard
         watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
@@ -107,12 +123,26 @@ def take_notes(processes: int) -> list[str]:
     notes = [
         f"trainer reads {what}, which is that of one process, and not of {processes}; want "
         "TrainingArguments.world_size, or Lightning's trainer.world_size"
-        for what in sorted(World.asked)
+        for what in sorted(World.asked - {RANK})
     ] + [
         f"trainer asks torch.distributed in {file}, and finds one process, not {processes}; a loss "
         "that gathers negatives sees only its own batch; for that, want a program with joint_loss"
         for file in sorted(World.gatherers)
     ]
+    if RANK in World.asked:
+        notes.append(
+            f"trainer reads its rank, which is 0 for all {processes} processes; a seed, a loss or a "
+            "choice of data that depends on it differs from torchrun's, unlike a DistributedSampler"
+        )
     new = [text for text in World.notes + notes * (processes > 1) if text not in World.told]
     World.told.update(new)
     return new
+
+
+@contextlib.contextmanager
+def tell_questions(functions: Functions) -> Iterator[None]:
+    """Surrounds shards. The preflight misses a question that first comes after a warm-up."""
+    yield
+    if World.asked or World.gatherers:
+        for text in take_notes(World.size):
+            functions.tell_note(text)
