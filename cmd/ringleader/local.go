@@ -41,8 +41,8 @@ then has:
   state         running, succeeded, failed or cancelled
 
 If a worker dies, the others go on. If none is left, the workers restart from the
-newest checkpoint. SIGTERM stores the last step. The same command again continues
-the run, however it has ended.
+newest checkpoint, except those that --fault has killed. SIGTERM stores the last
+step. The same command again continues the run, however it has ended.
 
 --fault injects a fault after a step. The workers wait at that step meanwhile.
 "ringleader help faults" lists the faults.
