@@ -202,3 +202,12 @@ own = BatchSampler(DistributedSampler(rows, 2, 0), 4, False)
 own.__class__ = type("Own", (BatchSampler,), {})
 Trainer.get_train_dataloader = lambda t: t.accelerator.prepare(DataLoader(rows, batch_sampler=own))"""
     assert "the batches of one rank" in read_refusal(hf.BASE + rest, nproc=2, size=1)
+
+
+@pytest.mark.parametrize("is_gpu, reads", [(True, True), (True, False), (False, True)])
+def test_device_at_the_start_is_named(
+    monkeypatch: pytest.MonkeyPatch, is_gpu: bool, reads: bool
+) -> None:
+    monkeypatch.setattr("ringleader_lane.torch.lazy_cuda.Deferral.is_active", is_gpu)
+    rest = f"\n    def on_fit_start(self): self.fused = {reads} and self.device.type == 'cuda'"
+    assert ("reads its device" in list_notes(BASE + rest, **TWO)) == (is_gpu and reads)

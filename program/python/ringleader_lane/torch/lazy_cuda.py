@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import os
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -17,6 +18,7 @@ import torch
 
 from ..core.copies import call_in_copy
 from ..core.patching import replace_attributes
+from ..usercode.ownership import find_caller
 from .bulk import CPU
 
 PROPERTIES = ("name", "major", "minor", "total_memory", "multi_processor_count")
@@ -144,3 +146,22 @@ def stay_on_host() -> contextlib.AbstractContextManager[object]:
 def defer_gpu() -> Iterator[None]:
     with answer_for_gpu(), stay_on_host():
         yield
+
+
+def watch_device(module: object, notes: list[str]) -> contextlib.AbstractContextManager[None]:
+    """Adds a note if the user's code reads a module's device while the CPU stands in for it."""
+    found = inspect.getattr_static(type(module), "device", None)
+    if not Deferral.is_active or not isinstance(found, property):
+        return contextlib.nullcontext()
+    note = (
+        "trainer reads its device in a hook of the start or in the sanity check, where it is still "
+        "the CPU; a setting that depends on it differs from the library's; for that, want "
+        "torch.cuda.is_available()"
+    )
+
+    def read(owner: object) -> object:
+        if note not in notes and not find_caller().is_library():
+            notes.append(note)
+        return found.__get__(owner)
+
+    return replace_attributes(type(module), device=found.getter(read))

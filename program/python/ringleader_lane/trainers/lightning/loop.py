@@ -13,7 +13,7 @@ import torch
 from ...core.errors import Refused
 from ...core.patching import replace_attributes
 from ...core.seeds import keep_generators
-from ...torch.lazy_cuda import Deferral
+from ...torch.lazy_cuda import Deferral, watch_device
 from ..attributes.metrics import is_computed_empty, is_metric
 from ..attributes.placeholders import MissingBatch, Placeholder
 from ..early import EarlyChanges
@@ -86,18 +86,19 @@ class LightningLoop:
 
     def begin_fit(self) -> None:
         adapter = self.adapter
-        self.call_hooks("on_fit_start")
-        if adapter.validates and not adapter.unsupported.is_waived("validation"):
-            metrics = [layer for layer in self.module.modules() if is_metric(layer)]
-            with keep_generators():
-                self.check_sanity()
-            if any(map(is_computed_empty, metrics)):
-                adapter.hooks.state.become_full()  # the validation reads a metric of the training
-        self.call_hooks("on_train_start")
-        if not self.stops():
-            self.begin_epoch(0)
-        else:
-            self.end_fit(0)
+        with watch_device(self.module, adapter.unsupported.notes):
+            self.call_hooks("on_fit_start")
+            if adapter.validates and not adapter.unsupported.is_waived("validation"):
+                metrics = [layer for layer in self.module.modules() if is_metric(layer)]
+                with keep_generators():
+                    self.check_sanity()
+                if any(map(is_computed_empty, metrics)):
+                    adapter.hooks.state.become_full()  # the validation reads a training metric
+            self.call_hooks("on_train_start")
+            if not self.stops():
+                self.begin_epoch(0)
+            else:
+                self.end_fit(0)
 
     def check_sanity(self) -> None:
         """The CPU stands in for the GPU here, and a validation may have kernels only for that."""
@@ -142,10 +143,9 @@ class LightningLoop:
             )
 
     def end_fit(self, step: int) -> None:
-        adapter = self.adapter
-        if step < adapter.steps:
-            adapter.hooks.state.stopped = "the trainer's should_stop is set"
-        with adapter.hooks.checks.watch_end(step):
+        if step < self.adapter.steps:
+            self.adapter.hooks.state.stopped = "the trainer's should_stop is set"
+        with self.adapter.hooks.checks.watch_end(step):
             self.call_hooks("on_train_end")
             self.call_hooks("on_fit_end")
 
