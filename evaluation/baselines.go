@@ -13,8 +13,8 @@ import (
 
 // baselineNames lists the baselines in the order of the report's table.
 var baselineNames = []string{
-	"popular", "popular_28d", "popular_7d", "item_knn", "ease_decayed_90d", "own_repeats", "own_decayed_45d",
-	"tifu_knn",
+	"popular", "popular_28d", "popular_7d", "popular_24h", "popular_6h", "popular_1h",
+	"item_knn", "ease_decayed_90d", "own_repeats", "own_decayed_45d", "tifu_knn",
 }
 
 // towersName names the model's own scores without terms, which the report shows beside the
@@ -43,6 +43,9 @@ func newBaselines(ctx context.Context, o *Options, p *population, related *scori
 		"popular":          {common: t.countSince(math.Inf(1))},
 		"popular_28d":      {common: t.countSince(28)},
 		"popular_7d":       {common: addVectors(t.countSince(7), tie)},
+		"popular_24h":      {common: addVectors(t.countSince(1), tie)},
+		"popular_6h":       {common: addVectors(t.countSince(6./24), tie)},
+		"popular_1h":       {common: addVectors(t.countSince(1./24), tie)},
 		"item_knn":         {tie, newKNN(p, t, tie).newWriter},
 		"ease_decayed_90d": scoreRelated(p, tie, related),
 		"own_repeats":      scoreOwn(p, tie, 0),

@@ -19,10 +19,11 @@ const mostDayUsers = 2000
 // what was known when the days began.
 type Days struct {
 	*validation
-	untilMS   int64
-	catalogue *scoring.Catalogue
-	firstMS   []int64   // by item: the time of its first action; after the beginning without one
-	future    [][]int32 // by member: its positives on items that cannot be ranked yet
+	untilMS    int64
+	catalogue  *scoring.Catalogue
+	trendHours int       // that fit these days best
+	firstMS    []int64   // by item: the time of its first action; after the beginning without one
+	future     [][]int32 // by member: its positives on items that cannot be ranked yet
 }
 
 // OpenDays returns the days after fromMS and up to untilMS. The model reads o.Data. The targets are
@@ -69,7 +70,9 @@ func openDays(o *Options, later *dataset.Dataset, fromMS, untilMS int64, firstUs
 		m.targets = slices.DeleteFunc(m.targets, func(item int32) bool { return !d.isKnown(item) })
 	}
 	if len(p.members) > 0 {
-		d.catalogue, err = scoring.NewCatalogue(o.Data, fromMS)
+		if d.catalogue, err = scoring.NewCatalogue(o.Data, fromMS); err == nil {
+			d.trendHours = d.chooseTrendHours(d.catalogue)
+		}
 	}
 	return d, err
 }
@@ -88,7 +91,7 @@ func (d *Days) isKnown(item int32) bool { return int(item) < d.items && d.firstM
 
 // scoreWithTowers calls do with the towers' scores of each member, as scoreMembers does. Items
 // without an earlier action are left out: their vectors may know the evaluated days.
-func (d *Days) scoreWithTowers(ctx context.Context, o Options, do func(w *workspace, k int, scores []float64)) error {
+func (d *Days) scoreWithTowers(ctx context.Context, o Options, c *scoring.Catalogue, do func(w *workspace, k int, scores []float64)) error {
 	if len(d.members) == 0 {
 		return nil
 	}
@@ -97,7 +100,7 @@ func (d *Days) scoreWithTowers(ctx context.Context, o Options, do func(w *worksp
 	if err != nil {
 		return err
 	}
-	towers, err := e.searchFor(ctx, d.population, d.catalogue, d.isKnown, recallAt)
+	towers, err := e.searchFor(ctx, d.population, c, d.isKnown, recallAt)
 	if t := o.Terms; t != nil {
 		towers.trend = min(t.Trend, t.ForNewItems().Trend)
 	}
@@ -155,9 +158,16 @@ func joinUsers(users []DayRecalls) (r DayRecalls) {
 // its towers alone. It also returns what ScoreTerms does.
 func (d *Days) Measure(ctx context.Context, o Options) (whole, towers DayRecalls, scores TermScores, err error) {
 	wholes, alones, grid := make([]DayRecalls, len(d.members)), make([]DayRecalls, len(d.members)), d.newGrid()
-	err = d.scoreWithTowers(ctx, o, func(w *workspace, k int, scores []float64) {
-		prediction := w.predictTerms(d.catalogue, k)
-		grid.measureMember(w, k, scores, prediction)
+	window := &scoring.Terms{TrendHours: d.trendHours}
+	if o.Terms != nil {
+		window.TrendHours = o.Terms.TrendHours
+	}
+	c, inOnePass := d.catalogue.For(window), window.TrendHours == d.trendHours
+	err = d.scoreWithTowers(ctx, o, c, func(w *workspace, k int, scores []float64) {
+		prediction := w.predictTerms(c, k)
+		if inOnePass {
+			grid.measureMember(w, k, scores, prediction)
+		}
 		alones[k] = d.measureUser(w, k, scores, w.copyScores(scores))
 		newOnly := w.copyScores(scores)
 		if o.Terms != nil {
@@ -166,7 +176,10 @@ func (d *Days) Measure(ctx context.Context, o Options) (whole, towers DayRecalls
 		}
 		wholes[k] = d.measureUser(w, k, scores, newOnly)
 	})
-	return joinUsers(wholes), joinUsers(alones), grid.sum(), err
+	if scores = grid.sum(); err == nil && !inOnePass {
+		scores, err = d.ScoreTerms(ctx, o)
+	}
+	return joinUsers(wholes), joinUsers(alones), scores, err
 }
 
 // MeasureBaselines returns the recalls of the named baselines, or else of all. The days must begin

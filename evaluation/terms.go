@@ -99,6 +99,8 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 	if err != nil {
 		return nil, err
 	}
+	hours := v.chooseTrendHours(catalogue)
+	catalogue = catalogue.For(&scoring.Terms{TrendHours: hours})
 	towers, err := e.searchFor(ctx, v.population, catalogue, nil, recallAt)
 	if err != nil {
 		return nil, err
@@ -106,12 +108,16 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 	if err := towers.keepLists(ctx, v.population, v.threads); err != nil {
 		return nil, err
 	}
-	return chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
+	chosen, err := chooseWeights(func(terms []scoring.Terms) (all, newOnly []float64, err error) {
 		return v.measureSettings(ctx, towers, len(terms), func(w *workspace, k int) adjustScores {
 			prediction := w.predictTerms(catalogue, k)
 			return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
 		})
 	})
+	if err == nil {
+		chosen.TrendHours, chosen.NewOnly.TrendHours = hours, hours
+	}
+	return chosen, err
 }
 
 // chooseWeights chooses one weight after the other from its grid. measure returns the recalls of

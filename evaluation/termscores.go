@@ -16,17 +16,25 @@ type TermScores struct {
 	FromMS  int64 `json:"from_ms"` // the targets are later
 	UntilMS int64 `json:"until_ms"`
 	Users   int   `json:"users"`
+	// the window of the trend in all settings, as in scoring.Terms
+	TrendHours int `json:"trend_hours,omitempty"`
 	// sums of the users' Recall@10, by setting: for all items, and for lists of new items
 	All     []float64 `json:"all"`
 	NewOnly []float64 `json:"new_only"`
 }
 
-// The settings of TermScores, the simplest first. Stored scores of another length are left out, so
-// a change of the settings must change their number.
-var allSettings, newSettings = listSettings()
+// The settings of TermScores, the simplest first. Versions before 0.8 have stored the scores of the
+// first ones, so further settings go to the end. Unseen days need higher weights than trendGrid.
+var (
+	firstAll, firstNew       = listSettings(append(slices.Clone(trendGrid), .8, 1.6))
+	strongAll, strongNew     = listSettings(strongTrends)
+	allSettings, newSettings = slices.Concat(firstAll, strongAll), slices.Concat(firstNew, strongNew)
+)
 
-func listSettings() (all, newOnly []scoring.Terms) {
-	trends := append(slices.Clone(trendGrid), .8, 1.6) // unseen days need more
+// With strongTrends, the towers only order items that are about equally popular.
+var strongTrends = []float64{4, 16}
+
+func listSettings(trends []float64) (all, newOnly []scoring.Terms) {
 	for _, t := range listNext() {
 		for _, t.Trend = range trends {
 			if all = append(all, t); t.LeaveOut {
@@ -37,39 +45,57 @@ func listSettings() (all, newOnly []scoring.Terms) {
 	return all, newOnly
 }
 
+func (s *TermScores) hasKnownSettings() bool {
+	return len(s.All) == len(allSettings) && len(s.NewOnly) == len(newSettings) ||
+		len(s.All) == len(firstAll) && len(s.NewOnly) == len(firstNew)
+}
+
 // keptDays is the age at which scores no longer count.
 const keptDays = 14
 
 // KeepRecent returns the scores that end in the 14 days up to the end of the last ones.
 func KeepRecent(scores []TermScores) []TermScores {
 	return slices.DeleteFunc(slices.Clone(scores), func(s TermScores) bool {
-		return scores[len(scores)-1].UntilMS-s.UntilMS >= keptDays*dayMS ||
-			len(s.All) != len(allSettings) || len(s.NewOnly) != len(newSettings)
+		return scores[len(scores)-1].UntilMS-s.UntilMS >= keptDays*dayMS || !s.hasKnownSettings()
 	})
 }
 
 // BestTerms returns the terms with the highest recall over the recent scores, or nil if these have
-// too few users.
+// too few users. It counts the days of the trend's window with the most users, and the settings
+// that all of them have.
 func BestTerms(scores []TermScores) *scoring.Terms {
-	all, newOnly, users := make([]float64, len(allSettings)), make([]float64, len(newSettings)), 0
-	for _, s := range KeepRecent(scores) {
-		floats.Add(all, s.All)
-		floats.Add(newOnly, s.NewOnly)
-		users += s.Users
+	scores = KeepRecent(scores)
+	users, hours := map[int]int{}, 0
+	for _, s := range scores {
+		if users[s.TrendHours] += s.Users; users[s.TrendHours] >= users[hours] {
+			hours = s.TrendHours
+		}
 	}
-	if users < fewestValidationUsers {
+	if users[hours] < fewestValidationUsers {
 		return nil
 	}
+	all, newOnly := make([]float64, len(allSettings)), make([]float64, len(newSettings))
+	for _, s := range scores {
+		if s.TrendHours == hours {
+			all, newOnly = addCommon(all, s.All), addCommon(newOnly, s.NewOnly)
+		}
+	}
 	chosen, forNew := allSettings[findHighest(all)], newSettings[findHighest(newOnly)]
-	chosen.NewOnly = &forNew
+	chosen.NewOnly, chosen.TrendHours, forNew.TrendHours = &forNew, hours, hours
 	return &chosen
+}
+
+// addCommon adds x to sum, and cuts sum to the shorter length.
+func addCommon(sum, x []float64) []float64 {
+	n := min(len(sum), len(x))
+	return floats.AddTo(sum[:n], sum[:n], x[:n])
 }
 
 // ScoreTerms scores all settings of the terms, with the towers of the model that o names.
 func (d *Days) ScoreTerms(ctx context.Context, o Options) (TermScores, error) {
-	g := d.newGrid()
-	err := d.scoreWithTowers(ctx, o, func(w *workspace, k int, scores []float64) {
-		g.measureMember(w, k, scores, w.predictTerms(d.catalogue, k))
+	g, c := d.newGrid(), d.catalogue.For(&scoring.Terms{TrendHours: d.trendHours})
+	err := d.scoreWithTowers(ctx, o, c, func(w *workspace, k int, scores []float64) {
+		g.measureMember(w, k, scores, w.predictTerms(c, k))
 	})
 	return g.sum(), err
 }
@@ -86,7 +112,7 @@ func (d *Days) newGrid() *grid {
 
 func (g *grid) sum() TermScores {
 	s := TermScores{
-		FromMS: g.endMS, UntilMS: g.untilMS, Users: len(g.members),
+		FromMS: g.endMS, UntilMS: g.untilMS, Users: len(g.members), TrendHours: g.trendHours,
 		All: make([]float64, len(allSettings)), NewOnly: make([]float64, len(newSettings)),
 	}
 	for k := range g.members {

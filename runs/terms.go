@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/backends"
@@ -28,6 +29,14 @@ type StoredTerms struct {
 
 const termsVersion = 2
 
+func (t *StoredTerms) listTrendHours() []int {
+	hours := []int{cmp.Or(t.Terms, &scoring.Terms{}).TrendHours}
+	for _, day := range t.Days {
+		hours = append(hours, day.TrendHours)
+	}
+	return hours
+}
+
 // maxTerms is the size of the largest file of terms that is read, in bytes.
 const maxTerms = 16 << 20
 
@@ -45,6 +54,11 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 	text, err := checkpoints.ReadObject(ctx, store, termsName(c), maxTerms)
 	if err == nil {
 		err = json.Unmarshal(text, &t)
+	}
+	for _, hours := range t.listTrendHours() {
+		if hours != 0 && !slices.Contains(scoring.ShortTrendHours(), hours) {
+			err = fmt.Errorf("trend_hours is %d, want 0 or one of %v: %w", hours, scoring.ShortTrendHours(), checkpoints.ErrCorrupt)
+		}
 	}
 	if t.Version > termsVersion {
 		err = fmt.Errorf("version %d, want at most %d: %w", t.Version, termsVersion, checkpoints.ErrVersion)

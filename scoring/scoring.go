@@ -1,5 +1,5 @@
 // Package scoring adds terms to the score of the two towers. The terms know which items a user buys
-// or watches again, which items follow on others, and which items are popular this week. The towers
+// or watches again, which items follow on others, and which items are popular now. The towers
 // know this only roughly.
 //
 //	score(u, i) = <u, i> + Next n + Related r + Trend log(1 + p)
@@ -7,7 +7,7 @@
 // <u, i> is the inner product of the embeddings, which have unit length. n is the number of
 // positives of item i that a linear model predicts from the user's history (type NextWindow). r
 // says how much the user's other items speak for item i (type Related). p is the number of
-// positives of item i in the last 7 days, from all training users.
+// positives of item i in the last 7 days or Terms.TrendHours, from all training users.
 //
 // If users do not return to items, the terms leave out all items of the user's history. A list of
 // new items has weights of its own, because what tells repeats apart says little about new items.
@@ -19,7 +19,6 @@ package scoring
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"gonum.org/v1/gonum/floats"
@@ -28,8 +27,6 @@ import (
 )
 
 const (
-	// trendDays is the number of days whose positives make an item popular.
-	trendDays = 7
 	// HalfLifeDays is the half-life of a positive's weight in the histories of NextWindow.
 	HalfLifeDays = 90
 
@@ -45,6 +42,9 @@ type Terms struct {
 	// NewOnly replaces these terms in a list of items that the user did not have. nil: the list has
 	// the same weights, as in files of earlier versions.
 	NewOnly *Terms `json:"new_only,omitempty"`
+	// TrendHours is the window of the trend in both lists: one of ShortTrendHours, or 0 for 7 days.
+	// A search needs the catalogue of Catalogue.For.
+	TrendHours int `json:"trend_hours,omitempty"`
 	// Sampled marks weights that a version before 0.8 has stored. They fit trends that count only a
 	// sample of the users: see Catalogue.For.
 	Sampled bool `json:"-"`
@@ -67,6 +67,8 @@ type Catalogue struct {
 	// of them, and otherwise 0.
 	TrendUsers   int
 	sampleTrends []float64
+	byHours      map[int][]float64 // nil in a catalogue from a file, which fits its terms
+	hours        int               // of Trends, as Terms.TrendHours
 	positive     []bool
 }
 
@@ -81,9 +83,11 @@ func NewCatalogue(d *dataset.Dataset, atMS int64) (*Catalogue, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Catalogue{Trends: countTrends(d, atMS), Next: n, Related: r, positive: d.Meta().Positive}
-	if all := d.Whole(); all != d {
-		c.Trends, c.sampleTrends, c.TrendUsers = countTrends(all, atMS), c.Trends, all.Users()-all.Meta().HeldoutUsers
+	all := d.Whole()
+	byHours := countTrends(all, atMS, append(ShortTrendHours(), weekHours)...)
+	c := &Catalogue{Trends: byHours[weekHours], Next: n, Related: r, byHours: byHours, positive: d.Meta().Positive}
+	if all != d {
+		c.sampleTrends, c.TrendUsers = countTrends(d, atMS, weekHours)[weekHours], all.Users()-all.Meta().HeldoutUsers
 	}
 	return c, nil
 }
@@ -109,17 +113,6 @@ func findRows(items []int32, weights, all int) ([]int32, error) {
 		row[item] = int32(r)
 	}
 	return row, nil
-}
-
-// For returns the catalogue that some weights were chosen for, and nil without weights.
-func (c *Catalogue) For(t *Terms) *Catalogue {
-	switch {
-	case t == nil || c == nil:
-		return nil
-	case t.Sampled && c.sampleTrends != nil:
-		return &Catalogue{Trends: c.sampleTrends, Next: c.Next, Related: c.Related, positive: c.positive}
-	}
-	return c
 }
 
 // Prediction holds what the catalogue predicts for a user.
@@ -200,7 +193,7 @@ func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 		floats.AddScaled(scores, t.Related, p.related)
 	}
 	if t.Trend != 0 {
-		floats.AddScaled(scores, t.Trend, p.Trends())
+		floats.AddScaled(scores, t.Trend, p.trendsFor(t))
 	}
 	if t.LeaveOut {
 		for _, item := range p.history.Item {
@@ -209,23 +202,4 @@ func (p *Prediction) AddTerms(scores []float64, t *Terms) {
 			}
 		}
 	}
-}
-
-// countTrends returns log(1 + p) of each item at a time.
-func countTrends(d *dataset.Dataset, atMS int64) []float64 {
-	m := d.Meta()
-	trends := make([]float64, m.Items)
-	for u := range d.Users() {
-		if d.Heldout(u) {
-			continue
-		}
-		q := d.User(u)
-		for _, item := range positivesOf(&q, m.Positive, q.Past(atMS-trendDays*dayMS+1), atMS) {
-			trends[item]++
-		}
-	}
-	for i, n := range trends {
-		trends[i] = math.Log1p(n)
-	}
-	return trends
 }

@@ -130,7 +130,7 @@ func TestCatalogueOfThePast(t *testing.T) {
 	for u := range d.Users() {
 		q := d.User(u)
 		for i, item := range q.Item {
-			if age := m.CutMS - q.TimeMS[i]; !d.Heldout(u) && m.Positive[q.Action[i]] && age >= 0 && age < trendDays*dayMS {
+			if age := m.CutMS - q.TimeMS[i]; !d.Heldout(u) && m.Positive[q.Action[i]] && age >= 0 && age < 7*dayMS {
 				count[item]++
 			}
 		}
@@ -152,5 +152,43 @@ func TestCatalogueOfThePast(t *testing.T) {
 	first.Predict(&history, 90*dayMS).AddTerms(scores, &Terms{Next: 1, Related: 1, Trend: 1})
 	if len(first.Next.Items) != 0 || slices.Max(scores) != 0 {
 		t.Errorf("before the first action: %+v, scores %v", first, scores)
+	}
+}
+
+// Terms get their window on each way to a score: with For, without it, and from a file.
+func TestTrendWindows(t *testing.T) {
+	d := newData(t)
+	m := d.Meta()
+	last := d.User(m.Users - 1)
+	atMS := last.TimeMS[slices.IndexFunc(last.Action, func(a int32) bool { return m.Positive[a] })]
+	c, err := NewCatalogue(d, atMS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, hours := range ShortTrendHours() {
+		want, all, terms := make([]float64, m.Items), make([]int32, m.Items), &Terms{Trend: 1, TrendHours: hours}
+		for u := m.HeldoutUsers; u < m.Users; u++ {
+			q := d.User(u)
+			for i, item := range q.Item {
+				if age := atMS - q.TimeMS[i]; m.Positive[q.Action[i]] && age >= 0 && age < int64(hours)*3_600_000 {
+					want[item]++
+				}
+			}
+		}
+		for i, n := range want {
+			want[i], all[i] = math.Log1p(n), int32(i)
+		}
+		stored := &Catalogue{Trends: c.For(terms).Trends}
+		for way, c := range []*Catalogue{c.For(terms), c, stored.For(terms)} {
+			for _, p := range []*Prediction{c.Predict(&history, atMS), c.PredictAmong(all, &history, atMS)} {
+				got := make([]float64, m.Items)
+				if p.AddTerms(got, terms); !slices.Equal(got, want) {
+					t.Errorf("%d hours, way %d: %v, want %v", hours, way, got, want)
+				}
+			}
+		}
+		if slices.Equal(want, c.Trends) {
+			t.Errorf("%d hours have the trends of the week, so this test cannot fail", hours)
+		}
 	}
 }

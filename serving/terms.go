@@ -19,7 +19,7 @@ func (x *export) makeTerms(ctx context.Context) ([]checkpoints.FileInfo, error) 
 	if x.Terms == nil {
 		return nil, nil
 	}
-	info, err := x.storeFile(ctx, termsFile, func(w io.Writer) error { return writeCatalogue(w, x.Catalogue) })
+	info, err := x.storeFile(ctx, termsFile, func(w io.Writer) error { return writeCatalogue(w, x.Catalogue.For(x.Terms)) })
 	return []checkpoints.FileInfo{info}, err
 }
 

@@ -62,6 +62,9 @@ func printTerms(w io.Writer, t *runs.StoredTerms) error {
 		newOnly := all.ForNewItems()
 		text += fmt.Sprintf("all items   next %g, trend %g, leave out the history: %t\nnew items   next %g, trend %g, related %g\n",
 			all.Next, all.Trend, all.LeaveOut, newOnly.Next, newOnly.Trend, newOnly.Related)
+		if all.TrendHours != 0 {
+			text += fmt.Sprintf("trends      of the last %d h\n", all.TrendHours)
+		}
 	}
 	_, err := io.WriteString(w, text)
 	return err

@@ -1,0 +1,88 @@
+package evaluation
+
+import (
+	"cmp"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/scoring"
+)
+
+// newNewsDataset returns a log in which ten items replace ten others after each period. The cut
+// lies in the middle of the last period.
+func newNewsDataset(t *testing.T, periodDays float64) *dataset.Dataset {
+	random := rand.New(rand.NewPCG(1, 2))
+	users := make([][]action, 400)
+	for u := range users {
+		for range 14 {
+			at := 4 * random.Float64()
+			users[u] = append(users[u], action{item: 10*int32(at) + random.Int32N(10), day: (at - 3.5) * periodDays})
+		}
+		slices.SortFunc(users[u], func(a, b action) int { return cmp.Compare(a.day, b.day) })
+	}
+	return newToyDataset(t, 40, .3, users...)
+}
+
+func TestTrendsFollowThePace(t *testing.T) {
+	for _, c := range []struct {
+		periodDays float64
+		hours      int
+		baseline   string
+	}{{1. / 12, 1, "popular_1h"}, {.5, 6, "popular_6h"}, {2, 24, "popular_24h"}, {14, 0, "popular_7d"}} {
+		d := newNewsDataset(t, c.periodDays)
+		o := newUntrainedOptions(t, d)
+		o.TrainedUntilMS = toyCut
+		r, err := Run(t.Context(), o)
+		check(t, err)
+		if counted := r.Baselines[c.baseline].RecallAt10; r.Terms.TrendHours != c.hours || math.Min(r.RecallAt10, counted) < .99 {
+			t.Errorf("%+v: trends of %d hours, recall %.3f, of the baseline %.3f", c, r.Terms.TrendHours, r.RecallAt10, counted)
+		}
+	}
+}
+
+// Weights that were chosen for the week keep it, while the days are scored with their own window.
+func TestGivenTermsKeepTheirWindow(t *testing.T) {
+	d := newNewsDataset(t, .5)
+	o := Options{Data: d, OpenTowers: OpenZeroTowers}
+	days, err := OpenDays(o, d, toyCut, toyCut+dayMS)
+	check(t, err)
+	want, err := days.ScoreTerms(t.Context(), o)
+	check(t, err)
+	for hours, recall := range map[int]float64{0: 0, 6: 1} {
+		o.Terms = &scoring.Terms{Trend: 1, TrendHours: hours}
+		whole, _, scores, err := days.Measure(t.Context(), o)
+		check(t, err)
+		if got := slices.Compact(whole.All); !slices.Equal(got, []float64{recall}) || !reflect.DeepEqual(scores, want) {
+			t.Errorf("%d hours: recalls %v, want %g; the scores are for %d hours", hours, got, recall, scores.TrendHours)
+		}
+	}
+}
+
+func TestBestTermsAddOnlyLikeScores(t *testing.T) {
+	day := func(hours, best int, recall float64) TermScores {
+		s := TermScores{Users: 30, TrendHours: hours, All: make([]float64, len(allSettings)), NewOnly: make([]float64, len(newSettings))}
+		s.All[best] = recall
+		return s
+	}
+	stored := day(0, 3, 2) // by version 0.7
+	stored.All, stored.NewOnly = stored.All[:80], stored.NewOnly[:240]
+	for _, c := range []struct {
+		days        []TermScores
+		hours, best int
+	}{
+		{[]TermScores{stored}, 0, 3},
+		{[]TermScores{stored, day(0, 81, 9), day(6, 5, 9)}, 0, 3},
+		{[]TermScores{stored, day(6, 81, 1)}, 6, 81},
+		{[]TermScores{day(6, 5, 1), day(6, 5, 1), day(0, 7, 9)}, 6, 5},
+	} {
+		want, forNew := allSettings[c.best], newSettings[0]
+		want.TrendHours, forNew.TrendHours, want.NewOnly = c.hours, c.hours, &forNew
+		if got := BestTerms(c.days); !reflect.DeepEqual(got, &want) {
+			t.Errorf("%+v, want %+v", got, want)
+		}
+	}
+}
