@@ -3,6 +3,7 @@ package dataset
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -49,6 +50,9 @@ func (s *Sampler) findEnds(ends []int32, user int) []int32 {
 	q := s.d.userActions(user)
 	n := countUntil(q.TimeMS, s.d.meta.CutMS)
 	ends = validEnds(ends[:0], q.TimeMS[:n], q.Action[:n], s.d.meta.Positive, s.horizon)
+	if hours := s.w.Loss.PauseHours; hours > 0 {
+		ends = keepBeforePauses(ends, q.TimeMS, int64(math.Round(hours*(dayMS/24))))
+	}
 	if s.w.Loss.FullWindows {
 		return keepFullWindows(ends, s.w.Model.Window)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/internal/counter"
@@ -133,4 +134,26 @@ func (s *Sampler) LogQ() []float32 {
 		}
 	}
 	return out
+}
+
+// MeasureCrowded returns the share of an open shard's first 1,000 users whose own positives make up
+// more than half of the negatives, in expectation.
+func (s *Sampler) MeasureCrowded(shard ringleader.Shard) float64 {
+	users, n, popularity := s.shards[shard].users, s.w.Negatives, s.d.Popularity()
+	users = users[:min(len(users), 1000)]
+	var own []int32
+	crowded := 0.0
+	for _, u := range users {
+		q := s.d.userActions(int(u))
+		own = s.d.meta.appendTrainableItems(own[:0], q.TimeMS, q.Item, q.Action)
+		slices.Sort(own)
+		masked := 0.0
+		for _, item := range slices.Compact(own) {
+			masked += float64(n.InBatch)*float64(popularity[item]) + float64(n.Random)/float64(s.d.meta.Items)
+		}
+		if 2*masked > float64(n.InBatch+n.Random) {
+			crowded++
+		}
+	}
+	return crowded / float64(max(1, len(users)))
 }

@@ -45,6 +45,21 @@ func validEnds(ends []int32, times []int64, actions []int32, positive []bool, ho
 	return ends
 }
 
+// keepBeforePauses returns the valid ends that a pause follows, or all if there is none. Users are
+// embedded between their visits, when the rest of a visit is no longer to be predicted.
+func keepBeforePauses(ends []int32, times []int64, pauseMS int64) []int32 {
+	kept := ends[:0]
+	for _, end := range ends {
+		if times[end+1]-times[end] >= pauseMS {
+			kept = append(kept, end)
+		}
+	}
+	if len(kept) == 0 {
+		return ends
+	}
+	return kept
+}
+
 // keepFullWindows returns the ends, newest first, whose windows have all their actions. If no
 // window has, it returns the newest end, whose window is the longest.
 func keepFullWindows(ends []int32, window int) []int32 {

@@ -172,3 +172,18 @@ func TestWindowsTakeTheNewestUpToTheEnd(t *testing.T) {
 		t.Error("impossible windows: no error")
 	}
 }
+
+func TestWindowsEndBeforePauses(t *testing.T) {
+	q := Sequence{ID: "only"}
+	for i, minute := range []int64{0, 1, 61, 120, 120, 300, 301} {
+		q.TimeMS, q.Item, q.Action = append(q.TimeMS, minute*60_000), append(q.Item, int32(i)), append(q.Action, 0)
+	}
+	d := inMemory(Meta{Items: 7, CutMS: dayMS, Types: []string{"a"}, Positive: []bool{true}}, []Sequence{q})
+	for hours, want := range map[float64][]int32{0: {5, 4, 2, 1, 0}, .5: {4, 2, 1}, 1: {4, 1}, 3: {4}, 4: {5, 4, 2, 1, 0}} {
+		w := what(1, 1)
+		w.Loss.PauseHours = hours
+		if got := sampler(t, d, w).findEnds(nil, 0); !slices.Equal(got, want) {
+			t.Errorf("pause of %g hours: ends %v, want %v", hours, got, want)
+		}
+	}
+}

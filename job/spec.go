@@ -110,12 +110,16 @@ type Loss struct {
 	LogQ        string  `yaml:"logq" json:"logq"`                 // on, off, corrected
 	// a training window is as long as the user's history allows
 	FullWindows bool `yaml:"full_windows" json:"full_windows,omitzero"`
+	// a training window ends before a pause of at least this length, if its user has one
+	PauseHours float64 `yaml:"pause_hours" json:"pause_hours,omitzero"`
 }
 
 // Negatives is the size of a shard's pool of negatives.
 type Negatives struct {
 	InBatch int `yaml:"in_batch" json:"in_batch"` // draws from the items of the step's users
 	Random  int `yaml:"random" json:"random"`     // uniform draws from the catalogue
+	// a user's own positives stay negatives if less than this share of the draws would be left
+	MinUnmasked float64 `yaml:"min_unmasked" json:"min_unmasked,omitzero"`
 }
 
 // PreemptPause is the value of how.preempt that lets a job of higher priority have all workers.

@@ -43,6 +43,7 @@ what:
   #   weights: positions       # all positions of a user weigh the same; or pairs: all pairs of position and positive do;
   #                            # or tokens: all positions of all users do
   #   full_windows: false      # true: train only on windows that are as long as the user's history allows
+  #   pause_hours: 0           # a window ends before such a pause of its user: between visits, as when it is embedded
   #   newest_weight: one       # the newest position weighs like the others; or equal: as much as all others together,
   #                            # which is the default for sasrec
   #   positions: 0             # random positions of a user, only for dense_all_action: 32 by default, or the whole window
@@ -52,6 +53,7 @@ what:
   # negatives:                 # per shard and step
   #   in_batch: 256            # drawn from the items of the step's users
   #   random: 256              # drawn uniformly from the catalogue
+  #   min_unmasked: 0          # a user's own positives are no negatives, unless less than this share of the draws is left
 
   # optimizer:
   #   name: adamw              # or adam (without weight decay), sgd, lion; each has defaults of its own

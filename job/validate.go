@@ -197,6 +197,8 @@ func (c *checker) checkLoss(w *What) {
 	c.checkObjective(l, w.Model.Window)
 	c.checkNumber("what.loss.horizon_days",
 		l.HorizonDays, l.HorizonDays > 0 && l.HorizonDays <= 3650, "more than 0, at most 3650")
+	c.checkNumber("what.loss.pause_hours", l.PauseHours, l.PauseHours >= 0 && l.PauseHours <= 8760, "0 to 8760")
+	c.checkNumber("what.negatives.min_unmasked", n.MinUnmasked, n.MinUnmasked >= 0 && n.MinUnmasked <= 1, "0 to 1")
 	c.checkChoice("what.loss.logq", l.LogQ, "on", "off", "corrected")
 	c.checkInt("what.negatives.in_batch", int64(n.InBatch), 0, 1<<20)
 	c.checkInt("what.negatives.random", int64(n.Random), 0, 1<<20)

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"math/bits"
 	"slices"
 
 	"github.com/ringleader-dev/ringleader/dataset"
@@ -75,6 +76,24 @@ func (c *candidates) maskPositives(list *itemList, b *dataset.Batch) {
 			if i, ok := list.row[item]; ok {
 				mask[i/32] |= 1 << (i % 32)
 			}
+		}
+	}
+}
+
+// unmaskCrowded drops the mask of each user to whom it leaves less than a share of the draws.
+func (c *candidates) unmaskCrowded(draws int, share float64) {
+	if share == 0 || c.pool == 0 {
+		return
+	}
+	for mask := range slices.Chunk(c.mask, (c.pool+31)/32) {
+		left := draws
+		for w, word := range mask {
+			for ; word != 0; word &= word - 1 {
+				left -= int(c.counts[32*w+bits.TrailingZeros32(word)])
+			}
+		}
+		if float64(left) < share*float64(draws) {
+			clear(mask)
 		}
 	}
 }

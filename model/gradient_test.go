@@ -66,13 +66,15 @@ func compare(grad []float32, probes []probe, tolerance float64) []string {
 
 func TestGradient(t *testing.T) {
 	for name, change := range map[string]func(*job.What, *dataset.Meta){
-		"positions": func(*job.What, *dataset.Meta) {},
-		"pairs":     func(w *job.What, _ *dataset.Meta) { w.Loss.Weights = weightsPairs },
-		"newest":    func(w *job.What, _ *dataset.Meta) { w.Loss.NewestWeight = newestEqual },
-		"dense":     func(w *job.What, _ *dataset.Meta) { w.Loss.Objective, w.Loss.Positions = objectiveDense, 3 },
-		"dropout":   func(w *job.What, _ *dataset.Meta) { w.Model.Dropout = .25 },
-		"logq off":  func(w *job.What, _ *dataset.Meta) { w.Loss.LogQ = logQOff },
-		"corrected": func(w *job.What, _ *dataset.Meta) { w.Loss.LogQ = logQCorrected },
+		"positions":  func(*job.What, *dataset.Meta) {},
+		"pairs":      func(w *job.What, _ *dataset.Meta) { w.Loss.Weights = weightsPairs },
+		"newest":     func(w *job.What, _ *dataset.Meta) { w.Loss.NewestWeight = newestEqual },
+		"no mask":    func(w *job.What, _ *dataset.Meta) { w.Negatives.MinUnmasked = 1 },
+		"some masks": func(w *job.What, _ *dataset.Meta) { w.Negatives.MinUnmasked = .77 },
+		"dense":      func(w *job.What, _ *dataset.Meta) { w.Loss.Objective, w.Loss.Positions = objectiveDense, 3 },
+		"dropout":    func(w *job.What, _ *dataset.Meta) { w.Model.Dropout = .25 },
+		"logq off":   func(w *job.What, _ *dataset.Meta) { w.Loss.LogQ = logQOff },
+		"corrected":  func(w *job.What, _ *dataset.Meta) { w.Loss.LogQ = logQCorrected },
 		"plain data": func(_ *job.What, m *dataset.Meta) {
 			m.Surfaces, m.Durations = nil, false
 		},

@@ -154,6 +154,10 @@ func (r *reference) loss(b *dataset.Batch) (loss float64, users int) {
 	mode := r.m.what.Loss.LogQ
 	for u := range b.User {
 		own := b.OwnItem[b.OwnOffset[u]:b.OwnOffset[u+1]]
+		left := slices.DeleteFunc(slices.Clone(b.Negative), func(n int32) bool { return slices.Contains(own, n) })
+		if float64(len(left))/float64(len(b.Negative)) < r.m.what.Negatives.MinUnmasked {
+			own = nil
+		}
 		targets := r.targets(b, u)
 		pairs := make([][]float64, len(targets)) // losses, by token
 		any := false

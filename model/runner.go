@@ -139,6 +139,7 @@ func (r *Runner) Prepare(in *Input, b *dataset.Batch) error {
 	}
 	in.items.reset()
 	loss.candidates.collectItems(&in.items, b, loss.targets.item, r.logQ, mode)
+	loss.candidates.unmaskCrowded(len(b.Negative), r.m.what.Negatives.MinUnmasked)
 	in.items.endCandidates(r.vectors.Vectors)
 	in.tokens.readUsers(b, 0, len(b.User), &r.m.features, &in.items)
 	if learns {

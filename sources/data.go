@@ -21,6 +21,7 @@ type dataSet struct {
 	device device.Device     // for Evaluate
 	inputs json.RawMessage   // for checkpoints
 	read   *dataset.Inputs   // inputs, with the parts that checkpoints do not keep
+	note   func(string)      // may be nil
 }
 
 // Close implements training.Source.
@@ -42,7 +43,7 @@ func (o *Opener) openDataSet(ctx context.Context, what job.What, host training.H
 		store.Close()
 		return nil, blameMachine(fmt.Errorf("open data %s: %w", what.Data, err))
 	}
-	set := &dataSet{data: data, what: what, store: store, device: o.Device}
+	set := &dataSet{data: data, what: what, store: store, device: o.Device, note: host.Note}
 	if err := set.readInputs(ctx); err != nil {
 		set.Close()
 		return nil, fmt.Errorf("open data %s: %w", what.Data, err)

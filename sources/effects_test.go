@@ -100,13 +100,13 @@ func scores(want float64) func(_, _ outcome) bool {
 
 var effects = slices.Concat(
 	changeWeights(sequencesJob, "what.", "data=other", "seed=1", "shards=3", "users_per_shard=5", "steps=5",
-		"precision=bfloat16", "reduction=exact16", "negatives.in_batch=7", "negatives.random=7"),
+		"precision=bfloat16", "reduction=exact16", "negatives.in_batch=7", "negatives.random=7", "negatives.min_unmasked=1"),
 	changeWeights(sequencesJob, "what.model.", "preset=small", "layers=2", "width=16", "heads=4", "ffn=24", "dim=16", "window=8",
 		"action_dim=4", "surface_dim=2", "item_hidden=16", "item_ids=true", "dropout=0.3", "temperature=0.5", "init=identity"),
 	changeWeights(sequencesJob, "what.model.drop_features.", "item=true", "action=true", "surface=true", "duration=true",
 		"absolute_time=true", "relative_time=true", "gap_time=true", "position=true"),
 	changeWeights(sequencesJob, "what.loss.", "objective=next", "weights=pairs", "newest_weight=equal", "horizon_days=3",
-		"logq=off", "full_windows=true"),
+		"logq=off", "full_windows=true", "pause_hours=24"),
 	changeWeights(sequencesJob.with("what.loss.objective=dense_all_action"), "what.loss.", "positions=2"),
 	changeWeights(sequencesJob, "what.optimizer.", "name=lion", "lr=0.01", "beta1=0.5", "beta2=0.5", "eps=0.001", "weight_decay=0.5",
 		"schedule=linear", "warmup=0.6", "clip=0.001", `groups=[{params: "*", lr: 0.01}]`),

@@ -3,7 +3,10 @@ package sources
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 
+	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/device"
 	"github.com/ringleader-dev/ringleader/model"
@@ -22,7 +25,7 @@ func openSequences(d *dataSet) (training.Source, error) {
 	}
 	logQ := sampler.LogQ() // for all lanes
 	return &sampled[dataset.Batch, model.Input]{
-		dataSet: d, Trainable: m, sampler: sampler,
+		dataSet: d, Trainable: m, sampler: &maskWatcher{Sampler: sampler, set: d},
 		examples: func(b *dataset.Batch) int { return len(b.User) },
 		openRunner: func(dev device.Device, lane device.Lane) (runner[dataset.Batch, model.Input], error) {
 			r, err := m.NewRunner(dev, lane, d.data.Vectors(), logQ)
@@ -33,6 +36,28 @@ func openSequences(d *dataSet) (training.Source, error) {
 			return r, nil
 		},
 	}, nil
+}
+
+// maskWatcher gives a note if the mask of a user's own items leaves few negatives. It reads the
+// first shard, so only one worker does.
+type maskWatcher struct {
+	*dataset.Sampler
+	set  *dataSet
+	once sync.Once
+}
+
+// OpenShards implements sampler.
+func (w *maskWatcher) OpenShards(ctx context.Context, shards ...ringleader.Shard) error {
+	err := w.Sampler.OpenShards(ctx, shards...)
+	if err == nil && w.set.note != nil && w.set.what.Negatives.MinUnmasked == 0 && slices.Contains(shards, 0) {
+		w.once.Do(func() {
+			if share := w.MeasureCrowded(0); share >= .25 {
+				w.set.note(fmt.Sprintf("for about %.0f %% of the users, most negatives are their own items and are masked, "+
+					"so the towers hardly learn to rank these; set what.negatives.min_unmasked to 0.5", 100*share))
+			}
+		})
+	}
+	return err
 }
 
 // openRanking opens the source of a job with what.task rank, which learns from ranking requests.
