@@ -71,7 +71,8 @@ func endByCheckpoint(j *logpb.Job, at stamp, c *logpb.CheckpointCommitted) {
 	case asked && (pause || cp.Final && early):
 		changeState(j, at, logpb.JobState_JOB_STATE_PAUSED, history.Paused(cp.Step, j.WishReason))
 	case cp.Final:
-		changeState(j, at, logpb.JobState_JOB_STATE_SUCCEEDED, history.SucceededWith(cp.Step, c.Stopped, c.EvaluationError))
+		atStop := cp.Step > 0 && cp.Step == j.Demand.StopAt && cp.Step != j.Demand.Steps
+		changeState(j, at, logpb.JobState_JOB_STATE_SUCCEEDED, history.SucceededWith(cp.Step, atStop, c.Stopped, c.EvaluationError))
 	case pause && Current(j).StoreOnly && j.Wish == logpb.JobAction_JOB_ACTION_UNSPECIFIED:
 		changeState(j, at, logpb.JobState_JOB_STATE_QUEUED, history.Stored(cp.Step, Current(j).YieldsTo))
 	}

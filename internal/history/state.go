@@ -183,9 +183,12 @@ func Succeeded(step int64) Line {
 }
 
 // SucceededWith is Succeeded for a job that may have stopped early, or whose last evaluation may
-// have failed. An empty text says that it has not.
-func SucceededWith(step int64, stopped, evaluationError string) Line {
+// have failed. An empty text says that it has not. atStop says that how.stop_at has ended it.
+func SucceededWith(step int64, atStop bool, stopped, evaluationError string) Line {
 	l := Succeeded(step)
+	if atStop && stopped == "" {
+		l.Text = fmt.Sprintf("stopped at step %d by how.stop_at", step)
+	}
 	if stopped != "" {
 		l.Cause, l.Text = CauseStopped, l.Text+"; stopped early: "+stopped
 	}
