@@ -1,4 +1,5 @@
-// Package grpclink implements allreduce.Link over gRPC streams, with its own encoding.
+// Package grpclink implements allreduce.Link over gRPC streams, with its own encoding. Payloads
+// travel beside the stream where they can: in shared memory, or on several TCP connections.
 package grpclink
 
 import (
