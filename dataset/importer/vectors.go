@@ -21,7 +21,10 @@ func (db *database) ownVectors(ctx context.Context, o *Options, items []item) (v
 	if v, err = db.fillVectors(ctx, items); err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
-	return v, "from a file", nil
+	if o.Memory != "" { // setting the limit makes DuckDB return the memory of the table to the system
+		err = db.exec(ctx, "SET memory_limit = "+quoteText(o.Memory))
+	}
+	return v, "from a file", err
 }
 
 // loadVectors creates the table vectors(id, v) from the user's file, once.
