@@ -1,7 +1,7 @@
 """Measures the way from an import to the server with large catalogues, on MinIO and one thread.
 Writes docs/records/catalogue.md.
 
-    python catalogue.py --minio BINARY [--before BINARY] [--sizes small,items,users] [--limit 120]
+    python catalogue.py --minio BINARY [--before BINARY] [--sizes small,items,users] [--limit 60]
 """
 
 import argparse
@@ -11,6 +11,7 @@ import json
 import os
 import re
 import resource
+import shutil
 import signal
 import socket
 import subprocess
@@ -115,6 +116,8 @@ def measure_size(items: int, users: int, binaries: list[str], limit: int) -> dic
     }.items():
         is_compared = stage == "import" or (items == users and stage not in ("60 steps", "`embed`"))
         cells = [run_command(b, line.format("old"), limit) if is_compared else "" for b in earlier]
+        if stage == "`choose-terms`":  # stored days are not scored again
+            shutil.rmtree("objects/bench/run/terms", ignore_errors=True)
         rows[stage] = [*cells, run_command(today, line.format("data"), 0)]
         print(stage, rows[stage], flush=True)
     served = [serve(binary) for binary in binaries]
@@ -156,7 +159,7 @@ def main() -> None:
     parser.add_argument("--before", type=Path, help="an earlier binary, which gets a column too")
     parser.add_argument("--minio", type=Path, required=True)
     parser.add_argument("--sizes", default=",".join(SIZES))
-    parser.add_argument("--limit", type=int, default=120, help="CPU seconds of an earlier command")
+    parser.add_argument("--limit", type=int, default=60, help="CPU seconds of an earlier command")
     options, out = parser.parse_args(), ROOT / "docs/records/catalogue.md"
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     binaries = [str(b.resolve()) for b in (options.before, options.ringleader) if b]
