@@ -22,7 +22,7 @@ const productError = 1e-4
 
 // Items in one matrix product. A CPU keeps the products in its cache, and a GPU needs few launches.
 const (
-	hostBlock   = 2048
+	hostBlock   = 2048 + 16 // rows a power of two apart would share the sets of the cache
 	deviceBlock = 64 << 10
 )
 
