@@ -21,7 +21,7 @@ func (db *database) ownVectors(ctx context.Context, o *Options, items []item) (v
 	if v, err = db.fillVectors(ctx, items); err != nil {
 		return v, "", fmt.Errorf("vectors: %w", err)
 	}
-	if o.Memory != "" { // setting the limit makes DuckDB return the memory of the table to the system
+	if o.Memory != "" { // setting the limit makes DuckDB return the freed memory to the system
 		err = db.exec(ctx, "SET memory_limit = "+quoteText(o.Memory))
 	}
 	return v, "from a file", err
