@@ -38,7 +38,8 @@ const (
 
 // failedSeeds have each shown a fault of the scheduler, or of a check.
 var failedSeeds = []uint64{
-	246, 5899, 9652, 2198, // a gang was asked to end for a guarantee, which another job of the queue then used
+	246, 5899, 9652, // clusters with workers that refuse a job or are cut off
+	2198, // a gang was asked to end for a guarantee, which another job of the queue then used
 	2705, // a gang that ended for a guarantee named another job as the reason
 	4016, // a job took members only after a doubt and an exclusion had ended in a row
 	5730, // the check did not count the workers of a gang that waited for its probes

@@ -150,8 +150,7 @@ func (JobAction) EnumDescriptor() ([]byte, []int) {
 type Command struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TimeMs int64                  `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // the proposing leader's clock, Unix milliseconds
-	// The events that the command adds get a Detail. Entries of earlier versions do not set the
-	// field.
+	// The events that the command adds get a Detail. Entries of earlier versions do not set the field.
 	Typed bool `protobuf:"varint,2,opt,name=typed,proto3" json:"typed,omitempty"`
 	// Types that are valid to be assigned to Command:
 	//
@@ -690,18 +689,16 @@ type JobSubmitted struct {
 	ResumeUrl  string                 `protobuf:"bytes,5,opt,name=resume_url,json=resumeUrl,proto3" json:"resume_url,omitempty"` // step directory to start from, or empty
 	ResumeStep int64                  `protobuf:"varint,6,opt,name=resume_step,json=resumeStep,proto3" json:"resume_step,omitempty"`
 	Owner      string                 `protobuf:"bytes,7,opt,name=owner,proto3" json:"owner,omitempty"` // name of the person who submits
-	// The job is refused if a job that has not ended uses its store. Earlier versions do not set
-	// it.
+	// The job is refused if a job that has not ended uses its store. Earlier versions do not set it.
 	OwnStore bool `protobuf:"varint,8,opt,name=own_store,json=ownStore,proto3" json:"own_store,omitempty"`
 	// What earlier submissions of the run have left in the job's store. Retention counts these too.
 	Earlier []*Checkpoint `protobuf:"bytes,9,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	// The job is refused also if that other job is equal. Earlier versions do not set the field.
 	SoleStore bool `protobuf:"varint,10,opt,name=sole_store,json=soleStore,proto3" json:"sole_store,omitempty"`
-	// If the key belongs to an equal job that has failed or was cancelled, that job is queued
-	// again.
+	// If the key belongs to an equal job that has failed or was cancelled, that job is queued again.
 	Retry bool `protobuf:"varint,11,opt,name=retry,proto3" json:"retry,omitempty"`
-	// Id of a job that gives up the key, if no worker could open it. Coordinators set the field
-	// only when all of them know it.
+	// Id of a job that gives up the key, if no worker could open it. Coordinators set the field only
+	// when all of them know it.
 	Replaces      string `protobuf:"bytes,12,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	OwnKey        bool   `protobuf:"varint,13,opt,name=own_key,json=ownKey,proto3" json:"own_key,omitempty"` // other people's jobs with the key do not count; set only as replaces is
 	unknownFields protoimpl.UnknownFields
@@ -855,8 +852,8 @@ type Demand struct {
 	// The store's path without symbolic links, as the submitter's machine sees it. Several URLs may
 	// name one place. Earlier versions do not set the field.
 	StorePlace string `protobuf:"bytes,18,opt,name=store_place,json=storePlace,proto3" json:"store_place,omitempty"`
-	// A job of higher priority may get all workers of the gang, which then stores its state.
-	// Otherwise the gang keeps min members.
+	// A job of higher priority may get all workers of the gang, which then stores its state. Otherwise
+	// the gang keeps min members.
 	Pausable    bool              `protobuf:"varint,19,opt,name=pausable,proto3" json:"pausable,omitempty"`
 	TimeLimitMs int64             `protobuf:"varint,20,opt,name=time_limit_ms,json=timeLimitMs,proto3" json:"time_limit_ms,omitempty"`                                         // of training, after which the job is paused; 0: none
 	Queue       string            `protobuf:"bytes,21,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // Invariant: exists while the job has not ended; empty: the default queue
@@ -1645,11 +1642,9 @@ type CheckpointCommitted struct {
 	// Directories of the job from which other jobs will resume. Those that retention gives up are
 	// deleted after a later commit.
 	InUse []string `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
-	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is
-	// known.
+	// Steps whose evaluation has not ended. Retention keeps their checkpoints until the score is known.
 	Evaluating []int64 `protobuf:"varint,5,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"`
-	// What the reason of a job that succeeds with this checkpoint says too. Earlier versions set
-	// none.
+	// What the reason of a job that succeeds with this checkpoint says too. Earlier versions set none.
 	Stopped         string        `protobuf:"bytes,6,opt,name=stopped,proto3" json:"stopped,omitempty"`                                        // why the job ends before its last step
 	EvaluationError string        `protobuf:"bytes,7,opt,name=evaluation_error,json=evaluationError,proto3" json:"evaluation_error,omitempty"` // of the last evaluation
 	Inherited       []*Checkpoint `protobuf:"bytes,8,rep,name=inherited,proto3" json:"inherited,omitempty"`                                    // see Job.inherited; only with Demand.inherits
@@ -2817,13 +2812,13 @@ type Job struct {
 	// Newest last, bounded. Invariant: at most one for each generation, and one for each step and
 	// class, unless the job has failed.
 	Disputes []*Dispute `protobuf:"bytes,20,rep,name=disputes,proto3" json:"disputes,omitempty"`
-	// SHA-256 of the spec, if the job ended long ago. The state then keeps only the job's key, id
-	// and outcome. Invariant: then spec and histories are empty.
+	// SHA-256 of the spec, if the job ended long ago. The state then keeps only the job's key, id and
+	// outcome. Invariant: then spec and histories are empty.
 	SpecSha256 []byte        `protobuf:"bytes,22,opt,name=spec_sha256,json=specSha256,proto3" json:"spec_sha256,omitempty"`
 	Earlier    []*Checkpoint `protobuf:"bytes,23,rep,name=earlier,proto3" json:"earlier,omitempty"` // as in JobSubmitted
 	Request    *Request      `protobuf:"bytes,24,opt,name=request,proto3" json:"request,omitempty"` // what was submitted under the key, if a DataPinned has changed it since
-	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none
-	// of the fields that may change.
+	// The spec after the newest JobChanged, or empty. Workers get the submitted one: they need none of
+	// the fields that may change.
 	ChangedSpec   []byte        `protobuf:"bytes,25,opt,name=changed_spec,json=changedSpec,proto3" json:"changed_spec,omitempty"`
 	Changes       int32         `protobuf:"varint,26,opt,name=changes,proto3" json:"changes,omitempty"`                         // number of JobChanged and RightsRenewed
 	WishReason    string        `protobuf:"bytes,27,opt,name=wish_reason,json=wishReason,proto3" json:"wish_reason,omitempty"`  // why no person's wish is to be done. Invariant: only with a wish

@@ -380,8 +380,8 @@ type WorkerInfo struct {
 	Attached      bool                   `protobuf:"varint,7,opt,name=attached,proto3" json:"attached,omitempty"`
 	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                                                    // the worker is leaving and gets no new work
 	Label         map[string]string      `protobuf:"bytes,9,rep,name=label,proto3" json:"label,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // value by name, such as a7 by rack
-	// The worker's gang sends gradients between machines without encryption. For a worker in no
-	// gang, or in a gang of one: the coordinators allow that.
+	// The worker's gang sends gradients between machines without encryption. For a worker in no gang, or
+	// in a gang of one: the coordinators allow that.
 	RingClear     bool   `protobuf:"varint,10,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`
 	Version       string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`          // of the worker's program; empty if it is away or does not say
 	Programs      *bool  `protobuf:"varint,12,opt,name=programs,proto3,oneof" json:"programs,omitempty"` // the worker runs programs; absent if it is away or does not say
@@ -1613,8 +1613,8 @@ type Holding struct {
 	Hung       bool                   `protobuf:"varint,8,opt,name=hung,proto3" json:"hung,omitempty"`          // the culprit's heartbeat stood still; its connections may be open
 	Dispute    *Dispute               `protobuf:"bytes,9,opt,name=dispute,proto3" json:"dispute,omitempty"`     // set if the worker noticed a dispute, and left because of it
 	Draining   bool                   `protobuf:"varint,10,opt,name=draining,proto3" json:"draining,omitempty"` // the process ends: the worker wants no newer generation
-	// Of the state: two holders of one step must have the same. Empty without a state, and in
-	// earlier versions.
+	// Of the state: two holders of one step must have the same. Empty without a state, and in earlier
+	// versions.
 	Digest  string  `protobuf:"bytes,11,opt,name=digest,proto3" json:"digest,omitempty"`
 	Doubted []int32 `protobuf:"varint,12,rep,packed,name=doubted,proto3" json:"doubted,omitempty"` // ranks whose state the worker knows to be wrong, or in dispute
 	// The digest that the worker gave to a comparison whose result it has missed. Other members may
@@ -2614,8 +2614,7 @@ type Assign struct {
 	RingClear     bool       `protobuf:"varint,11,opt,name=ring_clear,json=ringClear,proto3" json:"ring_clear,omitempty"`             // gradients between machines travel without encryption
 	SplitSegments bool       `protobuf:"varint,12,opt,name=split_segments,json=splitSegments,proto3" json:"split_segments,omitempty"` // allreduce.Config.SplitSegments
 	Clearance     *Clearance `protobuf:"bytes,20,opt,name=clearance,proto3" json:"clearance,omitempty"`
-	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not
-	// say.
+	// resume_url is the job's source, and the user has asked for a fork. Earlier versions do not say.
 	Fork        bool              `protobuf:"varint,21,opt,name=fork,proto3" json:"fork,omitempty"`
 	Restored    bool              `protobuf:"varint,22,opt,name=restored,proto3" json:"restored,omitempty"`        // the job's record is from a backup, and its store may have later checkpoints
 	Discards    []int32           `protobuf:"varint,13,rep,packed,name=discards,proto3" json:"discards,omitempty"` // ranks that drop the state that they hold, before all else
@@ -2623,8 +2622,7 @@ type Assign struct {
 	InheritUrl  string            `protobuf:"bytes,31,opt,name=inherit_url,json=inheritUrl,proto3" json:"inherit_url,omitempty"` // a checkpoint of the resumed run, whose best ones rank 0 has yet to copy
 	Unevaluated *CheckpointInfo   `protobuf:"bytes,32,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`                 // whose evaluation a stop has abandoned; rank 0 repeats it
 	Unscored    []*CheckpointInfo `protobuf:"bytes,40,rep,name=unscored,proto3" json:"unscored,omitempty"`                       // all checkpoints that keep_best must rank, and that lack an evaluation
-	// Workers that left without a leader may have stored checkpoints after this step. Absent: none
-	// have.
+	// Workers that left without a leader may have stored checkpoints after this step. Absent: none have.
 	SeekAfter     *int64 `protobuf:"varint,41,opt,name=seek_after,json=seekAfter,proto3,oneof" json:"seek_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2929,16 +2927,15 @@ func (x *Change) GetAction() ChangeAction {
 	return ChangeAction_CHANGE_ACTION_UNSPECIFIED
 }
 
-// WriteManifest tells rank 0, or a member that stands in for it, that all members have reported
-// their files.
+// WriteManifest tells rank 0, or a member that stands in for it, that all members have reported their files.
 type WriteManifest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Step       int64                  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Files      []*FileInfo            `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"` // sorted by name
-	// The member writes the files that are not listed. If it cannot, it says so in a PartsWritten,
-	// and the leader asks another one. False before version 0.8.
+	// The member writes the files that are not listed. If it cannot, it says so in a PartsWritten, and
+	// the leader asks another one. False before version 0.8.
 	TakesTurns    bool              `protobuf:"varint,5,opt,name=takes_turns,json=takesTurns,proto3" json:"takes_turns,omitempty"`
 	Scored        []*CheckpointInfo `protobuf:"bytes,6,rep,name=scored,proto3" json:"scored,omitempty"` // the job's checkpoints that have a score, for its curves
 	Metric        *Metric           `protobuf:"bytes,7,opt,name=metric,proto3" json:"metric,omitempty"` // of the scores
