@@ -39,6 +39,7 @@ type Config struct {
 	Lanes   int    // --lanes of the workers; 0: the default
 
 	OnlyPrograms  bool          // the workers leave their GPUs to a program
+	NeedsKernels  bool          // a worker ends if the kernels cannot run on its GPU
 	RaftHeartbeat time.Duration // --raft-heartbeat of the coordinators; 0: the default
 	RingClear     bool          // --ring-encryption off of the coordinators
 	Environment   []string      // further variables of the processes, NAME=VALUE
@@ -203,7 +204,10 @@ func (c *Cluster) startWorker(i int, flags []string) (*Process, error) {
 		"worker", "--coordinators", strings.Join(c.Addresses, ","), "--device", c.deviceOf(i), "--isa",
 		c.config.ISA, "--id", name,
 		"--dir", c.DataDir(name), "--cache", filepath.Join(c.config.Dir, "cache"), "--token-file",
-		c.tokenFile, "--allow-programs", "--sandbox", "off", // the program is the user's own
+		c.tokenFile, "--sandbox", "off", // the program is the user's own
+	}
+	if !c.config.NeedsKernels || c.config.Device != "cuda" {
+		args = append(args, "--allow-programs")
 	}
 	if c.config.OnlyPrograms && c.config.Device == "cuda" {
 		args = append(args, "--only-programs")
