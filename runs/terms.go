@@ -163,6 +163,10 @@ func scoreNewDays(
 	m := data.Meta()
 	fromMS := max(f.trainedUntilMS, data.asOfMS-(m.EvalEndMS()-m.CutMS))
 	days := stored.Days
+	if stored.Version == 0 && len(days) > 0 && days[len(days)-1].UntilMS <= data.asOfMS {
+		// They know only the trend of 7 days, so those that this model can score are scored again.
+		days = slices.DeleteFunc(days, func(day evaluation.TermScores) bool { return day.FromMS >= fromMS })
+	}
 	switch isSampled := stored.Version == 0 && data.sample.Whole() != data.sample; {
 	case !isSampled:
 		stored.Version = termsVersion
