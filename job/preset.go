@@ -131,6 +131,12 @@ func (s *Spec) setDependentDefaults(given map[string]int) {
 	if open("what.loss.newest_weight") && w.Loss.Objective == "sasrec" && w.Model.Preset != nextItem {
 		w.Loss.NewestWeight = "equal" // as in the baseline of the PinnerFormer paper
 	}
+	if l := &w.Loss; l.NewestWeight == "auto" {
+		l.NewestWeight = "one"
+		if l.trainsEveryPosition() && w.Model.Preset != nextItem {
+			l.NewestWeight = "equal"
+		}
+	}
 	if open("what.loss.positions") && w.Loss.Objective == "dense_all_action" {
 		w.Loss.Positions = min(defaultPositions, w.Model.Window)
 	}

@@ -102,7 +102,7 @@ type Loss struct {
 	Objective string `yaml:"objective" json:"objective"`
 	Weights   string `yaml:"weights" json:"weights"` // positions, pairs or tokens
 	// weight of a user's newest position: one (like every other position) or equal (as much as all
-	// other positions together)
+	// other positions together). Parse replaces auto by one of them.
 	NewestWeight string `yaml:"newest_weight" json:"newest_weight"`
 	// random positions of each user, for dense_all_action; 0 for the other objectives
 	Positions   int     `yaml:"positions" json:"positions"`

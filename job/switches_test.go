@@ -21,6 +21,9 @@ func TestDefaultsOfSwitches(t *testing.T) {
 		{[]string{"what.loss.newest_weight=equal", "what.loss.weights=pairs"}, "equal", 0, .01},
 		{[]string{"what.loss.objective=dense_all_action"}, "one", 32, .01},
 		{[]string{"what.loss.objective=dense_all_action", "what.loss.positions=64"}, "one", 64, .01},
+		{[]string{"what.loss.newest_weight=auto"}, "equal", 0, .01},
+		{[]string{"what.loss.newest_weight=auto", "what.loss.objective=all_action"}, "one", 0, .01},
+		{[]string{"what.loss.newest_weight=auto", "what.model.preset=next_item"}, "one", 0, .01},
 		// the whole window
 		{[]string{"what.loss.objective=dense_all_action", "what.model.preset=tiny"}, "one", 16, .01},
 		{[]string{"what.loss.objective=next"}, "one", 0, .01},

@@ -6,7 +6,7 @@ name: retail
 # What determines the bits of the result. With any other value here, this is another job with another digest.
 what:
   data: data/retail            # a folder that `ringleader data import` has written
-  # program: {file: train.py}  # trains your own network, in the place of data and model (docs/guides/trainer/programs.md)
+  # program: {file: train.py}  # trains your own network, in the place of data, model, loss and negatives (docs/guides/trainer/programs.md)
   # With {file: train.py, project: ., environment: uv.lock}, its modules and packages travel too (docs/guides/trainer/projects.md).
   # data_digest: ...           # digest of the data set's content; filled in when the job is submitted
   seed: 1
@@ -35,25 +35,27 @@ what:
     # drop_features:           # switch features off: item, action, surface, duration,
     #   relative_time: true    # absolute_time, relative_time, gap_time, position
 
-  # loss:
-  #   objective: dense_all_action_exact  # every position predicts all positives of the horizon. Sampled objectives:
-  #                            # dense_all_action (some positions predict one positive), all_action (the newest position
-  #                            # predicts up to 32), sasrec (every position predicts the next positive), next (the newest
-  #                            # position predicts the next positive)
-  #   weights: positions       # all positions of a user weigh the same; or pairs: all pairs of position and positive do;
-  #                            # or tokens: all positions of all users do
-  #   full_windows: false      # true: train only on windows that are as long as the user's history allows
-  #   pause_hours: 0           # a window ends before such a pause of its user: between visits, as when it is embedded
-  #   newest_weight: one       # the newest position weighs like the others; or equal: as much as all others together,
-  #                            # which is the default for sasrec
-  #   positions: 0             # random positions of a user, only for dense_all_action: 32 by default, or the whole window
-  #   horizon_days: 28         # a position predicts the positives of this time after it
-  #   logq: on                 # correct scores by how often an item is drawn: on, off, or corrected (only negatives)
+  loss:
+    pause_hours: 1             # a window ends before such a pause of its user: between visits, as when it is embedded.
+                               # The default is 0: at any action, which suits a model of the next item
+    newest_weight: auto        # equal: the newest position weighs as much as all others together; one, the default: like
+                               # any other; auto: equal if the objective trains every position, except for next_item
+    # objective: dense_all_action_exact  # every position predicts all positives of the horizon. Sampled objectives:
+    #                          # dense_all_action (some positions predict one positive), all_action (the newest position
+    #                          # predicts up to 32), sasrec (every position predicts the next positive), next (the newest
+    #                          # position predicts the next positive)
+    # weights: positions       # all positions of a user weigh the same; or pairs: all pairs of position and positive do;
+    #                          # or tokens: all positions of all users do
+    # full_windows: false      # true: train only on windows that are as long as the user's history allows
+    # positions: 0             # random positions of a user, only for dense_all_action: 32 by default, or the whole window
+    # horizon_days: 28         # a position predicts the positives of this time after it
+    # logq: on                 # correct scores by how often an item is drawn: on, off, or corrected (only negatives)
 
-  # negatives:                 # per shard and step
-  #   in_batch: 256            # drawn from the items of the step's users
-  #   random: 256              # drawn uniformly from the catalogue
-  #   min_unmasked: 0          # a user's own positives are no negatives, unless less than this share of the draws is left
+  negatives:                   # per shard and step
+    min_unmasked: 0.5          # a user's own positives are no negatives, unless less than this share of the draws is left.
+                               # The default is 0
+    # in_batch: 256            # drawn from the items of the step's users
+    # random: 256              # drawn uniformly from the catalogue
 
   # optimizer:
   #   name: adamw              # or adam (without weight decay), sgd, lion; each has defaults of its own

@@ -11,9 +11,12 @@ import (
 func TestTemplateParses(t *testing.T) {
 	s := parse(t, string(job.Template()))
 	want := parse(t, minimal, "what.steps=300", "what.seed=1", "what.data=data/retail", "how.store=", "name=retail", "what.reduction=exact32",
-		"what.shards=8", "what.users_per_shard=12")
+		"what.shards=8", "what.users_per_shard=12", "what.loss.pause_hours=1", "what.loss.newest_weight=equal", "what.negatives.min_unmasked=0.5")
 	if s != want {
 		t.Errorf("the template says more than its defaults:\n got  %+v\nwant %+v", s, want)
+	}
+	for _, objective := range job.Objectives() {
+		parse(t, string(job.Template()), "what.loss.objective="+objective)
 	}
 }
 

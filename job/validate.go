@@ -213,11 +213,17 @@ func (c *checker) checkLoss(w *What) {
 	}
 }
 
+func (l *Loss) trainsEveryPosition() bool {
+	return l.Objective == "dense_all_action_exact" || l.Objective == "sasrec"
+}
+
 // checkObjective also refuses fields that have no effect on the objective.
 func (c *checker) checkObjective(l *Loss, window int) {
 	c.checkChoice("what.loss.objective", l.Objective, Objectives()...)
 	c.checkChoice("what.loss.weights", l.Weights, "positions", "pairs", "tokens")
-	c.checkChoice("what.loss.newest_weight", l.NewestWeight, "one", "equal")
+	if l.NewestWeight != "one" && l.NewestWeight != "equal" {
+		c.addError("what.loss.newest_weight", "is %q; allowed: one, equal, and in a job file auto", clipText(l.NewestWeight))
+	}
 	if !slices.Contains(Objectives(), l.Objective) {
 		return
 	}
@@ -225,7 +231,7 @@ func (c *checker) checkObjective(l *Loss, window int) {
 		c.addError("what.loss.weights", "is \"pairs\"; want positions for the objective %s, "+
 			"whose positions all have the same number of targets", l.Objective)
 	}
-	if l.NewestWeight == "equal" && l.Objective != "dense_all_action_exact" && l.Objective != "sasrec" {
+	if l.NewestWeight == "equal" && !l.trainsEveryPosition() {
 		c.addError("what.loss.newest_weight",
 			"is \"equal\"; want one for the objective %s, which does not train every position of a user", l.Objective)
 	}

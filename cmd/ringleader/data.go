@@ -117,7 +117,7 @@ func addLogFlags(cmd *cobra.Command, o *importer.Options, sqlFile *string) {
 	f.StringVar(&o.Interest, "interest", "", "COLUMN: interest or category in --items")
 	f.StringVar(&o.Vectors, "vectors", "", "FILE: your own item vectors, in the columns id and vector (default: made from text and co-occurrence)")
 	f.BoolVar(&o.AllowFuture, "allow-future", false, "accept times in the future")
-	f.StringVar(&o.Memory, "memory", "", "SIZE: limit on memory, for example 4GB (default: 80 % of the machine's)")
+	f.StringVar(&o.Memory, "memory", "", "SIZE: limit on the memory of queries and sorts, which then use the disk, for example 4GB (default: 80 % of the machine's)")
 }
 
 // completeOptions sets the options that are no plain flags.

@@ -20,7 +20,7 @@ import (
 )
 
 func jobInit() *cobra.Command {
-	var project, device string
+	var project, device, data string
 	var workers int
 	var fromTrainer bool
 	var derived derivation
@@ -30,6 +30,7 @@ func jobInit() *cobra.Command {
 PROGRAM is a Python file with a data set, a model and a loss. The command reads
 it, and does not run it. Without PROGRAM, the job trains the recommender: a small
 one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
+With --data, it has enough steps to train each user of that data set once.
 
 --from-trainer runs PROGRAM up to its trainer of Lightning or Hugging Face, and writes
 that trainer's batches, length, validations, early stop and best model. PROGRAM has a
@@ -46,7 +47,7 @@ workers that you will use.
 The paths in the job file start at the working directory, so save it there.`,
 		Example: "  ringleader job init train.py > job.yaml\n  ringleader job init train.py --workers 2 --project . > job.yaml\n" +
 			"  ringleader job init --from-trainer train.py --nproc 4 > job.yaml\n" +
-			"  ringleader job init > job.yaml\n  ringleader job init --device cuda > job.yaml",
+			"  ringleader job init --data shop > job.yaml\n  ringleader job init --device cuda > job.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if fromTrainer {
 				return cobra.MinimumNArgs(1)(cmd, args)
@@ -65,6 +66,9 @@ The paths in the job file start at the working directory, so save it there.`,
 			text, ok := map[string][]byte{"cpu": job.Template(), "cuda": cudaJobText}[device]
 			if !ok {
 				return exitcode.With(exitcode.Usage, fmt.Errorf("--device %q: allowed: cpu, cuda", device))
+			}
+			if data != "" && len(args) > 0 {
+				return exitcode.With(exitcode.Usage, fmt.Errorf("--data %s: want no PROGRAM; a program reads its own data", data))
 			}
 			if fromTrainer {
 				if cmd.Flags().Changed("device") {
@@ -92,12 +96,21 @@ The paths in the job file start at the working directory, so save it there.`,
 				return exitcode.With(exitcode.Usage, errors.New("--project: want the PROGRAM too, as in: ringleader job init --project . train.py"))
 			} else if cmd.Flags().Changed("workers") {
 				return exitcode.With(exitcode.Usage, errors.New("--workers: want a PROGRAM; the recommender's shards also decide its negatives, so set what.shards in its file"))
+			} else if data != "" {
+				meta, err := opener.ReadDataMeta(cmd.Context(), data)
+				if err == nil {
+					text, err = fitJobToData(text, data, meta.TrainableUsers)
+				}
+				if err != nil {
+					return err
+				}
 			}
 			_, err := cmd.OutOrStdout().Write(text)
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&project, "project", "", "DIR: folder that contains PROGRAM, its modules and its list of packages")
+	cmd.Flags().StringVar(&data, "data", "", "URL: data set that the recommender will train on")
 	cmd.Flags().IntVar(&workers, "workers", 8, "N: the most workers that will train PROGRAM; the job gets as many shards")
 	cmd.Flags().StringVar(&device, "device", "cpu", "DEVICE: kind of the workers that will train the job: cpu or cuda")
 	cmd.Flags().BoolVar(&fromTrainer, "from-trainer", false, "run PROGRAM, and take the job's fields from its trainer")
@@ -107,6 +120,23 @@ The paths in the job file start at the working directory, so save it there.`,
 
 //go:embed jobinitcuda.yaml
 var cudaJobText []byte
+
+// fitJobToData gives the recommender's job file a data set, and at least one epoch. It writes
+// steps, since a job with epochs would refuse --set what.steps.
+func fitJobToData(text []byte, data string, users int) ([]byte, error) {
+	spec, err := job.Parse(text, ".")
+	if err != nil {
+		return nil, err
+	}
+	perStep := spec.What.Shards * spec.What.UsersPerShard
+	steps := max(spec.What.Steps, int64((users+perStep-1)/perStep))
+	for field, value := range map[string]string{"data": formatScalar(data), "steps": fmt.Sprint(steps)} {
+		at := regexp.MustCompile(`(?m)^  ` + field + `: (.*?) #`).FindSubmatchIndex(text)
+		text = slices.Concat(text[:at[2]], fmt.Appendf(nil, "%-*s", at[3]-at[2], value), text[at[3]:])
+	}
+	_, err = job.Parse(text, ".")
+	return text, exitcode.With(exitcode.Input, err)
+}
 
 // programOutline is what the text and the folder of a program say about its job.
 type programOutline struct {

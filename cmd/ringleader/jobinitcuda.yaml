@@ -12,6 +12,11 @@ what:
   # users_per_shard: 128   # lower it if a GPU runs out of memory
   model:
     preset: pinnerformer   # 6 layers of width 768, and a window of 256 actions
+  loss:                    # delete this and negatives for the paper's settings
+    pause_hours: 1         # training windows end between visits, as when users are embedded
+    newest_weight: auto    # the position that is served has half of a user's weight
+  negatives:
+    min_unmasked: 0.5      # a user's own items are negatives if they make up most of the draws
   precision: bfloat16      # matrix products use tensor cores; parameters and sums stay float32
   reduction: exact32       # copies and sends half the bytes of exact64
 
