@@ -42,7 +42,10 @@ def template_fields(ringleader: str) -> dict[str, str]:
     text = subprocess.run(
         [ringleader, "job", "init"], check=True, capture_output=True, text=True
     ).stdout
-    return dict(re.findall(r"^  (shards|users_per_shard|reduction): (\w+)", text, re.MULTILINE))
+    fields = ["shards", "users_per_shard", "reduction"]
+    fields += ["loss.pause_hours", "loss.newest_weight", "negatives.min_unmasked"]
+    values = dict(re.findall(r"^ +(\w+): (\S+)", text, re.MULTILINE))
+    return {field: values[field.rpartition(".")[2]] for field in fields}
 
 
 def candidates(ringleader: str, data: str) -> list[list[run.Run]]:

@@ -9,6 +9,7 @@ gets the data sets, runs and reports; a second call keeps the runs that the firs
 import argparse
 import json
 import os
+import random
 import resource
 import shutil
 import statistics
@@ -17,9 +18,15 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-JOBS = {"movielens-1m": "movielens-published.yaml", "amazon2014-beauty": "beauty-published.yaml"}
+SHUFFLED = "-shuffled"  # a user's ratings of one second are in random order, not in the file's
+JOBS = {
+    "movielens-1m" + SHUFFLED: "movielens-published.yaml",
+    "movielens-1m": "movielens-published.yaml",
+    "amazon2014-beauty": "beauty-published.yaml",
+}
 # The data set, the name of the row, and the fields of "what" that differ from the job file.
 ROWS: list[tuple[str, str, list[str]]] = [
+    ("movielens-1m" + SHUFFLED, "dense", []),
     ("movielens-1m", "dense", []),
     ("amazon2014-beauty", "dense", []),
     ("amazon2014-beauty", "dense-bfloat16", ["precision=bfloat16"]),
@@ -42,6 +49,18 @@ def run_command(*args: object) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+def import_log(folder: Path, data: Path) -> None:
+    log = folder / "log.csv"
+    if data.name.endswith(SHUFFLED):  # the import sorts by time, and keeps the order of ties
+        header, *rows = log.read_text().splitlines(keepends=True)
+        random.Random(1).shuffle(rows)
+        data.parent.mkdir(parents=True, exist_ok=True)
+        log = data.with_suffix(".csv")
+        log.write_text(header + "".join(rows))
+    items = ["--items", folder / "titles.csv", "--item-text", "title"]
+    run_command("data", "import", log, *items, "--split", "leave-one-out", "--out", data)
+
+
 def measure_run(out: Path, name: str, row: str, changes: list[str], seed: int) -> dict[str, Any]:
     """Trains one model, and evaluates it."""
     run, data = out / f"{name}-{row}-{seed}", out / name
@@ -49,7 +68,7 @@ def measure_run(out: Path, name: str, row: str, changes: list[str], seed: int) -
     if not stored.exists():
         job = ROOT / "examples" / JOBS[name]
         fields = [f"data={data}", f"seed={seed}", *changes]
-        options = [f"--set=what.{field}" for field in fields]
+        options = [f"--set=what.{field}" for field in fields] + ["--set=how.deadlines.hang=1m"]
         shutil.rmtree(run, ignore_errors=True)  # of an interrupted call
         result: dict[str, Any] = {
             "cpu_s": run_command("local", "--job", job, "--dir", run, *options)
@@ -83,10 +102,7 @@ def main() -> None:
     out = args.out.resolve()
     for name in JOBS:
         if not (out / name / "dataset.json").exists():
-            logs = args.logs / name
-            items = ["--items", logs / "titles.csv", "--item-text", "title"]
-            split = ["--split", "leave-one-out", "--out", out / name]
-            run_command("data", "import", logs / "log.csv", *items, *split)
+            import_log(args.logs / name.removesuffix(SHUFFLED), out / name)
     print("| data | row | score | HR@10 | NDCG@10 | CPU seconds |\n|---|---|---|---|---|---|")
     for name, row, changes in ROWS:
         if args.only not in (None, name):
