@@ -139,6 +139,9 @@ func (page manualPage) run(t *testing.T) {
 	if err != nil {
 		t.Fatalf("a command of %s fails (CONTRIBUTING.md says how to mark blocks that are no commands): %v\n%s", page.path, err, out)
 	}
+	if repeated := regexp.MustCompile(`(?m)^note {2,}.*`).Find(out); repeated != nil {
+		t.Errorf("a summary repeats a note: %s", repeated)
+	}
 	for _, pattern := range page.want {
 		if !regexp.MustCompile(pattern).Match(out) {
 			t.Errorf("the output of %s does not match %s:\n%s", page.path, pattern, out)

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -56,7 +58,7 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := l.runJob(cmd.Context(), newDisplay(cmd.ErrOrStderr()))
 			if err == nil && l.json != "-" {
-				err = report.Print(cmd.OutOrStdout())
+				err = printSummary(cmd.OutOrStdout(), *report, isOutputMerged())
 			}
 			return writeOutcome(cmd.OutOrStdout(), l.json, report, &report.Error, err)
 		},
@@ -74,6 +76,21 @@ If a RUN is a job, $RINGLEADER_COORDINATORS names its cluster.`,
 	addJSONFlag(cmd, &l.json)
 	addArgumentFlag(cmd, &l.jobFile, "FILE", "job")
 	return cmd
+}
+
+// printSummary prints a report, without its notes if w has shown them with the run's progress.
+func printSummary(w io.Writer, report cluster.Report, hasNotes bool) error {
+	if hasNotes {
+		report.Notes = nil
+	}
+	return report.Print(w)
+}
+
+// isOutputMerged tells whether standard output and standard error are one terminal, pipe or file.
+func isOutputMerged() bool {
+	stdout, _ := os.Stdout.Stat() // nil is the same as no other file
+	stderr, _ := os.Stderr.Stat()
+	return os.SameFile(stdout, stderr)
 }
 
 func (l *localFlags) runJob(ctx context.Context, show *progress.Display) (*cluster.Report, error) {

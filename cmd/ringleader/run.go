@@ -87,7 +87,7 @@ func (r *runFlags) runScript(cmd *cobra.Command, script string, args []string) e
 	if err != nil {
 		return fmt.Errorf("%w; the rest of %s has not run, and the same command resumes", err, script)
 	}
-	if err := report.Print(cmd.ErrOrStderr()); err != nil {
+	if err := printSummary(cmd.ErrOrStderr(), *report, true); err != nil {
 		return err
 	}
 	result, err := r.listResult(cmd, report)
