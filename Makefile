@@ -232,8 +232,8 @@ bench-allreduce: build ## compare sums and steps between machines with Gloo's an
 	[ "$$(id -u)" != 0 ] || $(MAKE) bench-wire BENCH=
 
 .PHONY: bench-wire
-bench-wire: build ## the part of bench-allreduce with limited cards and flows, also for the last release; needs root
-	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) --before $$(scripts/released-build.sh) $(BENCH)
+bench-wire: build ## the part of bench-allreduce with limited NICs and flows (BEFORE=binary adds a column); needs root
+	python=$$(scripts/program-python.sh) && $$python scripts/bench/wire.py --ringleader $(BIN) $(BEFORE:%=--before %) $(BENCH)
 
 .PHONY: bench-programs
 bench-programs: build ## race programs against a plain loop and DistributedDataParallel, and write docs/records/programs.md; 20 minutes
@@ -254,7 +254,7 @@ bench-data: build ## measure imports and a worker's share by the size of the log
 .PHONY: bench-catalogue
 bench-catalogue: build ## measure import, evaluation and serving with a million items or users, and write docs/records/catalogue.md
 	python=$$(scripts/python-venv.sh scripts/bench/catalogue-requirements.txt) && $$python scripts/bench/catalogue.py --ringleader $(BIN) \
-		--before $$(scripts/released-build.sh) --minio $$(scripts/minio.sh) $(BENCH)
+		$(BEFORE:%=--before %) --minio $$(scripts/minio.sh) $(BENCH)
 
 .PHONY: bench
 bench: build ## compare training steps with PyTorch's, and write docs/records/steps.md; an hour, and 6 GB the first time

@@ -40,7 +40,6 @@ SUMS = [
     (2, 1, Limits(2500, 500)),
     (2, 4, Limits(500)),
     (2, 1, Limits(1000)),
-    (2, 1, Limits()),
 ]
 # the limits, the seconds of a backward pass, the job's shards, and whether the first layer is last
 PROGRAMS = [
