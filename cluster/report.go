@@ -33,7 +33,7 @@ type Report struct {
 	Losses      string       `json:"losses,omitempty"` // file with the loss of each step
 	// the processes that ended without being told to, each with its signal or its error
 	Deaths []string `json:"deaths,omitempty"`
-	// see Options.Notes
+	// Options.Notes, and then those of the workers
 	Notes []string `json:"notes,omitempty"`
 	Error string   `json:"error,omitempty"`
 

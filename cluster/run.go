@@ -8,12 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/internal/atomicfile"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/internal/progress"
 	"github.com/ringleader-dev/ringleader/job"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
@@ -37,7 +39,7 @@ type Hook interface {
 // step and a page that shows the run. The report is never nil; after an error it is incomplete.
 func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	r := &run{plan: p, hook: hook, show: p.Show, report: NewReport(), restarts: map[string]restartCount{}}
-	r.report.Notes = p.Notes
+	r.report.Notes = slices.Clone(p.Notes)
 	if err := p.claimDir(); err != nil {
 		return r.report, err
 	}
@@ -47,7 +49,7 @@ func (p *Plan) Run(ctx context.Context, hook Hook) (*Report, error) {
 	}
 	defer release()
 	for _, note := range p.Notes {
-		p.Show.Note("note: " + note)
+		p.Show.Note(history.NotePrefix + note)
 	}
 	if err := p.prepareStore(ctx); err != nil {
 		return r.report, err
@@ -282,7 +284,7 @@ func (r *run) showJob() {
 	for _, e := range r.job.Events {
 		if e.Number > r.lastEvent {
 			r.lastEvent = e.Number
-			r.show.Note(e.Text)
+			r.showEvent(e)
 		}
 	}
 	s := progress.DescribeJob(r.job)
@@ -294,6 +296,18 @@ func (r *run) showJob() {
 	}
 	r.shown = s
 	r.show.Update(r.shown)
+}
+
+// showEvent shows an event. A worker's note also goes into the report, unless that has it already.
+func (r *run) showEvent(e *rpcpb.Event) {
+	if e.GetDetail().GetKind() == history.KindNote {
+		note := strings.TrimPrefix(e.Text, history.NotePrefix)
+		if slices.Contains(r.report.Notes, note) {
+			return
+		}
+		r.report.Notes = append(r.report.Notes, note)
+	}
+	r.show.Note(e.Text)
 }
 
 // Run checks the options and runs the job without a hook.

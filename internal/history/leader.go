@@ -12,8 +12,11 @@ func Evaluation(step int64, result string) Line {
 	return Line{Detail{Kind: KindEvaluation, Step: step, Result: result}, fmt.Sprintf("evaluation at step %d: %s", step, result)}
 }
 
+// NotePrefix precedes the text of a note.
+const NotePrefix = "note: "
+
 // Note has what a worker has noticed about a job.
-func Note(text string) Line { return Line{Detail{Kind: KindNote}, "note: " + text} }
+func Note(text string) Line { return Line{Detail{Kind: KindNote}, NotePrefix + text} }
 
 // WorkerSlow says that a member needs more seconds for a shard than the others.
 func WorkerSlow(worker, host string, step int64, seconds, usual float64) Line {
