@@ -47,12 +47,17 @@ func closeShards[T any](d *Dataset, shards []T, keep []ringleader.Shard) error {
 	})
 }
 
-// countSteps returns the steps of a job that trains a number of users or requests. An epoch has as
-// many steps as a shard needs on average to train each of them once.
+// CountEpochSteps returns the steps of an epoch over a number of users or requests: as many as a
+// shard needs on average to train each of them once.
+func CountEpochSteps(w job.What, trainable int) int64 {
+	perStep := w.Shards * w.UsersPerShard
+	return int64((trainable + perStep - 1) / perStep)
+}
+
+// countSteps returns the steps of a job that trains a number of users or requests.
 func countSteps(w job.What, trainable int) ringleader.Step {
 	if w.Epochs > 0 {
-		perStep := w.Shards * w.UsersPerShard
-		return ringleader.Step(w.Epochs * int64((trainable+perStep-1)/perStep))
+		return ringleader.Step(w.Epochs * CountEpochSteps(w, trainable))
 	}
 	return ringleader.Step(w.Steps)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringleader-dev/ringleader/dataset"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/job"
 )
@@ -30,7 +31,7 @@ func jobInit() *cobra.Command {
 PROGRAM is a Python file with a data set, a model and a loss. The command reads
 it, and does not run it. Without PROGRAM, the job trains the recommender: a small
 one for CPUs, or with --device cuda the published PinnerFormer in bfloat16.
-With --data, it has enough steps to train each user of that data set once.
+With --data, it has enough steps for at least one epoch over that data set.
 
 --from-trainer runs PROGRAM up to its trainer of Lightning or Hugging Face, and writes
 that trainer's batches, length, validations, early stop and best model. PROGRAM has a
@@ -128,8 +129,7 @@ func fitJobToData(text []byte, data string, users int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	perStep := spec.What.Shards * spec.What.UsersPerShard
-	steps := max(spec.What.Steps, int64((users+perStep-1)/perStep))
+	steps := max(spec.What.Steps, dataset.CountEpochSteps(spec.What, users))
 	for field, value := range map[string]string{"data": formatScalar(data), "steps": fmt.Sprint(steps)} {
 		at := regexp.MustCompile(`(?m)^  ` + field + `: (.*?) #`).FindSubmatchIndex(text)
 		text = slices.Concat(text[:at[2]], fmt.Appendf(nil, "%-*s", at[3]-at[2], value), text[at[3]:])
