@@ -105,6 +105,8 @@ type Options struct {
 	TowersOnly bool
 	// Terms are the weights that are stored with the model. nil: they are chosen.
 	Terms *scoring.Terms
+	// TermsUntilMS is the end of the days on which Terms were chosen, or 0.
+	TermsUntilMS int64
 	// TrainedUntilMS is the time of the last action that the training may have seen. The terms are
 	// chosen on later days, if there are enough. 0: they are chosen on the window before the cut.
 	TrainedUntilMS int64
@@ -156,6 +158,10 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	r.Notes, r.Result = e.Notes, p.summarizeRanking(model)
 	if o.Protocol == Window && o.TrainedUntilMS > p.meta.CutMS {
 		r.Notes = append(r.Notes, "the model was trained on actions after the cut, so its figures are too high")
+	}
+	if o.Protocol == Window && e.terms != nil && o.TermsUntilMS > p.meta.CutMS {
+		r.Notes = append(r.Notes, "the stored terms were chosen on actions after the cut, also on those of the evaluated users, "+
+			"so the model's figures may be too high; --terms-before-cut leaves them out")
 	}
 	if tied := p.countTiedTargets(); o.Protocol != Window && tied > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf(tiedTargets, tied, p.evaluated))

@@ -2,6 +2,7 @@ package evaluation
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"math/rand/v2"
 	"reflect"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/model"
 	"github.com/ringleader-dev/ringleader/scoring"
 )
 
@@ -44,6 +46,44 @@ func TestTrendsFollowThePace(t *testing.T) {
 	}
 }
 
+// staleTowers recommend the items 10 to 19 to everybody.
+type staleTowers struct{ zeroTowers }
+
+func (staleTowers) Users(_ *dataset.Batch, out []float32) error {
+	copy(out, slices.Repeat([]float32{1}, len(out)))
+	return nil
+}
+
+func (staleTowers) Items(_ context.Context, out []float32) error {
+	clear(out)
+	copy(out[10:], slices.Repeat([]float32{1}, 10))
+	return nil
+}
+
+// The towers have learned the news of the window before the cut, so no trend improves them there.
+// At the cut, other items have taken over.
+func TestShortTrendOutweighsTowersOnSeenDays(t *testing.T) {
+	users := make([][]action, 400)
+	for u := range users {
+		for _, visit := range []struct {
+			day            float64
+			first, actions int32
+		}{{-18, 0, 6}, {-14.01, 10, 1}, {-13.9, 10, 4}, {-.01, 20, 1}, {.1, 20, 4}} {
+			for range visit.actions { // nobody reads an item twice
+				users[u] = append(users[u], action{item: visit.first + int32(u+len(users[u]))%10, day: visit.day})
+			}
+		}
+	}
+	r, err := Run(t.Context(), Options{
+		Data:       newToyDataset(t, 40, .3, users...),
+		OpenTowers: func(context.Context) (model.Towers, error) { return staleTowers{}, nil },
+	})
+	check(t, err)
+	if towers := r.Baselines[towersName].RecallAt10; towers != 0 || r.RecallAt10 < .99 {
+		t.Errorf("recall %.3f with %+v, want 1; of the towers %.3f, want 0", r.RecallAt10, r.Terms, towers)
+	}
+}
+
 // Weights that were chosen for the week keep it, while the days are scored with their own window.
 func TestGivenTermsKeepTheirWindow(t *testing.T) {
 	d := newNewsDataset(t, .5)
@@ -75,8 +115,9 @@ func TestBestTermsAddOnlyLikeScores(t *testing.T) {
 		hours, best int
 	}{
 		{[]TermScores{stored}, 0, 3},
-		{[]TermScores{stored, day(0, 81, 9), day(6, 5, 9)}, 0, 3},
+		{[]TermScores{stored, day(0, 81, 9), day(0, 81, 9), day(6, 5, 9)}, 0, 3},
 		{[]TermScores{stored, day(6, 81, 1)}, 6, 81},
+		{[]TermScores{stored, stored, stored, day(6, 81, 1)}, 6, 81},
 		{[]TermScores{day(6, 5, 1), day(6, 5, 1), day(0, 7, 9)}, 6, 5},
 	} {
 		want, forNew := allSettings[c.best], newSettings[0]

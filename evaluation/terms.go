@@ -16,6 +16,10 @@ var (
 	trendGrid   = []float64{0, .02, .05, .1, .2, .4}
 )
 
+// outweighingScale lifts the smallest weight of trendGrid to those of strongTrends. As a power of
+// two, it keeps the order that the terms alone give.
+const outweighingScale = 256
+
 // ChooseTerms returns the terms of the score for serving, as Run chooses them. It returns nil if
 // the data set has too few users for that. It reads Data, Job, Params, Device, OpenTowers, Terms,
 // TrainedUntilMS, MinHistory and Threads from the options.
@@ -89,8 +93,9 @@ func chooseUnseen(ctx context.Context, o *Options) (t *scoring.Terms, chosenOn s
 //
 // The towers look a little too good here, because they were trained on the actions of other users
 // in the same window. So the weights of the terms tend to be too low, above all the weight of the
-// trends.
-func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms, error) {
+// trends. Where popularity changes within a day, the towers have learned the window's popular items
+// and the trend would get no weight. The terms are then chosen alone, and outweigh the towers.
+func (e *embedder) chooseTerms(ctx context.Context, o *Options) (_ *scoring.Terms, err error) {
 	v := newValidation(o)
 	if v == nil {
 		return nil, nil
@@ -101,6 +106,15 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 	}
 	hours := v.chooseTrendHours(catalogue)
 	catalogue = catalogue.For(&scoring.Terms{TrendHours: hours})
+	scale := 1.0
+	if hours != 0 && o.Protocol == Window && !v.meta.HasLeaveOneOut() {
+		alone := *o
+		alone.OpenTowers, scale = OpenZeroTowers, outweighingScale
+		if e, err = openEmbedder(ctx, &alone, 0); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, e.Close()) }()
+	}
 	towers, err := e.searchFor(ctx, v.population, catalogue, nil, recallAt)
 	if err != nil {
 		return nil, err
@@ -114,10 +128,13 @@ func (e *embedder) chooseTerms(ctx context.Context, o *Options) (*scoring.Terms,
 			return func(i int, scores []float64) { prediction.AddTerms(scores, &terms[i]) }
 		})
 	})
-	if err == nil {
-		chosen.TrendHours, chosen.NewOnly.TrendHours = hours, hours
+	if err != nil {
+		return nil, err
 	}
-	return chosen, err
+	for _, t := range []*scoring.Terms{chosen, chosen.NewOnly} {
+		t.Next, t.Related, t.Trend, t.TrendHours = scale*t.Next, scale*t.Related, scale*t.Trend, hours
+	}
+	return chosen, nil
 }
 
 // chooseWeights chooses one weight after the other from its grid. measure returns the recalls of

@@ -62,12 +62,16 @@ func KeepRecent(scores []TermScores) []TermScores {
 
 // BestTerms returns the terms with the highest recall over the recent scores, or nil if these have
 // too few users. It counts the days of the trend's window with the most users, and the settings
-// that all of them have.
+// that all of them have. Days of versions before 0.8 had no choice of the window, so they do not
+// vote for it.
 func BestTerms(scores []TermScores) *scoring.Terms {
 	scores = KeepRecent(scores)
-	users, hours := map[int]int{}, 0
+	users, votes, hours := map[int]int{}, map[int]int{}, 0
 	for _, s := range scores {
-		if users[s.TrendHours] += s.Users; users[s.TrendHours] >= users[hours] {
+		if users[s.TrendHours] += s.Users; len(s.All) == len(firstAll) {
+			continue
+		}
+		if votes[s.TrendHours] += s.Users; votes[s.TrendHours] >= votes[hours] {
 			hours = s.TrendHours
 		}
 	}

@@ -157,7 +157,7 @@ func addTerms(ctx context.Context, opener backends.Opener, f *fitted, sample *da
 		return err
 	}
 	if o.Terms == nil {
-		o.Note("too few held-out users to choose the terms of the score: only the vectors are written")
+		o.Note("too few held-out users to choose the terms of the score: only the vectors are written" + wantUsersForTerms)
 		return nil
 	}
 	catalogue, err := scoring.NewCatalogue(sample, o.AsOfMS)

@@ -207,7 +207,8 @@ func (s *modelSource) chooseTerms(ctx context.Context, f *fitted, m *server.Mode
 	}
 	m.Terms, err = f.chooseTerms(ctx, s.opener, evaluation.Options{Data: s.sample, Device: s.device, OpenTowers: m.OpenTowers, Threads: threads}, warn)
 	if err == nil && m.Terms == nil {
-		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: the model's towers score alone")
+		fmt.Fprintln(s.warn, "ringleader: note: the data set has too few held-out users to choose the terms of the score: "+
+			"the model's towers score alone"+wantUsersForTerms)
 	} else if err == nil && s.known == nil {
 		s.known, err = scoring.NewCatalogue(s.sample, s.asOfMS)
 	}

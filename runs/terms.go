@@ -73,6 +73,9 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options, warn io.Writer) error {
 	stored, err := readTerms(ctx, opener, f.Checkpoint)
 	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
+	if n := len(stored.Days); n > 0 && o.Terms != nil {
+		o.TermsUntilMS = stored.Days[n-1].UntilMS
+	}
 	if o.Terms != nil && stored.Version == 0 && o.Data.Whole() != o.Data {
 		o.Terms.Sampled = true
 		fmt.Fprintf(warn, "ringleader: note: the stored terms are from before version 0.8, so trends count a sample of %d of %d users; "+
@@ -88,12 +91,21 @@ func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o eval
 	if err := f.addStoredTerms(ctx, opener, &o, warn); err != nil {
 		return nil, err
 	}
-	if o.Terms == nil && f.trainedUntilMS >= o.Data.Meta().LastMS {
-		fmt.Fprintln(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, "+
-			"which gives trends too little weight; `ringleader checkpoint choose-terms` uses the model before it")
+	terms, err := evaluation.ChooseTerms(ctx, o)
+	if terms != nil && o.Terms == nil && f.trainedUntilMS >= o.Data.Meta().LastMS {
+		effect := "which gives trends too little weight"
+		if terms.TrendHours != 0 {
+			effect = "so the trend of the last hours outweighs the towers"
+		}
+		fmt.Fprintf(warn, "ringleader: note: the terms of the score are chosen on days that the model was trained on, %s; "+
+			"`ringleader checkpoint choose-terms` uses the model before it\n", effect)
 	}
-	return evaluation.ChooseTerms(ctx, o)
+	return terms, err
 }
+
+// wantUsersForTerms ends a note that the terms could not be chosen.
+const wantUsersForTerms = "; want users with actions both in and before the last --eval-days up to the cut: " +
+	"import with fewer days, or a larger --holdout"
 
 // TermsOptions are the flags of ringleader checkpoint choose-terms.
 type TermsOptions struct {

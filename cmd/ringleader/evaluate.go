@@ -28,11 +28,12 @@ the items that a user chose after the cut are among the nearest 10: for all item
 and for items that are new to the user.
 
 The baselines are popularity, item-kNN, EASE, repetition of the user's own items, and
-TIFU-KNN, which mixes the user's own items with those of similar users.
+TIFU-KNN, which mixes the user's own items with those of similar users. Counts of a
+week or less break their ties by those of 28 days.
 
 The model's score is the product of the two towers' vectors, plus terms for items
 that the user had before, for items that often follow them, and for items that are
-popular this week. Unless the model has stored weights for the terms, they are chosen
+popular at present. Unless the model has stored weights for the terms, they are chosen
 on days that it was not trained on, and never on the evaluated targets. --towers-only
 leaves the terms out. The rows towers_alone and terms_alone show what each part adds.
 

@@ -35,7 +35,8 @@ With --data, it has enough steps for at least one epoch over that data set.
 
 --from-trainer runs PROGRAM up to its trainer of Lightning or Hugging Face, and writes
 that trainer's batches, length, validations, early stop and best model. PROGRAM has a
-function trainer, or is a script, whose ARGUMENTs come after "--".
+function trainer, or is a script, whose ARGUMENTs come after "--". --nproc and --set
+need --from-trainer.
 
 With --project, the folder's Python files travel with the job. Workers install
 the packages of the first of these that exists: uv.lock, PROGRAM.lock,

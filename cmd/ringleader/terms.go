@@ -20,7 +20,7 @@ func checkpointChooseTerms() *cobra.Command {
 A model that was trained up to the last action has seen all days on which the weights
 could be chosen, and trends would get too little weight. So the previous model scores
 the days after its own training, for all users. The weights are fitted on the last 14 days,
-including those that were stored with that model.
+including those that were stored with that model. A user counts once for each time that it was scored.
 
 embed, serve and evaluate use the stored weights.`,
 		Example: "  ringleader checkpoint choose-terms run-0302 --data shop-0302",

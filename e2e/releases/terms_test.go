@@ -24,7 +24,14 @@ func TestReleasedTermsOnNews(t *testing.T) {
 	old.runCommand("data import log.csv --out data --holdout 0.4 --cut 2024-01-05T12:00:00Z --eval-days 0.5")
 	old.runCommand("local job.yaml --dir run")
 	const choose = "checkpoint choose-terms run --data data"
+	warnsOfLeak := func() bool {
+		return strings.Contains(today.runCommand("evaluate run --data data --no-baselines"), "chosen on actions after the cut")
+	}
+	before := warnsOfLeak()
 	old.runCommand(choose)
+	if after := warnsOfLeak(); before || !after {
+		t.Errorf("note about terms that know the targets: %t without stored terms, %t with them", before, after)
+	}
 	recall := func(s *site) string {
 		_, row, _ := strings.Cut(s.runCommand("evaluate run --data data --no-baselines"), "\nmodel ")
 		return strings.Fields(row)[0]
