@@ -50,6 +50,7 @@ type allocator struct {
 	undo     []func() // takes back the moves of an attempt
 	choice   int      // see choosePools
 	limited  []*claim // see findTurn
+	mostFree int      // workers of one machine, when packJobs begins
 }
 
 // allocate sets the grant of each claim. It sends nothing and proposes nothing.

@@ -67,6 +67,7 @@ func (a *allocator) packJobs() {
 	machines := slices.SortedFunc(maps.Values(a.listVacancies()), func(x, y *vacancy) int { return x.compare(y.machine) })
 	for _, v := range machines {
 		v.workers = slices.DeleteFunc(v.workers, func(o offer) bool { return a.to[o.id] != nil })
+		a.mostFree = max(a.mostFree, len(v.workers))
 	}
 	for _, c := range jobs {
 		for len(machines[0].workers) == 0 {
@@ -169,6 +170,9 @@ func (a *allocator) listBins(c *claim, machines []*vacancy, n int) (own, others 
 	}
 	listed := make([]int, n+largeMachine+1) // by room
 	for _, v := range machines {
+		if a.looks++; len(others) == n*a.mostFree {
+			break // each room is listed n times, as with one worker a machine
+		}
 		if room := measure(v); room > 0 && listed[room] < n && has[v.machine] == 0 {
 			if others, listed[room] = append(others, bin{vacancy: v, room: room}), listed[room]+1; room == n && len(own) == 0 {
 				break // nothing fits better

@@ -97,6 +97,18 @@ func (c *largeCluster) wantRacks() *largeCluster {
 	return c
 }
 
+// separateWorkers gives each worker a machine of its own, and submits jobs that fit.
+func (c *largeCluster) separateWorkers(jobs int) *largeCluster {
+	for w := range c.v.State.Workers() {
+		w.Host = w.Id
+	}
+	for i := range jobs {
+		c.submitJob(fmt.Sprintf("fitting%05d", i), gangSize)
+	}
+	c.v.State = c.s.View()
+	return c
+}
+
 // breakGangs kills the first member of every nth gang. The others report the loss.
 func (c *largeCluster) breakGangs(nth int) {
 	gangs := 0
@@ -127,6 +139,7 @@ func TestDecisionIsLinear(t *testing.T) {
 		"queue":           newLargeCluster(t, 0, 200, 2000),
 		"busy with queue": newLargeCluster(t, 1000, 100, 1000),
 		"priorities":      newLargeCluster(t, 1000, 100, 1000).raisePriorities(),
+		"machines":        newLargeCluster(t, 0, 2000, 0).separateWorkers(100),
 		"racks":           newLargeCluster(t, 1000, 100, 1000).raisePriorities().wantRacks(),
 	} {
 		for _, nth := range []int{0, 2} {
@@ -150,6 +163,7 @@ func BenchmarkDecide(b *testing.B) {
 		{"1000busy", 1000, 0, 0, 0},
 		{"10000busy", 10_000, 0, 0, 0},
 		{"5000busy,5000idle", 5000, 5000, 0, 0},
+		{"4000busy,6000idle,machines", 4000, 6000, 0, 0},
 		{"200idle,9999queued", 0, 200, 9999, 0},
 		{"10000busy,625gangsBroken", 10_000, 0, 0, 2},
 		{"10000busy,5000queued,priorities", 10_000, 0, 5000, 0},
@@ -162,6 +176,9 @@ func BenchmarkDecide(b *testing.B) {
 			}
 			if strings.HasSuffix(x.name, "racks") {
 				c.wantRacks()
+			}
+			if strings.HasSuffix(x.name, "machines") {
+				c.separateWorkers(30)
 			}
 			if x.nth > 0 {
 				c.breakGangs(x.nth)
