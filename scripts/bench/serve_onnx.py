@@ -81,7 +81,7 @@ class Graph:
 
 
 class Recommender:
-    def __init__(self, checkpoint, data):
+    def __init__(self, checkpoint, data, as_of):
         spec = json.loads((checkpoint / "job.json").read_text())["what"]["model"]
         weights = {}
         for part in sorted(checkpoint.glob("model-*.safetensors")):
@@ -95,11 +95,13 @@ class Recommender:
         self.items = items.session({"vectors": (TensorProto.FLOAT, ["I", vectors.shape[1]])}, output).run(None, {"vectors": vectors})[0]
         self.ids = parquet.read_table(data / "items.parquet")["id"].to_pylist()
         self.past = {}
+        until_ms = json.loads((data / "dataset.json").read_text())["cut_ms"] if as_of == "cut" else math.inf
         for part in sorted((data / "sequences").glob("part-*.parquet")):
             table = parquet.read_table(part)
             columns = [table[name].to_pylist() for name in ("user", "item", "time_ms", "action", "duration")]
             for user, *past in zip(*columns):
-                self.past[user] = [np.array(column[-self.window :]) for column in past]
+                if end := np.searchsorted(past[1], until_ms, "right"):
+                    self.past[user] = [np.array(column[:end][-self.window :]) for column in past]
 
     def build_user(self, weights, vectors, spec):
         g = Graph(weights)
@@ -140,7 +142,7 @@ class Request(BaseModel):
 
 
 def create_app():
-    recommender = Recommender(pathlib.Path(os.environ["SERVE_CHECKPOINT"]), pathlib.Path(os.environ["SERVE_DATA"]))
+    recommender = Recommender(pathlib.Path(os.environ["SERVE_CHECKPOINT"]), pathlib.Path(os.environ["SERVE_DATA"]), os.environ["SERVE_AS_OF"])
     app = FastAPI()
 
     @app.post("/v1/recommend")
@@ -156,10 +158,11 @@ if __name__ == "__main__":
     p = argparse.ArgumentParser()
     p.add_argument("--checkpoint", required=True)
     p.add_argument("--data", required=True)
+    p.add_argument("--as-of", choices=["end", "cut"], default="end")
     p.add_argument("--port", type=int, default=7701)
     p.add_argument("--workers", type=int, default=2)
     o = p.parse_args()
     # Each worker is a process that reads these variables. numpy multiplies on one thread.
-    os.environ |= {"SERVE_CHECKPOINT": o.checkpoint, "SERVE_DATA": o.data, "OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}
+    os.environ |= {"SERVE_CHECKPOINT": o.checkpoint, "SERVE_DATA": o.data, "SERVE_AS_OF": o.as_of, "OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}
     # A busy machine needs longer than uvicorn's limit of 5 seconds to load the model.
     uvicorn.run("serve_onnx:create_app", factory=True, port=o.port, workers=o.workers, log_level="warning", timeout_worker_healthcheck=120)

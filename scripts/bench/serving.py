@@ -41,9 +41,9 @@ def command(o, server):
 
 
 @contextlib.contextmanager
-def running(o, server):
+def running(o, server, as_of="end"):
     """Starts a server in a process group of its own, waits for its first answer, and ends the group."""
-    process = subprocess.Popen(command(o, server), stdout=subprocess.DEVNULL, start_new_session=True)
+    process = subprocess.Popen([*command(o, server), "--as-of", as_of], stdout=subprocess.DEVNULL, start_new_session=True)
     try:
         while not answers(user := first_users(o.data, 1)[0]):
             if process.poll() is not None:
@@ -83,13 +83,27 @@ def cpu_seconds(group):
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
+def check_same_items(o: argparse.Namespace) -> None:
+    """Compares the answers as of the cut. After it, only Ringleader updates the popularity in the
+    items' vectors, once at its start."""
+    items = []
+    for server in SERVERS:
+        with running(o, server, "cut"):
+            items.append([answers(user) for user in first_users(o.data, 100)])
+    same = statistics.fmean(len(set(a) & set(b)) / len(a) for a, b in zip(*items))
+    if same < 0.99:
+        raise SystemExit(f"serving.py: the servers have only {same:.1%} of the recommended items in common")
+
+
 def measure(o):
     """Returns a row for each lap, server and load."""
-    rows, items = [], {}
+    check_same_items(o)
+    rows = []
     for lap in range(o.laps):
         for server in SERVERS if lap % 2 == 0 else reversed(SERVERS):
             with running(o, server) as group:
-                items[server] = [answers(user) for user in first_users(o.data, 100)]
+                for user in first_users(o.data, 100):  # warms the server up
+                    answers(user)
                 for rate in o.rates.split(",") + ["0"]:
                     before = cpu_seconds(group)
                     done = subprocess.run([o.ringleader, "bench", "serve", "--url", URL, "--data", o.data, "--rate", rate, "--time", o.time, "--json", "-"],
@@ -97,9 +111,6 @@ def measure(o):
                     load = json.loads(done.stdout)["loads"][0]
                     rows.append(dict(server=server, lap=lap, cpu_s=cpu_seconds(group) - before, **load))
                     print(rows[-1], flush=True)
-        same = statistics.fmean(len(set(a) & set(b)) / len(a) for a, b in zip(*items.values()))
-        if same < 0.99:
-            raise SystemExit(f"serving.py: the servers have only {same:.1%} of the recommended items in common")
     return rows
 
 

@@ -54,14 +54,14 @@ EOF
 # worker runs until its standard input is closed.
 start() {
   mkfifo "$work/in$1"
-  ip netns exec ${spaces[$1]} "$program" worker $way --bind 10.7.0.$1:7700 --insecure --dir "$work/run/w$1" --cache "$work/cache" --lanes 1 --supervised \
+  ip netns exec ${spaces[$1]} "$program" worker $way --bind 10.7.0.$1:7700 --dir "$work/run/w$1" --cache "$work/cache" --lanes 1 --supervised \
     <"$work/in$1" 2>"$work/w$1.log" | while read -r line; do echo "$EPOCHREALTIME $line"; done >"$work/steps$1" &
   exec {input}>"$work/in$1"
 }
 
 trial() {
   rm -f "$work"/in? "$work"/steps?
-  ip netns exec $switch "$program" coordinator --data-dir "$work/run/c" --bind 10.7.0.9:7600 --peers 10.7.0.9:7600 --insecure --token-file "$work/token" 2>"$work/c.log" &
+  ip netns exec $switch "$program" coordinator --data-dir "$work/run/c" --bind 10.7.0.9:7600 --peers 10.7.0.9:7600 --token-file "$work/token" 2>"$work/c.log" &
   start 1
   start 2
   until ip netns exec $switch "$program" job list $way >/dev/null 2>&1; do sleep .1; done

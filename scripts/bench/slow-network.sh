@@ -45,10 +45,10 @@ EOF
 
 train() {
   local program=$1 way="--token-file $work/token --coordinators 10.7.0.1:7600" i
-  ip netns exec $a "$program" coordinator --data-dir "$work/run/c" --bind 10.7.0.1:7600 --peers 10.7.0.1:7600 --insecure --token-file "$work/token" 2>"$work/c.log" &
+  ip netns exec $a "$program" coordinator --data-dir "$work/run/c" --bind 10.7.0.1:7600 --peers 10.7.0.1:7600 --token-file "$work/token" 2>"$work/c.log" &
   for i in 1 2; do
     local n=$a; [ $i = 1 ] || n=$b
-    ip netns exec $n "$program" worker $way --bind 10.7.0.$i:7700 --insecure --dir "$work/run/w$i" --cache "$work/cache" --lanes 1 2>"$work/w$i.log" &
+    ip netns exec $n "$program" worker $way --bind 10.7.0.$i:7700 --dir "$work/run/w$i" --cache "$work/cache" --lanes 1 2>"$work/w$i.log" &
   done
   until ip netns exec $a "$program" job list $way >/dev/null 2>&1; do sleep .1; done
   ip netns exec $a "$program" job submit "$work/job.yaml" $way --wait >"$work/job.log" 2>&1

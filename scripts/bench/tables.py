@@ -71,6 +71,9 @@ def train_plain(case: Case, rank: int, folder: str) -> None:
         (total / size).backward()
         program.update(model, optimizer, step)
         model.zero_grad()
+    if case.workers > 1:  # Gloo's threads can abort a process that exits with an open group
+        torch.distributed.barrier()
+        torch.distributed.destroy_process_group()
 
 
 def read_memory() -> int:
