@@ -34,8 +34,9 @@ week or less break their ties by those of 28 days.
 The model's score is the product of the two towers' vectors, plus terms for items
 that the user had before, for items that often follow them, and for items that are
 popular at present. Unless the model has stored weights for the terms, they are chosen
-on days that it was not trained on, and never on the evaluated targets. --towers-only
-leaves the terms out. The rows towers_alone and terms_alone show what each part adds.
+on days that it was not trained on, or with too few users there on the window before
+the cut, and never on the evaluated targets. --towers-only leaves the terms out. The
+rows towers_alone and terms_alone show what each part adds.
 
 Items that came after the cut are not targets. The report says how many positives
 that leaves out, and how well the model ranks these items among themselves.

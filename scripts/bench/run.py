@@ -150,10 +150,10 @@ def step_table(runs):
     for run in runs:
         lines.append("| " + " | ".join([run.label, *(ratio(run, first, lambda r: r[key]) for key in ("step_s_median", "cpu_s", "peak_rss_mib"))]) + " |")
     middle = lambda f: statistics.median(f(r) for r in first.results)
-    products = "; ".join(f"the matrix products alone are {100 * statistics.median(r['matmul_s'] / r['step_s_median'] for r in run.results):.0f} % of the step in {run.results[0]['dtype']}"
+    products = ", ".join(f"{statistics.median(r['matmul_s'] / r['step_s_median'] for r in run.results):.2f} in {run.results[0]['dtype']}"
                          for run in runs if "matmul_s" in run.results[0])
     lines += ["", f"1.00 is {middle(lambda r: r['step_s_median']):.3f} s a step, {middle(lambda r: r['peak_rss_mib']):.0f} MiB, "
-              f"{middle(lambda r: r['tokens_per_s']):.0f} tokens/s, {middle(lambda r: r['gflops']):.1f} GFLOP/s; {products}."]
+              f"{middle(lambda r: r['tokens_per_s']):.0f} tokens/s, {middle(lambda r: r['gflops']):.1f} GFLOP/s. Timed alone, the matrix products take this part of a step's time: {products}."]
     return lines
 
 
