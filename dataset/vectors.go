@@ -26,6 +26,8 @@ type Vectors struct {
 	// the last columns of a candidate. In a history they stay, so that a user without a new action
 	// keeps the embedding.
 	Recent []float32
+	// Replaced has rows that ReadRow and ReadCandidate return in place of the stored ones, by item.
+	Replaced map[int32][]float32
 }
 
 // Row returns the row of item i in Data.
@@ -34,6 +36,9 @@ func (v Vectors) Row(i int) []float32 { return v.Data[i*v.Cols : (i+1)*v.Cols : 
 // ReadRow returns the vector of item i in either precision. It writes to scratch, which has room
 // for a row, if the numbers are in half precision.
 func (v Vectors) ReadRow(i int, scratch []float32) []float32 {
+	if row, ok := v.Replaced[int32(i)]; ok {
+		return row
+	}
 	if v.Half == nil {
 		return v.Row(i)
 	}

@@ -110,6 +110,9 @@ type Options struct {
 	// TrainedUntilMS is the time of the last action that the training may have seen. The terms are
 	// chosen on later days, if there are enough. 0: they are chosen on the window before the cut.
 	TrainedUntilMS int64
+	// RewindVectors returns the vectors of added items as of a time before the cut, as
+	// importer.RewindVectors does. Without it, these vectors know the days that choose the terms.
+	RewindVectors func(ctx context.Context, asOfMS int64) (map[int32][]float32, error)
 	// PerUser adds the recall of every user to the report, for each staleness.
 	PerUser bool
 	// Progress is told for how many users a stage is done, by several goroutines. It may be nil.
@@ -159,8 +162,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if o.Protocol == Window && o.TrainedUntilMS > p.meta.CutMS {
 		r.Notes = append(r.Notes, "the model was trained on actions after the cut, so its figures are too high")
 	}
-	if o.Protocol == Window && e.terms != nil && o.TermsUntilMS > p.meta.CutMS {
-		r.Notes = append(r.Notes, "the stored terms were chosen on actions after the cut, also on those of the evaluated users, "+
+	knowsTargets := func(m member) bool { return m.endMS < o.TermsUntilMS }
+	if e.terms != nil && o.TermsUntilMS != 0 && slices.ContainsFunc(p.members, knowsTargets) {
+		r.Notes = append(r.Notes, "the stored terms were chosen on days of evaluated targets, also with the evaluated users, "+
 			"so the model's figures may be too high; --terms-before-cut leaves them out")
 	}
 	if tied := p.countTiedTargets(); o.Protocol != Window && tied > 0 {

@@ -31,9 +31,16 @@ type embedder struct {
 
 // openEmbedder loads the model and embeds the catalogue as of a time; 0 is the cut. The embedder
 // must be closed.
-func openEmbedder(ctx context.Context, o *Options, asOfMS int64) (*embedder, error) {
+func openEmbedder(ctx context.Context, o *Options, asOfMS int64) (_ *embedder, err error) {
+	var earlier map[int32][]float32
+	if asOfMS != 0 && o.RewindVectors != nil && o.OpenTowers == nil {
+		if earlier, err = o.RewindVectors(ctx, asOfMS); err != nil {
+			return nil, err
+		}
+	}
 	towers, err := model.OpenTowers(ctx, model.TowerOptions{
-		Data: cmp.Or(o.evaluated, o.Data), Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device, AsOfMS: asOfMS,
+		Data: cmp.Or(o.evaluated, o.Data), Program: o.OpenTowers, Job: o.Job, Params: o.Params, Device: o.Device,
+		AsOfMS: asOfMS, ReplacedVectors: earlier,
 	})
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ const outweighingScale = 256
 
 // ChooseTerms returns the terms of the score for serving, as Run chooses them. It returns nil if
 // the data set has too few users for that. It reads Data, Job, Params, Device, OpenTowers, Terms,
-// TrainedUntilMS, MinHistory and Threads from the options.
+// TrainedUntilMS, RewindVectors, MinHistory and Threads from the options.
 func ChooseTerms(ctx context.Context, o Options) (t *scoring.Terms, err error) {
 	defer wrapError(&err, "choose terms")
 	if err := o.open(ctx); err != nil {

@@ -43,6 +43,8 @@ type TowerOptions struct {
 	// AsOfMS is the time as of which candidates have their popularity, see Dataset.VectorsAt. 0:
 	// the cut.
 	AsOfMS int64
+	// ReplacedVectors are read in place of those of Data, see dataset.Vectors.Replaced.
+	ReplacedVectors map[int32][]float32
 }
 
 // TowerSet has the towers of a trained network, of this package or of a program.
@@ -76,7 +78,9 @@ func OpenTowers(ctx context.Context, o TowerOptions) (*TowerSet, error) {
 	if err != nil {
 		return nil, err
 	}
-	first, err := m.NewEmbedder(o.Device, o.Params, o.Data.VectorsAt(cmp.Or(o.AsOfMS, o.Data.Meta().CutMS)))
+	vectors := o.Data.VectorsAt(cmp.Or(o.AsOfMS, o.Data.Meta().CutMS))
+	vectors.Replaced = o.ReplacedVectors
+	first, err := m.NewEmbedder(o.Device, o.Params, vectors)
 	if err != nil {
 		return nil, err
 	}

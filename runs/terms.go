@@ -12,6 +12,8 @@ import (
 
 	"github.com/ringleader-dev/ringleader/backends"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/dataset"
+	"github.com/ringleader-dev/ringleader/dataset/importer"
 	"github.com/ringleader-dev/ringleader/evaluation"
 	"github.com/ringleader-dev/ringleader/internal/exitcode"
 	"github.com/ringleader-dev/ringleader/scoring"
@@ -73,6 +75,7 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options, warn io.Writer) error {
 	stored, err := readTerms(ctx, opener, f.Checkpoint)
 	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
+	o.RewindVectors = f.rewindVectors(o.Data)
 	if n := len(stored.Days); n > 0 && o.Terms != nil {
 		o.TermsUntilMS = stored.Days[n-1].UntilMS
 	}
@@ -82,6 +85,14 @@ func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *
 			"`ringleader checkpoint choose-terms` makes them count all\n", o.Data.Users(), o.Data.Whole().Users())
 	}
 	return err
+}
+
+// rewindVectors returns evaluation.Options.RewindVectors for a sample of a data set.
+func (f *fitted) rewindVectors(sample *dataset.Dataset) func(context.Context, int64) (map[int32][]float32, error) {
+	return func(ctx context.Context, asOfMS int64) (map[int32][]float32, error) {
+		rows, err := importer.RewindVectors(ctx, sample.Whole(), f.trainedUntilMS, asOfMS)
+		return rows, backends.WithStoreCode(err)
+	}
 }
 
 // chooseTerms returns the terms with which a model is served, or nil if there are too few users to
@@ -204,7 +215,10 @@ func scoreNewDays(
 		return nil, err
 	}
 	defer closeProgram()
-	o := evaluation.Options{Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers, Progress: showStages(ctx)}
+	o := evaluation.Options{
+		Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers,
+		RewindVectors: f.rewindVectors(data.sample), Progress: showStages(ctx),
+	}
 	unseen, err := evaluation.OpenDays(o, o.Data, fromMS, data.asOfMS)
 	if err != nil {
 		return nil, err

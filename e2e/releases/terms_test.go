@@ -25,7 +25,7 @@ func TestReleasedTermsOnNews(t *testing.T) {
 	old.runCommand("local job.yaml --dir run")
 	const choose = "checkpoint choose-terms run --data data"
 	warnsOfLeak := func() bool {
-		return strings.Contains(today.runCommand("evaluate run --data data --no-baselines"), "chosen on actions after the cut")
+		return strings.Contains(today.runCommand("evaluate run --data data --no-baselines"), "chosen on days of evaluated targets")
 	}
 	before := warnsOfLeak()
 	old.runCommand(choose)

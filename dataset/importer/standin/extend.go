@@ -58,6 +58,7 @@ type Extension struct {
 	degrees *dataset.Degrees
 	open    map[int32]*openItem
 	mean    []float64 // of one user
+	scratch []float32 // for one row
 }
 
 // openItem is an item whose vector is not settled.
@@ -67,13 +68,13 @@ type openItem struct {
 }
 
 // NewExtension prepares the vectors of the open items. m describes the grown data set. v has a row
-// in single precision for each of its items.
+// for each of its items, in single precision if Finish is to write them.
 func NewExtension(m *dataset.Meta, v dataset.Vectors, open []int32) *Extension {
 	e := &Extension{meta: m, vectors: v, content: v.Cols, open: make(map[int32]*openItem, len(open))}
 	if Made(m) {
 		e.content, e.degrees = v.Cols-dataset.DegreeColumns, dataset.NewDegrees(v.Rows, m.Positive, m.CutMS)
 	}
-	e.mean = make([]float64, e.content)
+	e.mean, e.scratch = make([]float64, e.content), make([]float32, v.Cols)
 	for _, item := range open {
 		e.open[item] = &openItem{firstMS: m.CutMS + 1}
 	}
@@ -113,7 +114,7 @@ func (e *Extension) averageUser(s *dataset.Sequence, end int) bool {
 	n := 0
 	for i := end - 1; i >= 0 && n < lastSeen; i-- {
 		if e.meta.Positive[s.Action[i]] && e.open[s.Item[i]] == nil {
-			addRow(e.mean, e.vectors.Row(int(s.Item[i])))
+			addRow(e.mean, e.vectors.ReadRow(int(s.Item[i]), e.scratch))
 			n++
 		}
 	}
@@ -131,27 +132,44 @@ func addRow(sum []float64, row []float32) {
 // candidates. words may be nil.
 func (e *Extension) Finish(items []dataset.Item, words *Words) dataset.Vectors {
 	v := e.vectors
+	v.Recent = e.writeRows(items, words, func(item int32) []float32 { return v.Row(int(item)) })
+	return v
+}
+
+// Place returns the rows that Finish would write, by item.
+func (e *Extension) Place(items []dataset.Item, words *Words) map[int32][]float32 {
+	rows := make(map[int32][]float32, len(e.open))
+	e.writeRows(items, words, func(item int32) []float32 {
+		rows[item] = make([]float32, e.vectors.Cols)
+		return rows[item]
+	})
+	return rows
+}
+
+// writeRows fills the row of each open item, and returns dataset.Vectors.Recent.
+func (e *Extension) writeRows(items []dataset.Item, words *Words, rowOf func(item int32) []float32) []float32 {
+	recent := e.vectors.Recent
 	if e.degrees != nil {
-		v.Recent = e.degrees.Columns(e.meta.Fitted, v.Cols)
+		recent = e.degrees.Columns(e.meta.Fitted, e.vectors.Cols)
 	}
 	typical := make([]float64, e.content)
 	for i := range e.meta.Fitted {
-		addRow(typical, v.Row(i))
+		addRow(typical, e.vectors.ReadRow(i, e.scratch))
 	}
 	floats.Scale(1/float64(e.meta.Fitted), typical)
 	for item, x := range e.open {
-		row := v.Row(int(item))
+		row := rowOf(item)
 		for c, value := range e.placeItem(x, items[item].Text, words, typical) {
 			row[c] = float32(value)
 		}
-		if v.Recent != nil {
-			copy(row[e.content:], v.Recent[int(item)*dataset.DegreeColumns:])
+		if recent != nil {
+			copy(row[e.content:], recent[int(item)*dataset.DegreeColumns:])
 		}
 		if !slices.ContainsFunc(row, func(x float32) bool { return x != 0 }) {
 			row[0] = 1 // no model can scale the embedding of zeros to length 1
 		}
 	}
-	return v
+	return recent
 }
 
 // placeItem returns the columns of an open item, without those of popularity: the mean of the items
@@ -188,10 +206,14 @@ func (e *Extension) placeItem(x *openItem, text string, words *Words, typical []
 // own.
 func (e *Extension) Unsettled() (items []int32) {
 	for item, x := range e.open {
-		if e.degrees == nil || e.meta.CutMS-x.firstMS < day {
+		if e.degrees == nil || !Settles(x.firstMS, e.meta.CutMS) {
 			items = append(items, item)
 		}
 	}
 	slices.Sort(items)
 	return items
 }
+
+// Settles tells whether a data set with this cut fixes the vector of an item with this first
+// action.
+func Settles(firstMS, cutMS int64) bool { return firstMS <= cutMS-day }
