@@ -105,7 +105,7 @@ func TestGivenTermsKeepTheirWindow(t *testing.T) {
 func TestBestTermsAddOnlyLikeScores(t *testing.T) {
 	day := func(hours, best int, recall float64) TermScores {
 		s := TermScores{Users: 30, TrendHours: hours, All: make([]float64, len(allSettings)), NewOnly: make([]float64, len(newSettings))}
-		s.All[best] = recall
+		s.All[best], s.NewOnly[0] = recall, 9
 		return s
 	}
 	stored := day(0, 3, 2) // by version 0.7
@@ -124,6 +124,23 @@ func TestBestTermsAddOnlyLikeScores(t *testing.T) {
 		want.TrendHours, forNew.TrendHours, want.NewOnly = c.hours, c.hours, &forNew
 		if got := BestTerms(c.days); !reflect.DeepEqual(got, &want) {
 			t.Errorf("%+v, want %+v", got, want)
+		}
+	}
+}
+
+// With 400 hits, a lead of up to 20 is noise. Only a short trend then gets a strong weight.
+func TestShortTrendIsStrongUnlessClearlyWorse(t *testing.T) {
+	for _, c := range []struct {
+		hours      int
+		strongHits float64
+		isStrong   bool
+	}{{6, 381, true}, {6, 379, false}, {0, 399, false}} {
+		s := TermScores{Users: 1000, TrendHours: c.hours, All: make([]float64, len(allSettings)), NewOnly: make([]float64, len(newSettings))}
+		s.All[3], s.All[len(s.All)-1] = 400, c.strongHits
+		s.NewOnly[3], s.NewOnly[len(s.NewOnly)-1] = 400, c.strongHits
+		got := BestTerms([]TermScores{s})
+		if (got.Trend == 16) != c.isStrong || (got.NewOnly.Trend == 16) != c.isStrong {
+			t.Errorf("%+v: weights %g and %g", c, got.Trend, got.NewOnly.Trend)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package evaluation
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"gonum.org/v1/gonum/floats"
@@ -84,9 +85,27 @@ func BestTerms(scores []TermScores) *scoring.Terms {
 			all, newOnly = addCommon(all, s.All), addCommon(newOnly, s.NewOnly)
 		}
 	}
-	chosen, forNew := allSettings[findHighest(all)], newSettings[findHighest(newOnly)]
+	best, bestNew := findHighest(all), findHighest(newOnly)
+	if hours != 0 {
+		best, bestNew = preferStrongTrend(all, len(firstAll)), preferStrongTrend(newOnly, len(firstNew))
+	}
+	chosen, forNew := allSettings[best], newSettings[bestNew]
 	chosen.NewOnly, chosen.TrendHours, forNew.TrendHours = &forNew, hours, hours
 	return &chosen
+}
+
+// preferStrongTrend returns the best of the settings from firstStrong on, unless another one leads
+// by a standard error, which for a count of hits is at most its root. With a short trend, recall is
+// flat above some weight and falls steeply below it, and that weight changes from hour to hour.
+func preferStrongTrend(hits []float64, firstStrong int) int {
+	best := findHighest(hits)
+	if firstStrong >= len(hits) {
+		return best
+	}
+	if strong := firstStrong + findHighest(hits[firstStrong:]); hits[best]-hits[strong] <= math.Sqrt(hits[best]) {
+		return strong
+	}
+	return best
 }
 
 // addCommon adds x to sum, and cuts sum to the shorter length.
