@@ -87,7 +87,7 @@ The same files and options always give the same bytes.`,
 	f.StringVar(&o.RankUntil, "rank-until", "", "TIME: rankers are evaluated on requests up to this time (default: the end of the --eval-days)")
 	f.StringVar((*string)(&o.Split), "split", "time", "NAME: what is kept for evaluation: time (actions after --cut, and held-out users) or leave-one-out (each user's last two positives)")
 	f.StringVar(&o.Cut, "cut", "", "TIME: end of the training data, UTC, or end to train on all actions (default: --eval-days before the last action)")
-	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or a quarter of a log of less than 56 days)")
+	f.Float64Var(&o.EvalDays, "eval-days", 0, "N: days after the cut on which models are evaluated; 0 is --cut end (default: 14, or without --cut a quarter of a log of less than 56 days)")
 	f.Float64Var(&o.Holdout, "holdout", 0.1, "FRACTION: part of the users that is held out for evaluation")
 	f.IntVar(&o.MinItemUsers, "min-item-users", 1, "N: leave out items that fewer users chose; 0 keeps all items of SOURCE, --items and --vectors")
 	return addJSONSwitch(cmd, &asJSON)
