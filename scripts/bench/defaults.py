@@ -1,9 +1,9 @@
 """Trains the job of `job init` on data sets, and prints tables of docs/internals/quality.md.
 
-    python scripts/bench/defaults.py OUT DATA...                    variants, by their towers
-    python scripts/bench/defaults.py OUT DATA... --before BINARY    today's job and an earlier one
+    python scripts/bench/defaults.py OUT DATA...               the job, its parts and a baseline
+    python scripts/bench/defaults.py OUT DATA... --variants    other settings, by their towers
 
-Give the first form data sets that are cut before the evaluation window. OUT keeps finished runs.
+Give the second form data sets that are cut before the evaluation window. OUT keeps finished runs.
 """
 
 import argparse
@@ -38,6 +38,11 @@ def format_recalls(result: dict[str, Any]) -> str:
     return " / ".join(f"{recall:.3f}".lstrip("0") for recall in both)
 
 
+def format_lead(rival: dict[str, Any]) -> str:
+    low, high = rival["model_minus"]["interval"]
+    return f"{low:+.3f} to {high:+.3f}".replace("0.", ".")
+
+
 def compare_variants(out: Path, data: Path) -> dict[str, str]:
     cells = {}
     for hours, weight in VARIANTS:
@@ -49,20 +54,22 @@ def compare_variants(out: Path, data: Path) -> dict[str, str]:
     return cells
 
 
-def compare_versions(out: Path, data: Path, before: str) -> dict[str, str]:
-    old = measure(before, out / f"{data.name}-before", data, [], "--no-baselines")
+def compare_parts(out: Path, data: Path, before: str | None) -> dict[str, str]:
+    cells = {}
+    if before:
+        old = measure(before, out / f"{data.name}-before", data, [], "--no-baselines")
+        cells["before"] = format_recalls(old)
     new = measure(BINARY, out / f"{data.name}-today", data, [])
     baselines = new["baselines"]
     towers, terms = baselines.pop("towers_alone"), baselines.pop("terms_alone")
     best = max(baselines, key=lambda name: baselines[name]["recall_at_10"])
-    low, high = terms["model_minus"]["interval"]
-    return {
-        "before": format_recalls(old),
+    return cells | {
         "model": format_recalls(new),
         "towers alone": format_recalls(towers),
         "terms alone": format_recalls(terms),
-        "lead over these, 95 %": f"{low:+.3f} to {high:+.3f}".replace("0.", "."),
+        "lead over the terms": format_lead(terms),
         "best baseline": f"{format_recalls(baselines[best])} `{best}`",
+        "lead over the baseline": format_lead(baselines[best]),
         "trend": f"{new['terms'].get('trend_hours', 168)} h",
     }
 
@@ -73,11 +80,13 @@ def main() -> None:
     )
     parser.add_argument("out", type=Path)
     parser.add_argument("data", type=Path, nargs="+")
-    parser.add_argument("--before")
+    table = parser.add_mutually_exclusive_group()
+    table.add_argument("--variants", action="store_true")
+    table.add_argument("--before", metavar="BINARY", help="add the job of another version")
     args = parser.parse_args()
     for i, data in enumerate(args.data):
         places = args.out.resolve(), data.resolve()
-        cells = compare_versions(*places, args.before) if args.before else compare_variants(*places)
+        cells = compare_variants(*places) if args.variants else compare_parts(*places, args.before)
         if i == 0:
             print("| data set | " + " | ".join(cells) + " |\n|---" + "|---" * len(cells) + "|")
         print(f"| {data.name} | " + " | ".join(cells.values()) + " |", flush=True)
