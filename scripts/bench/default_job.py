@@ -19,7 +19,14 @@ import run
 
 import dataset
 
-COLUMNS = ["`job init`", "24 shards of 4 users", "PyTorch, all targets", "PyTorch, sampled targets"]
+# The flags of each of PyTorch's columns, and the batchings that it tries. Compiling one takes
+# minutes, and padding is never the fastest.
+PEERS = {
+    "PyTorch, all targets": (["--targets=all"], ["padded", "bucketed", "packed"]),
+    "PyTorch, sampled targets": (["--targets=sampled"], ["padded", "bucketed", "packed"]),
+    "the same with `torch.compile`": (["--targets=sampled", "--compile"], ["bucketed", "packed"]),
+}
+COLUMNS = ["`job init`", "24 shards of 4 users", *PEERS]
 
 
 def arguments() -> argparse.Namespace:
@@ -81,13 +88,8 @@ def candidates(ringleader: str, data: str) -> list[list[run.Run]]:
         [run.Run("", ours + [f"--set=what.{name}={value}" for name, value in job.items()])]
         for job in (fields, fields | {"shards": "24", "users_per_shard": "4"})
     ]
-    for targets in ("all", "sampled"):
-        columns.append(
-            [
-                run.Run(batching, [*theirs, "--targets", targets, "--batching", batching])
-                for batching in ("padded", "bucketed", "packed")
-            ]
-        )
+    for flags, batchings in PEERS.values():
+        columns.append([run.Run(b, [*theirs, *flags, "--batching", b]) for b in batchings])
     return columns
 
 
@@ -122,13 +124,13 @@ def section(rows: dict[str, list[run.Run]], rounds: int) -> str:
         f"Measured on {datetime.date.today()}: {page.machine()}; one thread; ringleader {ours.results[0]['program']}, {theirs.results[0]['program']}. "
         f"Medians of {rounds} interleaved rounds, in parentheses the range.",
         "",
-        "| data set | " + " | ".join(COLUMNS) + " | the faster PyTorch |",
+        "| data set | " + " | ".join(COLUMNS) + " | the fastest PyTorch |",
         "|---" * (len(COLUMNS) + 2) + "|",
     ]
     ratios = []
     for name, (first, *others) in rows.items():
         medians = [median_ratio(other, first) for other in others]
-        ratios.append([*medians, min(medians[-2:])])
+        ratios.append([*medians, min(medians[-len(PEERS) :])])
         cells = [
             f"{run.ratio(other, first, token_seconds)} {other.label}".strip() for other in others
         ]

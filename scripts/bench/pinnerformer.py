@@ -2,7 +2,7 @@
 imported: the dense all-action loss, fused AdamW and clipping. Prints one line of JSON.
 
   python pinnerformer.py --data FOLDER [--batching padded|bucketed|packed] [--targets sampled|all]
-                         [--dtype float32|bfloat16] [--users 64] [--window 64] ...
+                         [--compile] [--dtype float32|bfloat16] [--users 64] [--window 64] ...
 
 padded: all users in one rectangle that is as wide as the longest; bucketed: the same, with users of
 similar length; packed: tokens without padding, except in attention. sampled: some positions
@@ -17,6 +17,7 @@ def arguments():
     p.add_argument("--data", required=True)
     p.add_argument("--batching", choices=["padded", "bucketed", "packed"], default="padded")
     p.add_argument("--targets", choices=["sampled", "all"], default="sampled")
+    p.add_argument("--compile", action="store_true", help="torch.compile, for batches of any size")
     p.add_argument("--dtype", choices=["float32", "bfloat16"], default="float32")
     p.add_argument("--threads", type=int, default=2)
     p.add_argument("--steps", type=int, default=8)
@@ -206,6 +207,8 @@ def main():
     rest = [p for p in model.parameters() if all(p is not q for q in decay)]
     optimizer = torch.optim.AdamW([dict(params=decay, weight_decay=0.01), dict(params=rest, weight_decay=0)], lr=1e-3, betas=(0.9, 0.98), fused=True)
     compute_loss = model.sampled_loss if options.targets == "sampled" else model.exact_loss
+    if options.compile:
+        compute_loss = torch.compile(compute_loss, dynamic=True, fullgraph=True)
 
     def step():
         if options.batching == "bucketed":
@@ -225,9 +228,11 @@ def main():
 
     # Measured steps begin with a new group of buckets, so that a multiple of dataset.BUCKETS steps
     # has each length equally often.
-    for _ in range(measure.WARM_UP):
+    for _ in range(dataset.BUCKETS if options.compile else measure.WARM_UP):
         step()
     ready.clear()
+    if options.compile:  # the compiler's time must not count as that of a step
+        torch.compiler.set_stance("fail_on_recompile")
     wall, cpu, tokens = measure.steps(step, options.steps, warm_up=0)
     measure.report(wall, cpu, users=options.users, tokens=sum(tokens) / len(tokens), parameters=sum(p.numel() for p in model.parameters()))
 
