@@ -98,7 +98,7 @@ test: build test-numpy ## run the quick tests, with whole clusters and kills; th
 	@echo "Passed. Left out: slow tests, PyTorch and JAX, S3, the browser, CUDA, random faults and the race detector; make test-all has them."
 
 .PHONY: test-numpy
-test-numpy: ## the part of test that tests the Python code without PyTorch and JAX
+test-numpy: deps ## the part of test that tests the Python code without PyTorch and JAX
 	@$(call provide,RINGLEADER_PYTHON,python-venv.sh) && "$$RINGLEADER_PYTHON" -m pytest -q
 
 # .ci/suites lists these targets too.
@@ -114,7 +114,7 @@ test-tools: ## install what several parts of test-all need: two Pythons, MinIO a
 	@$(all-tools)
 
 .PHONY: test-python
-test-python: ## the part of test-all that tests the Python code with PyTorch and JAX
+test-python: deps ## the part of test-all that tests the Python code with PyTorch and JAX
 	@$(pythons) && "$$RINGLEADER_TORCH" -m pytest -q --ignore program/python/tests/test_strict.py $(if $(RESULTS),--junitxml $(RESULTS)/python.xml) && \
 		PYTHONPATH=$$(scripts/strict-device.sh "$$RINGLEADER_TORCH") CUDA_VISIBLE_DEVICES=0 \
 		"$$RINGLEADER_TORCH" -m pytest -q program/python/tests/test_strict.py $(DIFFERENTIAL) $(if $(RESULTS),--junitxml $(RESULTS)/strict.xml)
