@@ -41,9 +41,10 @@ type Report struct {
 	Addresses []string        `json:"-"` // of the coordinators
 	Killed    []string        `json:"-"` // processes that did not end when they were told to
 
-	noun   string          // of UsersPerS; empty means "users"
-	curves []curves.Series // of a program, from its store
-	job    *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
+	noun        string          // of UsersPerS; empty means "users"
+	curves      []curves.Series // of a program, from its store
+	workerNotes int             // the last of Notes, which Print leaves to the progress
+	job         *rpcpb.JobInfo  // as the coordinators described it last; nil: no job was submitted
 }
 
 // Generation is a generation of the job's gang.
@@ -160,7 +161,7 @@ func (r *Report) Print(w io.Writer) error {
 		}
 	}
 	_, err := fmt.Fprintf(w, "time          %.1f s, %.0f %s/s\n", r.Seconds, r.UsersPerS, cmp.Or(r.noun, "users"))
-	for _, n := range r.Notes {
+	for _, n := range r.Notes[:max(0, len(r.Notes)-r.workerNotes)] {
 		_, err = fmt.Fprintf(w, "note          %s\n", n)
 	}
 	return err

@@ -306,6 +306,7 @@ func (r *run) showEvent(e *rpcpb.Event) {
 			return
 		}
 		r.report.Notes = append(r.report.Notes, note)
+		r.report.workerNotes++
 	}
 	r.show.Note(e.Text)
 }
