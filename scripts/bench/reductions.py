@@ -1,7 +1,8 @@
 """Prints the CPU time of a training step with each reduction, for docs/records/steps.md.
 
-    python3 reductions.py RINGLEADER DATA
+python3 reductions.py RINGLEADER DATA
 """
+
 import argparse
 import json
 import statistics
@@ -15,7 +16,11 @@ LAPS = 5
 def measure_step(ringleader: str, data: str, reduction: str, users: int) -> float:
     """Returns the CPU seconds of a step."""
     command = [ringleader, "bench", "train", "--data", data, "--steps", "20", "--json"]
-    for field in (f"reduction={reduction}", f"shards={SHARDS}", f"users_per_shard={users // SHARDS}"):
+    for field in (
+        f"reduction={reduction}",
+        f"shards={SHARDS}",
+        f"users_per_shard={users // SHARDS}",
+    ):
         command += ["--set", "what." + field]
     return float(json.loads(subprocess.check_output(command))["cpu_s"])
 
@@ -27,7 +32,10 @@ def main() -> None:
     options = parser.parse_args()
     print("| users a step |", " | ".join(REDUCTIONS), "|\n|---|---|---|---|")
     for users in (64, 512):
-        laps = [[measure_step(options.ringleader, options.data, r, users) for r in REDUCTIONS] for _ in range(LAPS)]
+        laps = [
+            [measure_step(options.ringleader, options.data, r, users) for r in REDUCTIONS]
+            for _ in range(LAPS)
+        ]
         cells = [f"1.00 ({statistics.median(lap[0] for lap in laps):.3f} s)"]
         for i in range(1, len(REDUCTIONS)):
             ratios = [lap[i] / lap[0] for lap in laps]
