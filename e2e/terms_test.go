@@ -67,4 +67,10 @@ func TestTermsKnowNoLaterAction(t *testing.T) {
 	if stored[0] != stored[1] {
 		t.Errorf("the stored scores differ:\n%.600s\n%.600s", stored[0], stored[1])
 	}
+
+	bare := filepath.Join(dir, "after0")
+	noError(t, os.RemoveAll(filepath.Join(bare, "growth")))
+	if _, told, err := runProgram(t, "checkpoint", "choose-terms", run, "--data", bare); err != nil || !strings.Contains(told, "vectors of new items know") {
+		t.Errorf("without growth/: %v; want a note:\n%s", err, told)
+	}
 }

@@ -75,7 +75,7 @@ func readTerms(ctx context.Context, opener backends.Opener, c *backends.Checkpoi
 func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *evaluation.Options, warn io.Writer) error {
 	stored, err := readTerms(ctx, opener, f.Checkpoint)
 	o.Terms, o.TrainedUntilMS = stored.Terms, f.trainedUntilMS
-	o.RewindVectors = f.rewindVectors(o.Data)
+	o.RewindVectors = f.rewindVectors(o.Data, warn)
 	if n := len(stored.Days); n > 0 && o.Terms != nil {
 		o.TermsUntilMS = stored.Days[n-1].UntilMS
 	}
@@ -88,9 +88,14 @@ func (f *fitted) addStoredTerms(ctx context.Context, opener backends.Opener, o *
 }
 
 // rewindVectors returns evaluation.Options.RewindVectors for a sample of a data set.
-func (f *fitted) rewindVectors(sample *dataset.Dataset) func(context.Context, int64) (map[int32][]float32, error) {
+func (f *fitted) rewindVectors(sample *dataset.Dataset, warn io.Writer) func(context.Context, int64) (map[int32][]float32, error) {
 	return func(ctx context.Context, asOfMS int64) (map[int32][]float32, error) {
 		rows, err := importer.RewindVectors(ctx, sample.Whole(), f.trainedUntilMS, asOfMS)
+		if errors.Is(err, checkpoints.ErrNotExist) { // a copy for training needs no growth/
+			fmt.Fprintf(warn, "ringleader: note: the vectors of new items know the days that choose the terms, "+
+				"so the trend may get too little weight: %v\n", err)
+			return nil, nil
+		}
 		return rows, backends.WithStoreCode(err)
 	}
 }
@@ -217,7 +222,7 @@ func scoreNewDays(
 	defer closeProgram()
 	o := evaluation.Options{
 		Data: data.sample, Job: c.Job.What, Params: f.params, Device: dev, OpenTowers: towers,
-		RewindVectors: f.rewindVectors(data.sample), Progress: showStages(ctx),
+		RewindVectors: f.rewindVectors(data.sample, warn), Progress: showStages(ctx),
 	}
 	unseen, err := evaluation.OpenDays(o, o.Data, fromMS, data.asOfMS)
 	if err != nil {
