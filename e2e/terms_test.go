@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,10 +13,27 @@ import (
 )
 
 // TestTermsKnowNoLaterAction: two logs differ only in what visitors without a history read on the
-// last day. They are not scored, so choose-terms must store the same scores for both.
+// last day. They are not scored, so choose-terms must store the same scores for both, and embed
+// must choose the same terms.
 func TestTermsKnowNoLaterAction(t *testing.T) {
 	slowtest.Mark(t)
 	t.Parallel()
+	t.Run("the import's vectors", func(t *testing.T) {
+		t.Parallel()
+		checkTermsKnowNoLaterAction(t)
+	})
+	t.Run("own vectors of the first items", func(t *testing.T) {
+		t.Parallel()
+		rows, file := "id,vector\n", filepath.Join(t.TempDir(), "vectors.csv")
+		for item := range 140 {
+			rows += fmt.Sprintf("i%d,\"[%d, %d, %.2f]\"\n", item, item%2*2-1, item/2%2*2-1, float64(item)/140)
+		}
+		noError(t, os.WriteFile(file, []byte(rows), 0o644))
+		checkTermsKnowNoLaterAction(t, "--vectors", file)
+	})
+}
+
+func checkTermsKnowNoLaterAction(t *testing.T, importFlags ...string) {
 	const start, day, header = 1_704_067_200, 86400, "user,time,item\n"
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -35,7 +53,8 @@ func TestTermsKnowNoLaterAction(t *testing.T) {
 		return rows
 	}
 	data, before, run := filepath.Join(dir, "data"), filepath.Join(dir, "before"), filepath.Join(dir, "run")
-	mustRun(t, "data", "import", write("history.csv", header+readNews(0, 6)), "--out", data, "--cut", "end", "--eval-days", "1")
+	history := write("history.csv", header+readNews(0, 6))
+	mustRun(t, append([]string{"data", "import", history, "--out", data, "--cut", "end", "--eval-days", "1"}, importFlags...)...)
 	mustRun(t, "local", write("job.yaml", "what: {data: data, steps: 2, shards: 1, model: {preset: tiny}}\nhow: {deadlines: {hang: 1m}}\n"), "--dir", run)
 	mustRun(t, "data", "add", data, write("before.csv", header+readNews(6, 7)), "--out", before)
 
@@ -48,6 +67,7 @@ func TestTermsKnowNoLaterAction(t *testing.T) {
 		}
 		after := filepath.Join(dir, fmt.Sprint("after", taste))
 		mustRun(t, "data", "add", before, write("day.csv", rows), "--out", after)
+		mustRun(t, "embed", run, "--data", after, "--out", after+"-vectors")
 		mustRun(t, "checkpoint", "choose-terms", run, "--data", after)
 		files, err := filepath.Glob(filepath.Join(run, "*", "terms", "*.json"))
 		if err != nil || len(files) != 1 {
@@ -56,6 +76,9 @@ func TestTermsKnowNoLaterAction(t *testing.T) {
 		text, err := os.ReadFile(files[0])
 		noError(t, err)
 		stored[taste] = string(text)
+		if got, want := readTermsOf(t, filepath.Join(after+"-vectors", "*", "embeddings.json")), readTermsOf(t, files[0]); got != want {
+			t.Errorf("taste %d: embed chose %s, choose-terms %s", taste, got, want)
+		}
 		if taste == 0 {
 			report := mustRun(t, "evaluate", run, "--data", after, "--protocol", "last-item", "--no-baselines")
 			if !strings.Contains(report, "chosen on days of evaluated targets") {
@@ -73,4 +96,18 @@ func TestTermsKnowNoLaterAction(t *testing.T) {
 	if _, told, err := runProgram(t, "checkpoint", "choose-terms", run, "--data", bare); err != nil || !strings.Contains(told, "vectors of new items know") {
 		t.Errorf("without growth/: %v; want a note:\n%s", err, told)
 	}
+}
+
+// readTermsOf returns the field terms of the one JSON file that matches a pattern.
+func readTermsOf(t *testing.T, pattern string) string {
+	t.Helper()
+	files, err := filepath.Glob(pattern)
+	if err != nil || len(files) != 1 {
+		t.Fatalf("%s: %v, %v", pattern, files, err)
+	}
+	text, err := os.ReadFile(files[0])
+	noError(t, err)
+	var file struct{ Terms map[string]any }
+	noError(t, json.Unmarshal(text, &file))
+	return fmt.Sprint(file.Terms)
 }
