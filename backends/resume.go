@@ -76,7 +76,7 @@ func (o Opener) FindResume(ctx context.Context, spec job.Spec, runURL string, fo
 	case last > 0 && c.Manifest.Step > last:
 		return Resume{}, exitcode.With(exitcode.Input, fmt.Errorf("--resume %s: it is at step %d, the job ends at %d", runURL, c.Manifest.Step, last))
 	case last > 0 && c.Manifest.Step == last:
-		fmt.Fprintf(warn, "note: --resume %s: it is at step %d, where the job ends: nothing is left to train\n", runURL, last)
+		fmt.Fprintf(warn, "ringleader: note: %s is at step %d, where the job ends: nothing is left to train\n", runURL, last)
 	case c.Manifest.Job != digest && c.Manifest.Step > 0 && (spec.What.Steps > 0 || !spec.What.EndsWithStream()):
 		noteSchedule(warn, spec.What, int64(c.Manifest.Step))
 	}

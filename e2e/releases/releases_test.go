@@ -105,7 +105,7 @@ func checkRun(t *testing.T, dir, data string) (notes string) {
 	if err != nil || resumed.Step != 40 {
 		t.Errorf("resume: %+v, %v", resumed, err)
 	}
-	notes, done := strings.CutSuffix(warn.String(), fmt.Sprintf("note: --resume %s: it is at step 40, where the job ends: nothing is left to train\n", run))
+	notes, done := strings.CutSuffix(warn.String(), fmt.Sprintf("ringleader: note: %s is at step 40, where the job ends: nothing is left to train\n", run))
 	if !done {
 		t.Errorf("resume of a finished run: %s", notes)
 	}
