@@ -61,14 +61,14 @@ func (staleTowers) Items(_ context.Context, out []float32) error {
 }
 
 // The towers have learned the news of the window before the cut, so no trend improves them there.
-// At the cut, other items have taken over.
+// At the cut, other items have just taken over: they have a ninth more readers.
 func TestShortTrendOutweighsTowersOnSeenDays(t *testing.T) {
 	users := make([][]action, 400)
 	for u := range users {
 		for _, visit := range []struct {
 			day            float64
 			first, actions int32
-		}{{-18, 0, 6}, {-14.01, 10, 1}, {-13.9, 10, 4}, {-.01, 20, 1}, {.1, 20, 4}} {
+		}{{-18, 0, 6}, {-14.01, 10, 1}, {-13.9, 10, 4}, {-.02, 10, int32(min(1, u/10%10))}, {-.01, 20, 1}, {.1, 20, 4}} {
 			for range visit.actions { // nobody reads an item twice
 				users[u] = append(users[u], action{item: visit.first + int32(u+len(users[u]))%10, day: visit.day})
 			}

@@ -16,9 +16,10 @@ var (
 	trendGrid   = []float64{0, .02, .05, .1, .2, .4}
 )
 
-// outweighingScale lifts the smallest weight of trendGrid to those of strongTrends. As a power of
-// two, it keeps the order that the terms alone give.
-const outweighingScale = 256
+// outweighingScale lifts the smallest weight of trendGrid so far that the towers only order items
+// whose counts differ by less than 2.5 %. As a power of two, it keeps the order that the terms
+// alone give.
+const outweighingScale = 4096
 
 // ChooseTerms returns the terms of the score for serving, as Run chooses them. It returns nil if
 // the data set has too few users for that. It reads Data, Job, Params, Device, OpenTowers, Terms,
