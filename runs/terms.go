@@ -121,7 +121,7 @@ func (f *fitted) chooseTerms(ctx context.Context, opener backends.Opener, o eval
 
 // wantUsersForTerms ends a note that the terms could not be chosen.
 const wantUsersForTerms = "; want users with actions both in and before the last --eval-days up to the cut: " +
-	"import with fewer days, or a larger --holdout"
+	"import with a smaller --eval-days, or a larger --holdout"
 
 // TermsOptions are the flags of ringleader checkpoint choose-terms.
 type TermsOptions struct {

@@ -38,8 +38,10 @@ on days that it was not trained on, or with too few users there on the window be
 the cut, and never on the evaluated targets. --towers-only leaves the terms out. The
 rows towers_alone and terms_alone show what each part adds.
 
-Items that came after the cut are not targets. The report says how many positives
-that leaves out, and how well the model ranks these items among themselves.
+In an import, items that came after the cut are not targets. The report says how many
+positives that leaves out, and how well the model ranks these items among themselves.
+"data add" puts such items into the catalogue, so on its data sets they are targets,
+and lower every recall.
 
 --protocol last-item predicts the last positive of each user from the actions before
 it, and second-last-item the positive before the last. On a data set from "data
