@@ -26,6 +26,23 @@ func (l *leadership) listSpared(j *logpb.Job, committed *logpb.Checkpoint) []int
 	return steps
 }
 
+// retireEvaluated applies retention after the evaluation of a step that a later commit had to
+// spare. It cannot wait for the next commit, for which the store may have no room.
+func (l *leadership) retireEvaluated(id string, step int64) error {
+	view := l.c.fsm.View()
+	j := view.Job(id)
+	newest := state.NewestCheckpoint(j)
+	if step >= newest.GetStep() || findRankedPeriod(j) == 0 || view.LogVersion() < retireVersion {
+		return nil
+	}
+	applied := &logpb.RetentionApplied{JobId: id, InUse: l.listInUse(j), Evaluating: l.listSpared(j, newest)}
+	r, refused, err := l.proposeCommand(&logpb.Command{Command: &logpb.Command_RetentionApplied{RetentionApplied: applied}})
+	if err == nil && refused == nil && len(r.Retire) > 0 {
+		l.sendToMembers(j, newCommitted(r.Job, newest, l.listDeletable(r.Job, r.Retire)))
+	}
+	return err
+}
+
 // findLastSound returns the job's newest checkpoint without a NaN in its optimizer's state, or nil.
 func findLastSound(j *logpb.Job) *logpb.Checkpoint {
 	for _, c := range slices.Backward(j.Checkpoints) {

@@ -196,7 +196,10 @@ func (l *leadership) handleMessage(sess *session, m *rpcpb.AttachRequest) error 
 		return l.onCheckpointsFound(sess, m.CheckpointsFound)
 	case *rpcpb.AttachRequest_Evaluated:
 		if j := l.jobOfMember(m.Evaluated.JobId, m.Evaluated.Generation, sess.id); j != nil {
-			return l.onEvaluated(j, m.Evaluated)
+			if err := l.onEvaluated(j, m.Evaluated); err != nil {
+				return err
+			}
+			return l.retireEvaluated(j.Id, m.Evaluated.Step)
 		}
 	case *rpcpb.AttachRequest_Noted:
 		return l.onNoted(sess, m.Noted)

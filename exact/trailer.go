@@ -126,6 +126,21 @@ func (t *Trailer) SetDistance(r ringleader.Rank, distance int64) { *t.paceLane(r
 // tokens, so it is for the same trailers as SetDistance.
 func (t *Trailer) OfferOnePass() { t.lanes[laneTokens] = 1 }
 
+// revisionBits is the width of the counter of each revision. A gang has at most MaxShards members.
+const revisionBits = 64 - FractionBits
+
+// OfferRevision records that the member knows the first n revisions of the gang's protocol after
+// version 0.8. The lane of the users counts the members for each revision, so this method is for
+// the same trailers as SetDistance.
+func (t *Trailer) OfferRevision(n int) {
+	if n > 64/revisionBits {
+		t.addError("trailer revision %d: want at most %d", n, 64/revisionBits)
+	}
+	for i := range n {
+		t.lanes[laneUsers] |= 1 << (i * revisionBits)
+	}
+}
+
 // AddUsers adds to the number of users of this step.
 func (t *Trailer) AddUsers(n int64) { t.lanes[laneUsers] += n }
 

@@ -55,6 +55,15 @@ func (t *Trailer) Distance(r ringleader.Rank) int64 { return *t.paceLane(r) }
 // AllOfferOnePass reports whether every member has called OfferOnePass.
 func (t *Trailer) AllOfferOnePass() bool { return t.lanes[laneTokens] == int64(t.ranks) }
 
+// CommonRevision returns the lowest number that a member has passed to OfferRevision. It is 0 if a
+// member has not called that method.
+func (t *Trailer) CommonRevision() (n int) {
+	for counts := uint64(t.lanes[laneUsers]); counts > 0 && counts%(1<<revisionBits) == uint64(t.ranks); counts >>= revisionBits {
+		n++
+	}
+	return n
+}
+
 // Pace returns the mean time that a member needs for a shard.
 func (t *Trailer) Pace(r ringleader.Rank) time.Duration {
 	return time.Duration(*t.paceLane(r)) * time.Microsecond

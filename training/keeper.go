@@ -68,6 +68,8 @@ type Update struct {
 	Await func(do func(context.Context)) error
 	// Sum adds up some numbers over the members, mod 2^64.
 	Sum func([]int64) ([]int64, error)
+	// Gather returns the string of each member, by rank.
+	Gather func(own string) ([]string, error)
 }
 
 // UndoneError is an error of Keeper.Update after which the keeper has the state from before.

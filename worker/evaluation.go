@@ -15,8 +15,9 @@ import (
 // evaluations are those that rank 0 makes beside the training, one at a time. The goroutine that
 // trains calls the methods.
 type evaluations struct {
-	last    chan struct{} // closed when all have ended; nil: none was started
-	running atomic.Int32  // of the generation's own steps
+	last    chan struct{}   // closed when all have ended; nil: none was started
+	running atomic.Int32    // of the generation's own steps
+	backlog []chan struct{} // closed when a stored step has its evaluation; the newest ones, in order
 
 	// by step, as an int64
 	unevaluated sync.Map // the directories of checkpoints that wait for their evaluation
@@ -48,18 +49,16 @@ func (e *evaluations) ended() <-chan struct{} {
 
 func (e *evaluations) wait() { <-e.ended() }
 
-// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. No step
-// waits for the evaluation before: a ranked step is then evaluated from the store, and another one
-// is skipped. finishJob evaluates the last step.
+// startEvaluation starts an evaluation on rank 0 if how.evaluate wants one for this step. If the one
+// before still runs, a ranked step is evaluated from the store later, and another one is skipped.
+// finishJob evaluates the last step.
 func (g *generation) startEvaluation() error {
 	r := g.replica
 	step, every := r.StateStep(), ringleader.Step(g.spec.How.Evaluate.Every)
 	if g.rank != 0 || every == 0 || step >= g.lastStep() {
 		return nil
 	}
-	if repeat := g.takeUnevaluated(step); repeat != nil {
-		g.evaluations.start(func() { repeat(g.ctx) })
-	}
+	g.queueUnevaluated()
 	switch {
 	case step%every != 0 || r.IsValidationDue():
 		return nil

@@ -33,6 +33,7 @@ func (g *generation) commitFinal(ctx context.Context) error {
 
 // storeAndEvaluate commits the last step, and then validates or evaluates it.
 func (g *generation) storeAndEvaluate(ctx context.Context) error {
+	g.queueUnevaluated() // their scores may free the space that this checkpoint needs
 	if err := g.commitCheckpoint(ctx, saver.Last); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (g *generation) evaluatesLast() bool {
 // storesBeforeEvaluating tells whether finishJob takes storeAndEvaluate. All members get the same
 // answer. A job that has stopped early has validated its last step.
 func (g *generation) storesBeforeEvaluating() bool {
-	return g.isCurrent && g.evaluatesLast() && g.stopped.Load() == nil
+	return g.protocol >= protocol07 && g.evaluatesLast() && g.stopped.Load() == nil
 }
 
 // lacksLastEvaluation tells whether this member has yet to evaluate the state, which is the last.

@@ -96,7 +96,7 @@ func (g *generation) followFlags(ctx context.Context) (done bool, err error) {
 		if step := g.replica.StateStep(); !g.ranksStep(step) { // see rankFirstStep
 			g.saver.ReportSkipped(step, saver.ErrRegroup)
 		}
-	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue() && !g.isCurrent:
+	case tr.Raised(exact.FlagCheckpoint) && g.replica.IsValidationDue() && g.protocol < protocol07:
 		g.owesCheckpoint = true
 	case tr.Raised(exact.FlagCheckpoint):
 		if err := g.saveCheckpoint(ctx); err != nil {

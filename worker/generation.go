@@ -56,8 +56,8 @@ type generation struct {
 	waiting     waiting
 	inheritance inheritance
 
-	isCurrent bool                   // no member is of version 0.6 or earlier
-	stopped   atomic.Pointer[string] // why a validation ends the job; nil: none does
+	protocol gangProtocol           // known once the ring is connected
+	stopped  atomic.Pointer[string] // why a validation ends the job; nil: none does
 	// asked ends when this member raises a flag that ends the generation.
 	asked    context.Context
 	setAsked context.CancelFunc
@@ -65,8 +65,6 @@ type generation struct {
 	// Members of version 0.6 make no rounds during a validation, and store its step after it.
 	validatesAlone atomic.Bool
 	owesCheckpoint bool
-
-	awaitsUpdates bool // see engine.Work.Await
 }
 
 func newGeneration(ctx context.Context, a *agent, as *rpcpb.Assign, rank ringleader.Rank) *generation {
@@ -175,6 +173,9 @@ func (g *generation) train(ctx context.Context) error {
 		if err := g.startEvaluation(); err != nil {
 			return err
 		}
+		if err := g.awaitBacklog(ctx); err != nil {
+			return err
+		}
 	}
 	return g.finishJob(ctx)
 }
@@ -260,8 +261,8 @@ func (g *generation) step(ctx context.Context) (StepReport, error) {
 	began, metrics := time.Now(), g.agent.cfg.Metrics
 	defer metrics.beginStep()()
 	result, err := g.replica.Step(ctx, g.group, engine.Work{
-		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.isCurrent, Flags: g.raiseFlags, Agree: g.agree,
-		Await: g.awaitUpdate(ctx),
+		Shards: g.shards, KeepHashes: g.verifiesStep(), Reorder: g.protocol >= protocol07, Flags: g.raiseFlags, Agree: g.agree,
+		Await: g.awaitUpdate(ctx), Gather: g.protocol >= protocol09,
 	})
 	if errors.Is(err, errMustStore) || errors.Is(err, errAbandoned) || errors.Is(err, errCancelled) {
 		return StepReport{}, g.followInterruption(ctx, err)

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/allreduce"
@@ -31,8 +30,6 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 	for rank := range distances {
 		distances[rank] = first.Distance(ringleader.Rank(rank))
 	}
-	g.isCurrent = !slices.Contains(distances, allreduce.UnknownDistance)
-	g.awaitsUpdates = first.AllOfferOnePass() // version 0.8 has brought both
 	machines := allreduce.FindMachines(distances)
 	// Levels matter only to a gang with links of both kinds. Without all reports, a member knows
 	// that only from its own two links. The leader drops repeated notes.
@@ -44,7 +41,7 @@ func (g *generation) connectLevels(ctx context.Context, first *exact.Trailer, in
 			return err
 		}
 	}
-	if g.size > 1 && first.AllOfferOnePass() && (machines.HaveLevels() || len(machines) == 1) {
+	if g.size > 1 && g.protocol >= protocol08 && (machines.HaveLevels() || len(machines) == 1) {
 		g.group.AllowOnePass(g.fewestForOnePass())
 	}
 	return nil

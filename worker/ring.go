@@ -53,16 +53,16 @@ func (g *generation) joinRing(ctx context.Context) error {
 	}
 	g.replica.WatchMemory(g.size == 2)
 	if g.size == 1 && g.spec.What.HasOwnOptimizer() {
-		g.isCurrent, g.awaitsUpdates = true, true
+		g.protocol = ownProtocol
 		// The digest would cost a copy of the state, and has no peer. Each step checks the memory.
 		return nil
 	}
 	tr := g.newComparison()
-	tr.OfferOnePass()
-	tr.SetDistance(g.rank, g.findDistance(next, (g.rank+1)%n))
+	offerProtocol(tr, g.rank, g.findDistance(next, (g.rank+1)%n))
 	if _, err := g.compareStatesIn(ctx, firstBucket, tr); err != nil {
 		return err
 	}
+	g.protocol = agreeOnProtocol(tr, g.size)
 	return g.connectLevels(ctx, tr, g.findDistance(prev, g.rank), open)
 }
 

@@ -80,7 +80,7 @@ func (g *generation) awaitEvaluation(ctx context.Context, step ringleader.Step, 
 
 // awaitUpdate returns engine.Work.Await for the next step.
 func (g *generation) awaitUpdate(ctx context.Context) func(func(context.Context)) error {
-	if !g.awaitsUpdates {
+	if g.protocol < protocol08 {
 		return nil
 	}
 	step := g.replica.StateStep() + 1

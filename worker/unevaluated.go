@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringleader-dev/ringleader"
 	"github.com/ringleader-dev/ringleader/checkpoints"
+	"github.com/ringleader-dev/ringleader/internal/history"
 	"github.com/ringleader-dev/ringleader/proto/rpcpb"
 	"github.com/ringleader-dev/ringleader/training"
 	"github.com/ringleader-dev/ringleader/worker/saver"
@@ -31,6 +32,46 @@ func (g *generation) offerStored(step ringleader.Step, dir string) {
 	}
 }
 
+// queueUnevaluated evaluates the offered checkpoints in the background.
+func (g *generation) queueUnevaluated() {
+	if repeat := g.takeUnevaluated(g.replica.StateStep()); repeat != nil {
+		g.evaluations.start(func() { repeat(g.ctx) })
+	}
+}
+
+// maxBacklog is the number of checkpoints that may wait for their evaluation while the gang trains.
+// Retention must keep all of them. A longer backlog would save no time, since the job ends only
+// after its last evaluation.
+const maxBacklog = 4
+
+// awaitBacklog holds the gang after a ranked step until the evaluations have caught up. If a member
+// is asked to stop, the gang goes on to the next step, which takes care of that.
+func (g *generation) awaitBacklog(ctx context.Context) error {
+	step := g.replica.StateStep()
+	if g.protocol < protocol09 || !g.ranksStep(step) || step >= g.lastStep() {
+		return nil
+	}
+	caughtUp := make(chan struct{})
+	if backlog := g.evaluations.backlog; len(backlog) > maxBacklog {
+		caughtUp = backlog[0]
+	} else {
+		close(caughtUp)
+	}
+	return g.holdRounds(ctx, step, history.CauseBacklog, caughtUp, roundLanes, func(sums []int64) (bool, error) {
+		return sums[laneDone] == int64(g.size) || slices.Max(sums[laneCancel:]) > 0, nil
+	})
+}
+
+// extendBacklog returns n channels, which the caller closes as it evaluates that many stored steps.
+func (e *evaluations) extendBacklog(n int) (added []chan struct{}) {
+	for range n {
+		added = append(added, make(chan struct{}))
+	}
+	e.backlog = append(e.backlog, added...)
+	e.backlog = e.backlog[max(0, len(e.backlog)-maxBacklog-1):]
+	return added
+}
+
 // takeUnevaluated returns a function that evaluates the offered checkpoints before a step, or nil
 // if there are none.
 func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Context) {
@@ -49,8 +90,9 @@ func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Contex
 	if len(dirs) == 0 {
 		return nil
 	}
+	evaluated := g.evaluations.extendBacklog(len(dirs))
 	return func(ctx context.Context) {
-		for _, step := range slices.Sorted(maps.Keys(dirs)) {
+		for i, step := range slices.Sorted(maps.Keys(dirs)) {
 			e, err := g.evaluateStored(training.WithStep(ctx, step), dirs[step])
 			if g.spec.What.Stops() {
 				e.Score = math.NaN()
@@ -65,6 +107,7 @@ func (g *generation) takeUnevaluated(before ringleader.Step) func(context.Contex
 			} else {
 				g.endEvaluation(step, e, err)
 			}
+			close(evaluated[i])
 		}
 	}
 }

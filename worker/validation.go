@@ -60,7 +60,7 @@ func (g *generation) validateState(ctx context.Context) error {
 // program has one at a time. A stop abandons it.
 func (g *generation) runValidation(ctx context.Context) (*engine.Validated, error) {
 	r, step := g.replica, g.replica.StateStep()
-	if g.isCurrent {
+	if g.protocol >= protocol07 {
 		return r.ValidateWith(ctx, g.group, func(ctx context.Context, evaluate func(context.Context)) error {
 			return g.awaitEvaluation(ctx, step, history.CauseValidation, evaluate)
 		})

@@ -112,6 +112,8 @@ func (s *State) applyCommand(index uint64, cmd *logpb.Command) (Result, error) {
 		return s.editJob(c.JobEvaluated.JobId, func(j *logpb.Job, _ *Result) error {
 			return recordScore(j, at, c.JobEvaluated)
 		})
+	case *logpb.Command_RetentionApplied:
+		return s.editJob(c.RetentionApplied.JobId, func(j *logpb.Job, r *Result) error { return applyRetention(j, r, c.RetentionApplied) })
 	case *logpb.Command_StatesDiffered:
 		return s.editJob(c.StatesDiffered.JobId, func(j *logpb.Job, r *Result) error {
 			if len(c.StatesDiffered.Doubted) > 0 {

@@ -43,6 +43,15 @@ func retireCheckpoints(j *logpb.Job, committed *logpb.Checkpoint, inUse []string
 	j.Retired = append(j.Retired, used...)
 }
 
+// applyRetention repeats the retention of the newest commit with the scores that have come since.
+func applyRetention(j *logpb.Job, r *Result, c *logpb.RetentionApplied) error {
+	if newest := NewestCheckpoint(j); newest != nil && !Ended(j) {
+		retireCheckpoints(j, newest, c.InUse, c.Evaluating)
+		r.Retire = listDeletable(j, c.InUse)
+	}
+	return nil
+}
+
 // listDeletable returns the directories of retired checkpoints, without those in use.
 func listDeletable(j *logpb.Job, inUse []string) (directories []string) {
 	for _, r := range j.Retired {

@@ -88,6 +88,7 @@ const (
 	CauseLoading       = "loading"
 	CauseValidation    = "validation"
 	CauseCheckpoint    = "checkpoint"
+	CauseBacklog       = "backlog"
 )
 
 // Detail has the fields of a Line, as logpb.Detail describes them.

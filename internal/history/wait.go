@@ -68,6 +68,7 @@ func GangWaits(cause string, step int64, generation uint64, began Line) Line {
 		CauseValidation: fmt.Sprintf("waiting for the validation of step %d", step),
 		CauseEvaluation: fmt.Sprintf("step %d is the last one and is stored; waiting for its evaluation", step),
 		CauseCheckpoint: fmt.Sprintf("waiting until the checkpoint of step %d is stored", step),
+		CauseBacklog:    fmt.Sprintf("waiting at step %d for the evaluations of earlier steps; a larger how.evaluate.every avoids that", step),
 	}[cause]
 	if !known {
 		return began

@@ -183,6 +183,7 @@ type Command struct {
 	//	*Command_CheckpointsFound
 	//	*Command_VersionAgreed
 	//	*Command_JobMoved
+	//	*Command_RetentionApplied
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -500,6 +501,15 @@ func (x *Command) GetJobMoved() *JobMoved {
 	return nil
 }
 
+func (x *Command) GetRetentionApplied() *RetentionApplied {
+	if x != nil {
+		if x, ok := x.Command.(*Command_RetentionApplied); ok {
+			return x.RetentionApplied
+		}
+	}
+	return nil
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -620,6 +630,10 @@ type Command_JobMoved struct {
 	JobMoved *JobMoved `protobuf:"bytes,81,opt,name=job_moved,json=jobMoved,proto3,oneof"`
 }
 
+type Command_RetentionApplied struct {
+	RetentionApplied *RetentionApplied `protobuf:"bytes,95,opt,name=retention_applied,json=retentionApplied,proto3,oneof"`
+}
+
 func (*Command_JobSubmitted) isCommand_Command() {}
 
 func (*Command_JobControlled) isCommand_Command() {}
@@ -677,6 +691,8 @@ func (*Command_CheckpointsFound) isCommand_Command() {}
 func (*Command_VersionAgreed) isCommand_Command() {}
 
 func (*Command_JobMoved) isCommand_Command() {}
+
+func (*Command_RetentionApplied) isCommand_Command() {}
 
 // JobSubmitted admits a job. A second command with the same key and spec changes nothing if it
 // resumes from the same checkpoint, or from a later one of the same run.
@@ -2214,6 +2230,68 @@ func (x *JobEvaluated) GetExtreme() bool {
 	return false
 }
 
+// RetentionApplied retires checkpoints between two commits, after an evaluation has shown that they
+// are not among the best. Versions before 0.9 do not know it.
+type RetentionApplied struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	InUse         []string               `protobuf:"bytes,2,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`      // as in CheckpointCommitted
+	Evaluating    []int64                `protobuf:"varint,3,rep,packed,name=evaluating,proto3" json:"evaluating,omitempty"` // as in CheckpointCommitted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetentionApplied) Reset() {
+	*x = RetentionApplied{}
+	mi := &file_logpb_log_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionApplied) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionApplied) ProtoMessage() {}
+
+func (x *RetentionApplied) ProtoReflect() protoreflect.Message {
+	mi := &file_logpb_log_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionApplied.ProtoReflect.Descriptor instead.
+func (*RetentionApplied) Descriptor() ([]byte, []int) {
+	return file_logpb_log_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RetentionApplied) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *RetentionApplied) GetInUse() []string {
+	if x != nil {
+		return x.InUse
+	}
+	return nil
+}
+
+func (x *RetentionApplied) GetEvaluating() []int64 {
+	if x != nil {
+		return x.Evaluating
+	}
+	return nil
+}
+
 // UpkeepBegan says that all coordinators know the commands below. From here on the state counts
 // usage, and the leader chooses the jobs to archive.
 type UpkeepBegan struct {
@@ -2224,7 +2302,7 @@ type UpkeepBegan struct {
 
 func (x *UpkeepBegan) Reset() {
 	*x = UpkeepBegan{}
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2314,7 @@ func (x *UpkeepBegan) String() string {
 func (*UpkeepBegan) ProtoMessage() {}
 
 func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[19]
+	mi := &file_logpb_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2327,7 @@ func (x *UpkeepBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpkeepBegan.ProtoReflect.Descriptor instead.
 func (*UpkeepBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{19}
+	return file_logpb_log_proto_rawDescGZIP(), []int{20}
 }
 
 // UsageCounted adds the time of all gangs until now to the usage.
@@ -2261,7 +2339,7 @@ type UsageCounted struct {
 
 func (x *UsageCounted) Reset() {
 	*x = UsageCounted{}
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2351,7 @@ func (x *UsageCounted) String() string {
 func (*UsageCounted) ProtoMessage() {}
 
 func (x *UsageCounted) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[20]
+	mi := &file_logpb_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2364,7 @@ func (x *UsageCounted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageCounted.ProtoReflect.Descriptor instead.
 func (*UsageCounted) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{20}
+	return file_logpb_log_proto_rawDescGZIP(), []int{21}
 }
 
 // JobsArchived archives ended jobs, whose records the leader has stored.
@@ -2299,7 +2377,7 @@ type JobsArchived struct {
 
 func (x *JobsArchived) Reset() {
 	*x = JobsArchived{}
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2389,7 @@ func (x *JobsArchived) String() string {
 func (*JobsArchived) ProtoMessage() {}
 
 func (x *JobsArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[21]
+	mi := &file_logpb_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2402,7 @@ func (x *JobsArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsArchived.ProtoReflect.Descriptor instead.
 func (*JobsArchived) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{21}
+	return file_logpb_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobsArchived) GetEndedMs() map[string]int64 {
@@ -2347,7 +2425,7 @@ type DeletionBegan struct {
 
 func (x *DeletionBegan) Reset() {
 	*x = DeletionBegan{}
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2437,7 @@ func (x *DeletionBegan) String() string {
 func (*DeletionBegan) ProtoMessage() {}
 
 func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[22]
+	mi := &file_logpb_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2450,7 @@ func (x *DeletionBegan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionBegan.ProtoReflect.Descriptor instead.
 func (*DeletionBegan) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{22}
+	return file_logpb_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeletionBegan) GetJobIds() []string {
@@ -2406,7 +2484,7 @@ type DeletionEnded struct {
 
 func (x *DeletionEnded) Reset() {
 	*x = DeletionEnded{}
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2496,7 @@ func (x *DeletionEnded) String() string {
 func (*DeletionEnded) ProtoMessage() {}
 
 func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[23]
+	mi := &file_logpb_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2509,7 @@ func (x *DeletionEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionEnded.ProtoReflect.Descriptor instead.
 func (*DeletionEnded) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{23}
+	return file_logpb_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeletionEnded) GetJobIds() []string {
@@ -2455,7 +2533,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2545,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[24]
+	mi := &file_logpb_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2558,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{24}
+	return file_logpb_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Usage) GetDay() string {
@@ -2532,7 +2610,7 @@ type StatesDiffered struct {
 
 func (x *StatesDiffered) Reset() {
 	*x = StatesDiffered{}
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2622,7 @@ func (x *StatesDiffered) String() string {
 func (*StatesDiffered) ProtoMessage() {}
 
 func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[25]
+	mi := &file_logpb_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2635,7 @@ func (x *StatesDiffered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatesDiffered.ProtoReflect.Descriptor instead.
 func (*StatesDiffered) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{25}
+	return file_logpb_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StatesDiffered) GetJobId() string {
@@ -2603,7 +2681,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2693,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[26]
+	mi := &file_logpb_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2706,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{26}
+	return file_logpb_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TokenRevoked) GetSerial() string {
@@ -2691,7 +2769,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2781,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[27]
+	mi := &file_logpb_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2794,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{27}
+	return file_logpb_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Snapshot) GetIndex() uint64 {
@@ -2838,7 +2916,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2928,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[28]
+	mi := &file_logpb_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2941,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{28}
+	return file_logpb_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Job) GetId() string {
@@ -3137,7 +3215,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3227,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[29]
+	mi := &file_logpb_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3240,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{29}
+	return file_logpb_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Outcome) GetNewest() *Checkpoint {
@@ -3197,7 +3275,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3287,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_logpb_log_proto_msgTypes[30]
+	mi := &file_logpb_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3300,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_logpb_log_proto_rawDescGZIP(), []int{30}
+	return file_logpb_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Request) GetSpecSha256() []byte {
@@ -3243,7 +3321,7 @@ var File_logpb_log_proto protoreflect.FileDescriptor
 
 const file_logpb_log_proto_rawDesc = "" +
 	"\n" +
-	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\x95\x11\n" +
+	"\x0flogpb/log.proto\x12\x11ringleader.log.v1\x1a\x15logpb/admission.proto\x1a\x11logpb/queue.proto\x1a\x12logpb/record.proto\x1a\x11logpb/score.proto\x1a\x12logpb/secret.proto\x1a\x13logpb/upgrade.proto\"\xe9\x11\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05typed\x18\x02 \x01(\bR\x05typed\x12F\n" +
@@ -3281,7 +3359,8 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x0erights_renewed\x18< \x01(\v2 .ringleader.log.v1.RightsRenewedH\x00R\rrightsRenewed\x12R\n" +
 	"\x11checkpoints_found\x18= \x01(\v2#.ringleader.log.v1.CheckpointsFoundH\x00R\x10checkpointsFound\x12I\n" +
 	"\x0eversion_agreed\x18P \x01(\v2 .ringleader.log.v1.VersionAgreedH\x00R\rversionAgreed\x12:\n" +
-	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMovedB\t\n" +
+	"\tjob_moved\x18Q \x01(\v2\x1b.ringleader.log.v1.JobMovedH\x00R\bjobMoved\x12R\n" +
+	"\x11retention_applied\x18_ \x01(\v2#.ringleader.log.v1.RetentionAppliedH\x00R\x10retentionAppliedB\t\n" +
 	"\acommand\"\x94\x03\n" +
 	"\fJobSubmitted\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
@@ -3441,7 +3520,13 @@ const file_logpb_log_proto_rawDesc = "" +
 	"\x05score\x18\x04 \x01(\x01R\x05score\x121\n" +
 	"\x06detail\x18\x05 \x01(\v2\x19.ringleader.log.v1.DetailR\x06detail\x121\n" +
 	"\x06metric\x18\x06 \x01(\v2\x19.ringleader.log.v1.MetricR\x06metric\x12\x18\n" +
-	"\aextreme\x18\a \x01(\bR\aextreme\"\r\n" +
+	"\aextreme\x18\a \x01(\bR\aextreme\"`\n" +
+	"\x10RetentionApplied\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x15\n" +
+	"\x06in_use\x18\x02 \x03(\tR\x05inUse\x12\x1e\n" +
+	"\n" +
+	"evaluating\x18\x03 \x03(\x03R\n" +
+	"evaluating\"\r\n" +
 	"\vUpkeepBegan\"\x0e\n" +
 	"\fUsageCounted\"\x93\x01\n" +
 	"\fJobsArchived\x12G\n" +
@@ -3572,7 +3657,7 @@ func file_logpb_log_proto_rawDescGZIP() []byte {
 }
 
 var file_logpb_log_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_logpb_log_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_logpb_log_proto_goTypes = []any{
 	(JobState)(0),               // 0: ringleader.log.v1.JobState
 	(JobAction)(0),              // 1: ringleader.log.v1.JobAction
@@ -3595,39 +3680,40 @@ var file_logpb_log_proto_goTypes = []any{
 	(*JobFailed)(nil),           // 18: ringleader.log.v1.JobFailed
 	(*JobNoted)(nil),            // 19: ringleader.log.v1.JobNoted
 	(*JobEvaluated)(nil),        // 20: ringleader.log.v1.JobEvaluated
-	(*UpkeepBegan)(nil),         // 21: ringleader.log.v1.UpkeepBegan
-	(*UsageCounted)(nil),        // 22: ringleader.log.v1.UsageCounted
-	(*JobsArchived)(nil),        // 23: ringleader.log.v1.JobsArchived
-	(*DeletionBegan)(nil),       // 24: ringleader.log.v1.DeletionBegan
-	(*DeletionEnded)(nil),       // 25: ringleader.log.v1.DeletionEnded
-	(*Usage)(nil),               // 26: ringleader.log.v1.Usage
-	(*StatesDiffered)(nil),      // 27: ringleader.log.v1.StatesDiffered
-	(*TokenRevoked)(nil),        // 28: ringleader.log.v1.TokenRevoked
-	(*Snapshot)(nil),            // 29: ringleader.log.v1.Snapshot
-	(*Job)(nil),                 // 30: ringleader.log.v1.Job
-	(*Outcome)(nil),             // 31: ringleader.log.v1.Outcome
-	(*Request)(nil),             // 32: ringleader.log.v1.Request
-	nil,                         // 33: ringleader.log.v1.Demand.WhereEntry
-	nil,                         // 34: ringleader.log.v1.JobsArchived.EndedMsEntry
-	(*QueueChanged)(nil),        // 35: ringleader.log.v1.QueueChanged
-	(*SecretChanged)(nil),       // 36: ringleader.log.v1.SecretChanged
-	(*RightsRenewed)(nil),       // 37: ringleader.log.v1.RightsRenewed
-	(*VersionAgreed)(nil),       // 38: ringleader.log.v1.VersionAgreed
-	(*JobMoved)(nil),            // 39: ringleader.log.v1.JobMoved
-	(*Checkpoint)(nil),          // 40: ringleader.log.v1.Checkpoint
-	(*Admission)(nil),           // 41: ringleader.log.v1.Admission
-	(*Worker)(nil),              // 42: ringleader.log.v1.Worker
-	(*Generation)(nil),          // 43: ringleader.log.v1.Generation
-	(*Metric)(nil),              // 44: ringleader.log.v1.Metric
-	(*Mark)(nil),                // 45: ringleader.log.v1.Mark
-	(*Detail)(nil),              // 46: ringleader.log.v1.Detail
-	(*Dispute)(nil),             // 47: ringleader.log.v1.Dispute
-	(*Queue)(nil),               // 48: ringleader.log.v1.Queue
-	(*Secret)(nil),              // 49: ringleader.log.v1.Secret
-	(*Retired)(nil),             // 50: ringleader.log.v1.Retired
-	(*Event)(nil),               // 51: ringleader.log.v1.Event
-	(*Score)(nil),               // 52: ringleader.log.v1.Score
-	(*Extremes)(nil),            // 53: ringleader.log.v1.Extremes
+	(*RetentionApplied)(nil),    // 21: ringleader.log.v1.RetentionApplied
+	(*UpkeepBegan)(nil),         // 22: ringleader.log.v1.UpkeepBegan
+	(*UsageCounted)(nil),        // 23: ringleader.log.v1.UsageCounted
+	(*JobsArchived)(nil),        // 24: ringleader.log.v1.JobsArchived
+	(*DeletionBegan)(nil),       // 25: ringleader.log.v1.DeletionBegan
+	(*DeletionEnded)(nil),       // 26: ringleader.log.v1.DeletionEnded
+	(*Usage)(nil),               // 27: ringleader.log.v1.Usage
+	(*StatesDiffered)(nil),      // 28: ringleader.log.v1.StatesDiffered
+	(*TokenRevoked)(nil),        // 29: ringleader.log.v1.TokenRevoked
+	(*Snapshot)(nil),            // 30: ringleader.log.v1.Snapshot
+	(*Job)(nil),                 // 31: ringleader.log.v1.Job
+	(*Outcome)(nil),             // 32: ringleader.log.v1.Outcome
+	(*Request)(nil),             // 33: ringleader.log.v1.Request
+	nil,                         // 34: ringleader.log.v1.Demand.WhereEntry
+	nil,                         // 35: ringleader.log.v1.JobsArchived.EndedMsEntry
+	(*QueueChanged)(nil),        // 36: ringleader.log.v1.QueueChanged
+	(*SecretChanged)(nil),       // 37: ringleader.log.v1.SecretChanged
+	(*RightsRenewed)(nil),       // 38: ringleader.log.v1.RightsRenewed
+	(*VersionAgreed)(nil),       // 39: ringleader.log.v1.VersionAgreed
+	(*JobMoved)(nil),            // 40: ringleader.log.v1.JobMoved
+	(*Checkpoint)(nil),          // 41: ringleader.log.v1.Checkpoint
+	(*Admission)(nil),           // 42: ringleader.log.v1.Admission
+	(*Worker)(nil),              // 43: ringleader.log.v1.Worker
+	(*Generation)(nil),          // 44: ringleader.log.v1.Generation
+	(*Metric)(nil),              // 45: ringleader.log.v1.Metric
+	(*Mark)(nil),                // 46: ringleader.log.v1.Mark
+	(*Detail)(nil),              // 47: ringleader.log.v1.Detail
+	(*Dispute)(nil),             // 48: ringleader.log.v1.Dispute
+	(*Queue)(nil),               // 49: ringleader.log.v1.Queue
+	(*Secret)(nil),              // 50: ringleader.log.v1.Secret
+	(*Retired)(nil),             // 51: ringleader.log.v1.Retired
+	(*Event)(nil),               // 52: ringleader.log.v1.Event
+	(*Score)(nil),               // 53: ringleader.log.v1.Score
+	(*Extremes)(nil),            // 54: ringleader.log.v1.Extremes
 }
 var file_logpb_log_proto_depIdxs = []int32{
 	3,  // 0: ringleader.log.v1.Command.job_submitted:type_name -> ringleader.log.v1.JobSubmitted
@@ -3643,74 +3729,75 @@ var file_logpb_log_proto_depIdxs = []int32{
 	18, // 10: ringleader.log.v1.Command.job_failed:type_name -> ringleader.log.v1.JobFailed
 	19, // 11: ringleader.log.v1.Command.job_noted:type_name -> ringleader.log.v1.JobNoted
 	20, // 12: ringleader.log.v1.Command.job_evaluated:type_name -> ringleader.log.v1.JobEvaluated
-	27, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
-	28, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
+	28, // 13: ringleader.log.v1.Command.states_differed:type_name -> ringleader.log.v1.StatesDiffered
+	29, // 14: ringleader.log.v1.Command.token_revoked:type_name -> ringleader.log.v1.TokenRevoked
 	5,  // 15: ringleader.log.v1.Command.data_pinned:type_name -> ringleader.log.v1.DataPinned
 	8,  // 16: ringleader.log.v1.Command.job_retried:type_name -> ringleader.log.v1.JobRetried
 	7,  // 17: ringleader.log.v1.Command.job_changed:type_name -> ringleader.log.v1.JobChanged
-	35, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
-	21, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
-	22, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
-	23, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
-	24, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
-	25, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
-	36, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
-	37, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
+	36, // 18: ringleader.log.v1.Command.queue_changed:type_name -> ringleader.log.v1.QueueChanged
+	22, // 19: ringleader.log.v1.Command.upkeep_began:type_name -> ringleader.log.v1.UpkeepBegan
+	23, // 20: ringleader.log.v1.Command.usage_counted:type_name -> ringleader.log.v1.UsageCounted
+	24, // 21: ringleader.log.v1.Command.jobs_archived:type_name -> ringleader.log.v1.JobsArchived
+	25, // 22: ringleader.log.v1.Command.deletion_began:type_name -> ringleader.log.v1.DeletionBegan
+	26, // 23: ringleader.log.v1.Command.deletion_ended:type_name -> ringleader.log.v1.DeletionEnded
+	37, // 24: ringleader.log.v1.Command.secret_changed:type_name -> ringleader.log.v1.SecretChanged
+	38, // 25: ringleader.log.v1.Command.rights_renewed:type_name -> ringleader.log.v1.RightsRenewed
 	9,  // 26: ringleader.log.v1.Command.checkpoints_found:type_name -> ringleader.log.v1.CheckpointsFound
-	38, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
-	39, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
-	4,  // 29: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
-	40, // 30: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
-	33, // 31: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
-	41, // 32: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
-	4,  // 33: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
-	1,  // 34: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
-	4,  // 35: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
-	40, // 36: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	42, // 37: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
-	43, // 38: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
-	40, // 39: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
-	40, // 40: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
-	44, // 41: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
-	45, // 42: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
-	0,  // 43: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
-	46, // 44: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
-	46, // 45: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
-	46, // 46: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
-	46, // 47: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
-	44, // 48: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
-	34, // 49: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
-	30, // 50: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
-	47, // 51: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
-	30, // 52: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
-	42, // 53: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
-	28, // 54: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
-	48, // 55: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
-	26, // 56: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
-	49, // 57: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
-	4,  // 58: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
-	0,  // 59: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
-	1,  // 60: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
-	45, // 61: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
-	43, // 62: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
-	40, // 63: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
-	50, // 64: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
-	51, // 65: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
-	52, // 66: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
-	47, // 67: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
-	40, // 68: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
-	32, // 69: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
-	44, // 70: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
-	31, // 71: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
-	53, // 72: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
-	40, // 73: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
-	40, // 74: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
-	40, // 75: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	39, // 27: ringleader.log.v1.Command.version_agreed:type_name -> ringleader.log.v1.VersionAgreed
+	40, // 28: ringleader.log.v1.Command.job_moved:type_name -> ringleader.log.v1.JobMoved
+	21, // 29: ringleader.log.v1.Command.retention_applied:type_name -> ringleader.log.v1.RetentionApplied
+	4,  // 30: ringleader.log.v1.JobSubmitted.demand:type_name -> ringleader.log.v1.Demand
+	41, // 31: ringleader.log.v1.JobSubmitted.earlier:type_name -> ringleader.log.v1.Checkpoint
+	34, // 32: ringleader.log.v1.Demand.where:type_name -> ringleader.log.v1.Demand.WhereEntry
+	42, // 33: ringleader.log.v1.Demand.admission:type_name -> ringleader.log.v1.Admission
+	4,  // 34: ringleader.log.v1.DataPinned.demand:type_name -> ringleader.log.v1.Demand
+	1,  // 35: ringleader.log.v1.JobControlled.action:type_name -> ringleader.log.v1.JobAction
+	4,  // 36: ringleader.log.v1.JobChanged.demand:type_name -> ringleader.log.v1.Demand
+	41, // 37: ringleader.log.v1.CheckpointsFound.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	43, // 38: ringleader.log.v1.WorkerRegistered.worker:type_name -> ringleader.log.v1.Worker
+	44, // 39: ringleader.log.v1.GenerationCreated.generation:type_name -> ringleader.log.v1.Generation
+	41, // 40: ringleader.log.v1.CheckpointCommitted.checkpoint:type_name -> ringleader.log.v1.Checkpoint
+	41, // 41: ringleader.log.v1.CheckpointCommitted.inherited:type_name -> ringleader.log.v1.Checkpoint
+	45, // 42: ringleader.log.v1.CheckpointCommitted.inherited_metric:type_name -> ringleader.log.v1.Metric
+	46, // 43: ringleader.log.v1.ProgressMarked.mark:type_name -> ringleader.log.v1.Mark
+	0,  // 44: ringleader.log.v1.JobFinished.state:type_name -> ringleader.log.v1.JobState
+	47, // 45: ringleader.log.v1.JobFinished.detail:type_name -> ringleader.log.v1.Detail
+	47, // 46: ringleader.log.v1.JobFailed.detail:type_name -> ringleader.log.v1.Detail
+	47, // 47: ringleader.log.v1.JobNoted.detail:type_name -> ringleader.log.v1.Detail
+	47, // 48: ringleader.log.v1.JobEvaluated.detail:type_name -> ringleader.log.v1.Detail
+	45, // 49: ringleader.log.v1.JobEvaluated.metric:type_name -> ringleader.log.v1.Metric
+	35, // 50: ringleader.log.v1.JobsArchived.ended_ms:type_name -> ringleader.log.v1.JobsArchived.EndedMsEntry
+	31, // 51: ringleader.log.v1.DeletionBegan.forgotten:type_name -> ringleader.log.v1.Job
+	48, // 52: ringleader.log.v1.StatesDiffered.dispute:type_name -> ringleader.log.v1.Dispute
+	31, // 53: ringleader.log.v1.Snapshot.jobs:type_name -> ringleader.log.v1.Job
+	43, // 54: ringleader.log.v1.Snapshot.workers:type_name -> ringleader.log.v1.Worker
+	29, // 55: ringleader.log.v1.Snapshot.revoked:type_name -> ringleader.log.v1.TokenRevoked
+	49, // 56: ringleader.log.v1.Snapshot.queues:type_name -> ringleader.log.v1.Queue
+	27, // 57: ringleader.log.v1.Snapshot.usage:type_name -> ringleader.log.v1.Usage
+	50, // 58: ringleader.log.v1.Snapshot.secrets:type_name -> ringleader.log.v1.Secret
+	4,  // 59: ringleader.log.v1.Job.demand:type_name -> ringleader.log.v1.Demand
+	0,  // 60: ringleader.log.v1.Job.state:type_name -> ringleader.log.v1.JobState
+	1,  // 61: ringleader.log.v1.Job.wish:type_name -> ringleader.log.v1.JobAction
+	46, // 62: ringleader.log.v1.Job.mark:type_name -> ringleader.log.v1.Mark
+	44, // 63: ringleader.log.v1.Job.generations:type_name -> ringleader.log.v1.Generation
+	41, // 64: ringleader.log.v1.Job.checkpoints:type_name -> ringleader.log.v1.Checkpoint
+	51, // 65: ringleader.log.v1.Job.retired:type_name -> ringleader.log.v1.Retired
+	52, // 66: ringleader.log.v1.Job.events:type_name -> ringleader.log.v1.Event
+	53, // 67: ringleader.log.v1.Job.scores:type_name -> ringleader.log.v1.Score
+	48, // 68: ringleader.log.v1.Job.disputes:type_name -> ringleader.log.v1.Dispute
+	41, // 69: ringleader.log.v1.Job.earlier:type_name -> ringleader.log.v1.Checkpoint
+	33, // 70: ringleader.log.v1.Job.request:type_name -> ringleader.log.v1.Request
+	45, // 71: ringleader.log.v1.Job.metric:type_name -> ringleader.log.v1.Metric
+	32, // 72: ringleader.log.v1.Job.outcome:type_name -> ringleader.log.v1.Outcome
+	54, // 73: ringleader.log.v1.Job.extremes:type_name -> ringleader.log.v1.Extremes
+	41, // 74: ringleader.log.v1.Job.inherited:type_name -> ringleader.log.v1.Checkpoint
+	41, // 75: ringleader.log.v1.Outcome.newest:type_name -> ringleader.log.v1.Checkpoint
+	41, // 76: ringleader.log.v1.Outcome.best:type_name -> ringleader.log.v1.Checkpoint
+	77, // [77:77] is the sub-list for method output_type
+	77, // [77:77] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_logpb_log_proto_init() }
@@ -3754,6 +3841,7 @@ func file_logpb_log_proto_init() {
 		(*Command_CheckpointsFound)(nil),
 		(*Command_VersionAgreed)(nil),
 		(*Command_JobMoved)(nil),
+		(*Command_RetentionApplied)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3761,7 +3849,7 @@ func file_logpb_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logpb_log_proto_rawDesc), len(file_logpb_log_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

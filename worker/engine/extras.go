@@ -38,27 +38,35 @@ func (e *Engine) sumExtras(ctx context.Context, group *allreduce.Group) error {
 	if e.model.Figures == nil || group.Size() == 1 {
 		return nil
 	}
-	lengths := make([]int64, len(e.extras))
-	for s, extra := range e.extras {
-		lengths[s] = int64(len(extra))
+	if err := e.shareTexts(ctx, group, e.extras); err != nil {
+		return fmt.Errorf("gather extras of the shards: %w", err)
+	}
+	return nil
+}
+
+// shareTexts completes a list of which each entry is empty on all members but one.
+func (e *Engine) shareTexts(ctx context.Context, group *allreduce.Group, texts []string) error {
+	lengths := make([]int64, len(texts))
+	for s, text := range texts {
+		lengths[s] = int64(len(text))
 	}
 	lengths, err := sumChecked(ctx, group, e.step, lengthsBucket, lengths)
 	if err != nil {
-		return fmt.Errorf("gather extras of the shards: %w", err)
+		return err
 	}
 	starts := make([]int64, len(lengths)+1) // in words
 	for s, n := range lengths {
 		starts[s+1] = starts[s] + (n+7)/8
 	}
 	words := make([]int64, starts[len(lengths)], starts[len(lengths)]+1)
-	for s, extra := range e.extras {
-		copy(littleendian.Bytes(words[starts[s]:]), extra)
+	for s, text := range texts {
+		copy(littleendian.Bytes(words[starts[s]:]), text)
 	}
 	if words, err = sumChecked(ctx, group, e.step, extrasBucket, words); err != nil {
-		return fmt.Errorf("gather extras of the shards: %w", err)
+		return err
 	}
 	for s, n := range lengths {
-		e.extras[s] = string(littleendian.Bytes(words[starts[s]:])[:n])
+		texts[s] = string(littleendian.Bytes(words[starts[s]:])[:n])
 	}
 	return nil
 }

@@ -29,6 +29,8 @@ type Work struct {
 	// Await is that of training.Update. With it, a keeper may also make sums in its update.
 	// All members of a group give one, or none does: those of version 0.7 and earlier know neither.
 	Await func(do func(context.Context)) error
+	// Gather allows training.Update.Gather. All members of a group give the same value.
+	Gather bool
 }
 
 // Result is what all members know after a step.
@@ -66,7 +68,7 @@ func (e *Engine) Step(ctx context.Context, group *allreduce.Group, work Work) (R
 		return Result{}, err
 	}
 	began := time.Now()
-	norm, err := e.applyUpdate(ctx, group, tr, work.Await)
+	norm, err := e.applyUpdate(ctx, group, tr, work)
 	return Result{tr, widened, norm, time.Since(began)}, err
 }
 

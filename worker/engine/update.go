@@ -47,10 +47,8 @@ type stateUpdate struct {
 }
 
 // applyUpdate applies the mean gradient to the state, and returns the gradient's norm. Only
-// await interrupts it.
-func (e *Engine) applyUpdate(
-	ctx context.Context, group *allreduce.Group, tr *exact.Trailer, await func(func(context.Context)) error,
-) (norm float64, err error) {
+// work.Await interrupts it.
+func (e *Engine) applyUpdate(ctx context.Context, group *allreduce.Group, tr *exact.Trailer, work Work) (norm float64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.validates(e.step) && e.findValidated() == nil {
@@ -59,10 +57,17 @@ func (e *Engine) applyUpdate(
 	u := stateUpdate{statistics: &e.statistics, examples: tr.Users(), scalars: &e.scalars}
 	u.Update = training.Update{
 		Step: e.step, Device: e.dev, Grad: e.lanes[0].grad, Count: max(tr.ValidUsers(), 1), Extras: e.extras,
-		Last: e.endsWithPass() || e.mayStopAfterPass(), Rehearsal: training.IsRehearsal(ctx), Await: await,
+		Last: e.endsWithPass() || e.mayStopAfterPass(), Rehearsal: training.IsRehearsal(ctx), Await: work.Await,
 	}
-	if await != nil && group.Size() > 1 {
+	if work.Await != nil && group.Size() > 1 {
 		u.Sum = func(words []int64) ([]int64, error) { return sumChecked(ctx, group, e.step, extrasBucket, words) }
+	}
+	if work.Gather && group.Size() > 1 {
+		u.Gather = func(own string) ([]string, error) {
+			all := make([]string, group.Size())
+			all[group.Rank()] = own
+			return all, e.shareTexts(ctx, group, all)
+		}
 	}
 	if v := e.findValidated(); v != nil {
 		u.Metrics = v.Numbers
