@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/ringleader-dev/ringleader/internal/printable"
 	"github.com/ringleader-dev/ringleader/internal/project"
@@ -21,6 +22,9 @@ func (p *Program) compareImports(w *job.What) error {
 	file, submitted := filepath.Base(w.Program.File), project.ReadImports(w.Program.Files)
 	for _, name := range slices.Sorted(maps.Keys(submitted)) {
 		there, here := submitted[name], p.Imports[name]
+		if here.Hash == "" {
+			here, there.Direct = p.findRenamed(name, submitted), false
+		}
 		switch name = printable.Escape(name); {
 		case here.Equal(there):
 		case here.Hash == "":
@@ -34,6 +38,22 @@ func (p *Program) compareImports(w *job.What) error {
 		}
 	}
 	return nil
+}
+
+// findRenamed looks for a submitted module among those that this process has loaded from other
+// files. A library may generate a module, and write it to a file with a random name.
+func (p *Program) findRenamed(name string, submitted map[string]Import) (found Import) {
+	module, _, _ := strings.Cut(name, " (")
+	for other, here := range p.Imports {
+		switch _, isSubmitted := submitted[other]; {
+		case isSubmitted:
+		case here.Equal(submitted[name]):
+			return here
+		case strings.HasPrefix(other, module+" ("):
+			found = here
+		}
+	}
+	return found
 }
 
 // note adds a note to the job's history.

@@ -179,3 +179,28 @@ func TestWorkersCompareImports(t *testing.T) {
 		}
 	}
 }
+
+// A module that each process writes to a file with a random name is not a missing package.
+func TestGeneratedModule(t *testing.T) {
+	for _, c := range []struct{ name, code, want string }{
+		{"'layer'", "'SIZE = 1'", ""},
+		{"os.path.basename(file.name)[:-3]", "'SIZE = 1'", ""},
+		{"'layer'", "repr(file.name)", "has other code on a worker"},
+	} {
+		o := optionsFor(pythontest.NumPy(t), regression+`
+import importlib.util, os, tempfile
+with tempfile.NamedTemporaryFile("w", suffix=".py") as file:
+    print(`+c.code+`, file=file, flush=True)
+    spec = importlib.util.spec_from_file_location(`+c.name+`, file.name)
+    spec.loader.exec_module(importlib.util.module_from_spec(spec))
+`)
+		said := ""
+		o.Note = func(text string) { said += text }
+		submitted := open(t, o).Imports
+		o.What.Program.Files = project.WithImports("", submitted)
+		noError(t, open(t, o).compareImports(&o.What))
+		if len(submitted) != 1 || !strings.Contains(said, c.want) || c.want == "" && said != "" {
+			t.Errorf("%+v: imports %v, warning %q", c, submitted, said)
+		}
+	}
+}
