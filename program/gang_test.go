@@ -58,7 +58,7 @@ func (g gang) trainTo(t *testing.T, end ringleader.Step) []error {
 		cfg.Rank, cfg.Size, cfg.Hang, cfg.Assemble = ringleader.Rank(r), len(g), time.Minute, time.Minute
 		group, err := allreduce.NewGroup(cfg, countedLink{links[r][0], tr}, links[(r+len(g)-1)%len(g)][1])
 		noError(t, err)
-		work := engine.Work{Reorder: true, Await: func(do func(context.Context)) error { do(t.Context()); return nil }}
+		work := engine.Work{Reorder: true, Gather: true, Await: func(do func(context.Context)) error { do(t.Context()); return nil }}
 		for s := r; s < tr.source.program.options.What.Shards; s += len(g) {
 			work.Shards = append(work.Shards, ringleader.Shard(s))
 		}

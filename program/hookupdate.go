@@ -71,9 +71,21 @@ func (k *keeper) sendUpdate(ctx context.Context, request pyproc.UpdateRequest, g
 	return answer, err
 }
 
-// blankUnsteady takes the logged values out of the state that differ between the members, or
-// between the two runs of a checked update.
+// blankUnsteady takes logged values and packages' bookkeeping out of the state if they differ
+// between the members, or between the two runs of a checked update.
 func (k *keeper) blankUnsteady(ctx context.Context, u training.Update, answer *published) error {
+	request := pyproc.BlankRequest{Names: k.listUnsteadyLogs(u, answer), Attributes: listUnsteadyAttributes(u, answer)}
+	if len(request.Names)+len(request.Attributes) == 0 {
+		return nil
+	}
+	var blanked published
+	err := k.change(ctx, request, &blanked)
+	answer.Hash, answer.View, answer.Notes = blanked.Hash, blanked.View, append(answer.Notes, blanked.Notes...)
+	return err
+}
+
+// listUnsteadyLogs returns the same names on all members.
+func (k *keeper) listUnsteadyLogs(u training.Update, answer *published) (unsteady []string) {
 	names := slices.Sorted(maps.Keys(answer.Logged))
 	if len(names) == 0 {
 		return nil
@@ -97,17 +109,10 @@ func (k *keeper) blankUnsteady(ctx context.Context, u training.Update, answer *p
 	if sums[0] != members*own[0] {
 		return nil // a member has a fault, which the next comparison of the states finds
 	}
-	var request pyproc.BlankRequest
 	for i, name := range names {
 		if at := 2 + 2*i; sums[at] != members*own[at] || sums[at+1] > 0 {
-			request.Names, k.unsteady[name] = append(request.Names, name), true
+			unsteady, k.unsteady[name] = append(unsteady, name), true
 		}
 	}
-	if request.Names == nil {
-		return nil
-	}
-	var blanked published
-	err := k.change(ctx, request, &blanked)
-	answer.Hash, answer.View, answer.Notes = blanked.Hash, blanked.View, append(answer.Notes, blanked.Notes...)
-	return err
+	return unsteady
 }

@@ -63,6 +63,9 @@ type published struct {
 	// of a trainer: the bits of what its hooks have only logged, and a hash of the model alone
 	Logged    map[string]uint64
 	ModelHash uint64 `json:"model_hash"`
+	// Bookkeeping is nil unless the trainer has objects of installed packages.
+	Bookkeeping bookkeeping
+	unrepeated  []string // its attributes that differ between the two runs of a checked update
 
 	isUndone bool // the update has ended early, and the process has the state from before it
 }

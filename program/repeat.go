@@ -89,6 +89,7 @@ func (k *keeper) updateTwice(ctx context.Context, request pyproc.UpdateRequest, 
 			k.unsteady[name] = true
 		}
 	}
+	answer.unrepeated = first.Bookkeeping.listDiffering(answer.Bookkeeping)
 	return answer, err
 }
 

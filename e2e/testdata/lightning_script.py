@@ -66,6 +66,9 @@ with tempfile.TemporaryDirectory() as folder:  # a worker must not leave this bl
     )
     trainer.fit(model, DataLoader(train, 4, shuffle=True, collate_fn=collate), DataLoader(held, 8))
     best = Level.load_from_checkpoint(saver.best_model_path, map_location="cpu")
+torch.distributed.barrier()  # as in a script for torchrun
+torch.distributed.all_reduce(best.level.data)
+torch.distributed.destroy_process_group()
 with (options.out / "result").open("a") as out:
     has_split = trainer.callback_metrics["held_out"] == sum(held)
     print(options.tag, trainer.global_step, model.epochs, bool(has_split), file=out, end=" ")

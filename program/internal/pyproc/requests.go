@@ -277,9 +277,10 @@ type ForeseeRequest struct {
 	Step uint64 `json:"step"`
 }
 
-// BlankRequest replaces logged values by NaN in the state of a trainer.
+// BlankRequest replaces logged values by NaN in the state of a trainer, and removes attributes.
 type BlankRequest struct {
-	Names []string `json:"names"`
+	Names      []string `json:"names"`
+	Attributes []string `json:"attributes"`
 }
 
 // HashRequest hashes the model without its embedding tables.

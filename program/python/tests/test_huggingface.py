@@ -259,6 +259,26 @@ class Trainer(Trainer):
     run, usual = Run(plain + source, nproc=2), Run(plain, nproc=2)
     assert (run.digest, run.numbers) == (usual.digest, usual.numbers)
     assert "reads the variable WORLD_SIZE" in run.notes
+    assert "that of one process" not in usual.notes
+
+
+@pytest.mark.parametrize(
+    ("question", "name"),
+    [
+        ("accelerate.PartialState().num_processes", "PartialState.num_processes"),
+        ("self.args.distributed_state.num_processes", "PartialState.num_processes"),
+        ("self.accelerator.state.num_processes", "AcceleratorState.num_processes"),
+        ("os.getenv('WORLD_SIZE')", "the variable WORLD_SIZE"),
+    ],
+)
+def test_other_ways_to_the_number_of_processes_warn(question: str, name: str) -> None:
+    source = f"""{BASE}arguments.update(per_device_train_batch_size=4)
+import accelerate, os
+class Trainer(Trainer):
+    def create_optimizer(self, *arguments):
+        {question}
+        return super().create_optimizer(*arguments)"""
+    assert f"reads {name}, which is that of one process" in Run(source, nproc=2).notes
 
 
 def test_compute_metrics_is_a_hook_and_a_frozen_teacher_no_change() -> None:

@@ -443,6 +443,7 @@ class Published(TypedDict, total=False):
     figures: dict[str, float]  # that its hooks have logged
     logged: dict[str, int]  # bits of float64: see trainers/hooks/unsteady.py
     model_hash: int  # hash without the view
+    bookkeeping: dict[str, int]  # see trainers/hooks/bookkeeping.py
 
 
 class DumpRequest(TypedDict):

@@ -32,4 +32,5 @@ class Foreseen(TypedDict):
 
 
 class BlankRequest(TypedDict):
-    names: list[str]
+    names: list[str] | None
+    attributes: list[str] | None

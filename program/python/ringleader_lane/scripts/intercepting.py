@@ -24,7 +24,7 @@ from ..torch.private import unwrap_compiled
 from ..trainers.lightning.checks import count_devices, list_values
 from ..trainers.lightning.private import find_last_checkpoint
 from ..usercode.ownership import find_caller
-from ..usercode.world import PROPERTIES, World, patch_libraries, watch_variables
+from ..usercode.world import PROPERTIES, World, patch_libraries
 from .tuning import find_rate
 
 if TYPE_CHECKING:
@@ -73,7 +73,6 @@ class Interception:
 
     def install(self) -> None:
         finder, World.size = AfterImport(self.patches), self.nproc
-        self.changes.enter_context(watch_variables())
         if not World.has_group:
             self.change(torch.distributed, init_process_group=refuse_group)
         patch_libraries()
@@ -99,6 +98,7 @@ class Interception:
         patch_libraries()
 
     def patch_transformers(self, module: ModuleType) -> None:
+        patch_libraries()
         plain = module.Trainer.train
 
         @functools.wraps(plain)

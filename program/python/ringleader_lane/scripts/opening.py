@@ -52,12 +52,12 @@ def reach_trainer(functions: Functions, request: OpenRequest) -> list[object]:
 
 def call_trainer(functions: Functions, config: object, nproc: int) -> list[object]:
     from ..torch.lazy_cuda import defer_gpu
-    from ..usercode.world import World, patch_libraries, watch_variables
+    from ..usercode.world import World, patch_libraries
 
     World.size = nproc
     patch_libraries()
     try:
-        with defer_gpu(), watch_variables():
+        with defer_gpu():
             returned = functions.call("trainer", config)
     except Exception as error:
         refuse_sharding(error)

@@ -23,6 +23,7 @@ from ..core.errors import Code, Refused
 from ..core.functions import Functions
 from ..core.libraries import blame_versions, refuse_sharding
 from ..runtime.program import run_file
+from ..scripts.alone import offer_group
 from ..scripts.deriving import describe_fields, open_derived
 from ..scripts.intercepting import NO_CALL, Call, Interception, prepare_script, wants_gpu
 from ..scripts.loading import Result, print_note
@@ -143,6 +144,7 @@ class Driver:
         except Exception as error:
             self.leave(error)
         self.has_trained, World.size = True, 0  # the rest of the script is one process
+        self.modes.enter_context(offer_group())
         if call.wants_gpu and has_gpu():  # what the script has sent there before is on the CPU
             if indices := list_gpus(call.parts):
                 choose_gpu(call.trainer, indices[0])

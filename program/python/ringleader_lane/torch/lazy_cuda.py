@@ -19,6 +19,7 @@ import torch
 from ..core.copies import call_in_copy
 from ..core.patching import replace_attributes
 from ..usercode.ownership import find_caller
+from ..usercode.world import World
 from .bulk import CPU
 
 PROPERTIES = ("name", "major", "minor", "total_memory", "multi_processor_count")
@@ -96,6 +97,13 @@ def make_stand_in(plain: Callable[..., object], answer: Callable[..., object]) -
     return stand_in
 
 
+def count_devices() -> int:
+    """Scripts take this number for that of their processes."""
+    if not find_caller(depth=2).is_library():  # behind the stand-in
+        World.asked.add("torch.cuda.device_count()")
+    return 1
+
+
 @contextlib.contextmanager
 def answer_for_gpu() -> Iterator[None]:
     """Answers the questions about the GPU that would start CUDA. There is one, as in a worker."""
@@ -111,11 +119,12 @@ def answer_for_gpu() -> Iterator[None]:
     values: dict[str, object] = {
         **dict.fromkeys(("set_device", "synchronize", "reset_peak_memory_stats")),
         **dict.fromkeys(("get_rng_state", "set_rng_state", "set_rng_state_all")),
-        **{"current_device": 0, "device_count": 1, "is_bf16_supported": True},
+        **{"current_device": 0, "is_bf16_supported": True},
         "get_rng_state_all": [],
     }
     answers: dict[str, Callable[..., object]] = {
         **{name: lambda *_, value=value, **__: value for name, value in values.items()},
+        "device_count": count_devices,
         "get_device_properties": lambda *_, **__: describe_gpu(),
         "mem_get_info": lambda *_, **__: (describe_gpu().total_memory,) * 2,
     }

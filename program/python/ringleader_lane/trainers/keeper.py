@@ -28,6 +28,7 @@ from ..usercode.world import take_notes
 from .adapter import Adapter, name_curve
 from .attributes.tracker import AttributeKey
 from .hooks.assembly import Hooks
+from .hooks.bookkeeping import hash_bookkeeping, make_private
 from .hooks.unsteady import blank_logged, list_logged
 
 STATE_PARTS = {
@@ -153,6 +154,9 @@ class TrainerKeeper(TorchKeeper):
         figures = {name_curve(n): x for n, x in numbers.items() if abs(x) < float("inf")}
         answer["logged"] = list_logged(hooks.state, request["step"] + 1)
         answer["model_hash"] = super().combine(self.hashes)
+        if hooks.tracker.installed and hooks.state.is_full:
+            hashes = hash_bookkeeping(hooks.state)
+            answer["bookkeeping"] = {json.dumps(key): x for key, x in hashes.items()}
         return {**answer, "view": self.view, "stopped": hooks.state.stopped, "figures": figures}
 
     def take_notes(self) -> list[str]:
@@ -160,8 +164,11 @@ class TrainerKeeper(TorchKeeper):
         self.told.update(new)
         return super().take_notes() + new + take_notes(self.functions.owner.batches.processes)
 
-    def blank(self, names: list[str]) -> None:
-        blank_logged(self.hooks.state, names)
+    def blank(self, names: list[str], attributes: list[str]) -> None:
+        if names:
+            blank_logged(self.hooks.state, names)
+        for key in attributes:
+            make_private(self.hooks.state, AttributeKey(*json.loads(key)), self.functions.step + 1)
         self.view = self.hooks.codec.read_view()
 
     def combine(self, hashes: dict[str, int]) -> int:
@@ -194,7 +201,11 @@ class TrainerKeeper(TorchKeeper):
     def make_proof(self, before: dict[str, str]) -> Proof:
         """Names the part of the hooks' state that differs. The worker compares logged values."""
         logged = list(list_logged(self.hooks.state, self.functions.step + 1))
-        with replace_attributes(self.hooks.codec, blanked=logged):
+        kept = self.hooks.tracker.kept - hash_bookkeeping(self.hooks.state).keys()  # these too
+        with (
+            replace_attributes(self.hooks.codec, blanked=logged),
+            replace_attributes(self.hooks.tracker, kept=kept),
+        ):
             proof = super().make_proof(before)
             state = self.hooks.codec.read_state(self.make_table(), True)
         parts = {

@@ -139,9 +139,9 @@ def find_origin(module: object) -> Origin:
     return Origin(package, path if isinstance(path, str) else "")
 
 
-def find_caller() -> Origin:
+def find_caller(depth: int = 1) -> Origin:
     """Returns the code that has called the present function, also through RELAYS and WATCHERS."""
-    frame, is_watched = sys._getframe(2), False
+    frame, is_watched = sys._getframe(1 + depth), False
     while (module := str(frame.f_globals.get("__name__"))) in RELAYS + WATCHERS and frame.f_back:
         frame, is_watched = frame.f_back, is_watched or module in WATCHERS
     return Origin(module.partition(".")[0], frame.f_code.co_filename, is_watched)
@@ -166,6 +166,12 @@ def adopt_packages(parts: Iterable[object], waived: Iterable[str]) -> None:
     origins = (find_origin(module) for part in parts for module in list_modules(part))
     Ownership.adopted |= {origin.package for origin in origins if origin.may_be_users()}
     Ownership.adopted.difference_update(waived)
+
+
+def is_of_package(value: object) -> bool:
+    """Tells whether an installed package defines a value, other than a trainer's library."""
+    origin = find_origin(list_modules(value)[0])
+    return is_installed(origin.path) and not origin.is_library()
 
 
 def is_users_module(module: object) -> bool:

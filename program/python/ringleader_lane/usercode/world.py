@@ -11,7 +11,7 @@ import inspect
 import itertools
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..core.libraries import LIGHTNING
@@ -35,7 +35,15 @@ RANKS = (
     *((module, kind) for module, (kind, _) in PROPERTIES.items()),
 )
 RANK_NAMES = ("global_rank", "local_rank", "process_index", "local_process_index")
+SIZES = ("world_size", "num_processes")
 RANK = "its rank"
+# Further ways to learn the number, which answer for one process: modules, classes and attributes.
+SINGLE = (
+    *(("accelerate.state", kind, "num_processes") for kind in ("PartialState", "AcceleratorState")),
+    ("transformers.trainer", "Trainer", "get_total_train_batch_size"),
+    *((f"{name}.trainer.trainer", "Trainer", "device_ids") for name in LIGHTNING),
+    *((f"{n}.strategies.single_device", "SingleDeviceStrategy", "world_size") for n in LIGHTNING),
+)
 VARIABLES = ("WORLD_SIZE", "LOCAL_WORLD_SIZE")
 
 
@@ -58,17 +66,35 @@ def patch_property(kind: type, name: str) -> None:
     setattr(kind, name, property(read))
 
 
+def find_compile_test() -> Callable[[], bool]:
+    """torch.compile cannot trace find_caller."""
+    return getattr(sys.modules.get("torch.compiler"), "is_compiling", lambda: False)
+
+
+def forward_attribute(name: str) -> property:
+    """Returns a property that behaves like a plain attribute of each instance."""
+
+    def read(owner: object) -> object:
+        if name not in vars(owner):
+            raise AttributeError(name)
+        return vars(owner)[name]
+
+    return property(read, lambda owner, value: vars(owner).update({name: value}))
+
+
 @functools.cache
 def watch_calls(kind: type, name: str, what: str = "") -> None:
     """Records who uses a method or a property. Without what, that reaches other processes."""
-    found = inspect.getattr_static(kind, name)
+    found = inspect.getattr_static(kind, name, None) or forward_attribute(name)
     plain = getattr(found, "fget", found)
-    is_compiling = getattr(sys.modules.get("torch.compiler"), "is_compiling", lambda: False)
+    is_compiling = find_compile_test()
 
     @functools.wraps(plain)
     def call(*arguments: object, **keywords: object) -> object:
         if not is_compiling() and not (caller := find_caller()).is_library():
-            (World.asked if what else World.gatherers).add(what or caller.describe())
+            is_right = name in SIZES and World.size in (0, plain(*arguments))
+            if not is_right:
+                (World.asked if what else World.gatherers).add(what or caller.describe())
         return plain(*arguments, **keywords)
 
     setattr(kind, name, found.getter(call) if isinstance(found, property) else call)
@@ -83,6 +109,11 @@ def patch_libraries(_: object = None) -> None:
         found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
         if isinstance(getattr(found, name, None), property):
             watch_calls(found, name, RANK)
+    for module, kind, name in SINGLE:
+        found = getattr(sys.modules.get(module), "__dict__", {}).get(kind)
+        if found and (name in SIZES or hasattr(found, name)):
+            watch_calls(found, name, f"{kind}.{name}")
+    watch_variables()
     if "accelerate.accelerator" in sys.modules and "accelerate.data_loader" in sys.modules:
         loader = sys.modules["accelerate.data_loader"].DataLoaderShard
         watch_calls(loader, "__len__", "the length of a Trainer's DataLoader")
@@ -103,19 +134,18 @@ def tell_library(accelerator: Accelerator, size: int) -> contextlib.AbstractCont
     return replace_attributes(type(accelerator), **told)
 
 
-@contextlib.contextmanager
-def watch_variables() -> Iterator[None]:
+@functools.cache
+def watch_variables() -> None:
     """A launcher would set VARIABLES, and Accelerate would then form a group of its own."""
-    kind = type(os.environ)
-    plain = kind.__getitem__
+    kind: Any = type(os.environ)
+    plain, is_compiling = kind.__getitem__, find_compile_test()
 
     def read(environment: Any, name: str) -> object:
-        if name in VARIABLES and not find_caller().is_library():
+        if name in VARIABLES and not is_compiling() and not find_caller().is_library():
             World.asked.add(f"the variable {name}")
         return plain(environment, name)
 
-    with replace_attributes(kind, __getitem__=read):
-        yield
+    kind.__getitem__ = read
 
 
 def take_notes(processes: int) -> list[str]:

@@ -33,6 +33,7 @@ DAY = 86400  # seconds, which is more than time zones differ
 LONG, LOST, OWN, NOW, AWARE_NOW, DURATION = (
     f"\0{word}" for word in ("long", "lost", "own", "now", "aware now", "duration")
 )
+PRIVATE = "\0private"  # in place of a whole attribute: see Tracker.private
 # A dict with one of these keys stands for another value.
 STATE, CLASS, FIELDS, FRAME, PATH, DATE = (
     f"\0{word}" for word in ("state", "class", "fields", "frame", "path", "date")

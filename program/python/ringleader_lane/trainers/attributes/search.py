@@ -9,7 +9,7 @@ from typing import Any
 import torch
 
 from ...core.patching import replace_attributes
-from ...usercode.ownership import Ownership, adopt_packages, is_users_class, is_users_code
+from ...usercode.ownership import Ownership, adopt_packages, is_of_package, is_users_class, is_users_code
 from .owners import DATA, GLOBALS, Owner, is_plain_foreign, is_users_object
 from .placeholders import is_placeholder
 from .tracker import Tracker
@@ -84,3 +84,9 @@ def add_held(tracker: Tracker, parts: list[object], waived: list[str], takes_for
     for name, owner in chosen.owners.items():
         tracker.add_owner(name, owner.value, owner.kind)
     tracker.foreign = chosen.foreign
+    by_path = first.owners.keys() - first.foreign
+    tracker.installed = {
+        name
+        for name, owner in tracker.owners.items()
+        if name not in tracker.foreign and (name not in by_path or is_of_package(owner.value))
+    }

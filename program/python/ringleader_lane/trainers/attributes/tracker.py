@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import torch
 
 from ...core.tensorfile import OPTIMIZER
-from .codec import LOST, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
+from .codec import LOST, PRIVATE, STATE, Codec, Unstorable, read_state, revive_value, simplify_value
 from .metrics import forget_result, is_metric
 from .object_names import add_name, list_tensors_in, locate_tensors
 from .owners import DATA, GENERATORS, GLOBALS, HOOKS, LAYER, Owner
@@ -52,6 +52,8 @@ class Tracker:
         self.noticed: set[AttributeKey] = set()  # a scan has seen them change
         self.pending: set[AttributeKey] = set()  # changed, and not kept yet
         self.kept: set[AttributeKey] = set()
+        self.installed: set[str] = set()  # the owners that belong to installed packages
+        self.private: set[AttributeKey] = set()  # kept, but each process has its own value
 
     def add_owner(self, name: str, value: object, kind: str, skipped: Collection[str] = ()) -> str:
         """Returns the name that the object gets, or "" if it needs none."""
@@ -186,6 +188,8 @@ class Tracker:
         return [[*key, self.encode_value(key, codec, for_shards)] for key in sorted(self.kept)]
 
     def simplify_attribute(self, key: AttributeKey, for_shards: bool) -> object:
+        if key in self.private:
+            return LOST if for_shards else PRIVATE
         value = self.read_value(key)
         if key in self.first and value is self.first[key]:
             value = {STATE: read_state(value)}
@@ -210,7 +214,9 @@ class Tracker:
             key = AttributeKey(name, attribute)
             self.kept.add(key)
             self.noticed.add(key)
-            if tree == MISSING:
+            if tree == PRIVATE:
+                self.private.add(key)
+            elif tree == MISSING:
                 self.write_value(key, MISSING)
             elif tree != LOST or name not in restored:
                 old = self.first.get(key, self.read_value(key))
